@@ -1,5 +1,5 @@
-//! Runs one piece of a request's way again and again, so that its instructions can be counted:
-//! `hot_paths PIECE TIMES`. `tests/instructions` holds them to a budget.
+//! Runs one stage of the request path repeatedly, so that its instructions can be counted:
+//! `hot_paths PIECE TIMES`. `tests/instructions` checks the counts against a budget.
 
 #[path = "../tests/cluster/mod.rs"]
 mod cluster;
@@ -26,16 +26,16 @@ const KEYS: usize = 1_024;
 
 fn requests(name: &str, value: &str) -> Vec<Request> {
     let one = |number| parse_request(&words(format!("{name} key:{number:012} {value}").trim_end()));
-    (0..KEYS).map(|number| one(number).expect("it is a command").request).collect()
+    (0..KEYS).map(|number| one(number).expect("the command is valid").request).collect()
 }
 
-/// Clients at all three nodes send so many requests, each one at a time.
+/// Sends `times` requests from clients on all three nodes, without pipelining.
 fn serve(cluster: &mut Cluster, requests: &[Request], times: usize) {
     for some in requests.chunks(CLIENTS).cycle().take(times / CLIENTS) {
         for (client, body) in some.iter().enumerate() {
             cluster.send_by(client % 3, ConnectionId(client as u64), body.clone());
         }
-        cluster.until("all answers", |cluster| cluster.answers.len() == CLIENTS);
+        cluster.until("all replies", |cluster| cluster.answers.len() == CLIENTS);
         assert!(
             std::mem::take(&mut cluster.answers)
                 .values()
@@ -65,8 +65,8 @@ fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
 #[allow(clippy::disallowed_methods, reason = "this is a program, and no part of the core")]
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
-    let [_, piece, times] = &arguments[..] else { panic!("use: hot_paths PIECE TIMES") };
-    let (times, value): (usize, _) = (times.parse().expect("TIMES is a number"), "v".repeat(100));
+    let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
+    let (times, value): (usize, _) = (times.parse().expect("TIMES must be a number"), "v".repeat(100));
     let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value));
     serve(&mut cluster, &sets, KEYS);
     let commands = sets.iter().map(|set| &set.command).cycle().take(times);
@@ -76,13 +76,13 @@ fn main() {
             (0..times).for_each(|_| drop(black_box(parse_request(black_box(&argv)))));
         }
         "route" => {
-            let routing = cluster.cores[0].as_ref().expect("it runs").routing();
+            let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
             commands.for_each(|command| drop(black_box(plan(command, None, routing, 0))));
         }
         "apply" => {
             let mut state = ShardState::new(Slot(0), SLOT_COUNT);
             for (command, at) in commands.zip(1..) {
-                let Command::Write { write, .. } = command else { panic!("SET writes") };
+                let Command::Write { write, .. } = command else { panic!("SET is a write") };
                 black_box(apply(&mut state, Timestamp(at), write));
             }
         }

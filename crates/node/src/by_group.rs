@@ -1,18 +1,18 @@
-//! A map and a set of groups, found by their numbers without any search.
+//! A map and a set indexed directly by group ID.
 //!
-//! Every request looks its group up several times, and the numbers of groups are small and dense.
-//! Both iterate in the order of the numbers, as the simulator needs it.
+//! Every request looks up its group several times, and group IDs are small and dense. Both types
+//! iterate in ID order, which keeps the simulator deterministic.
 
 use proto::ids::GroupId;
 use proto::limits::MAX_SHARDS;
 use std::ops::Index;
 
-/// All shards and the directory.
+/// All shards and the metadata group.
 const GROUPS: usize = MAX_SHARDS as usize + 1;
 const WORDS: usize = GROUPS.div_ceil(64);
 const _: () = assert!(WORDS <= 64);
 
-/// Something for each of some groups.
+/// A map from group ID to a value.
 #[derive(Debug)]
 pub struct GroupMap<T>(Vec<Option<Box<(GroupId, T)>>>);
 
@@ -36,11 +36,11 @@ impl<T> GroupMap<T> {
     }
 
     /// # Panics
-    /// If no cluster has such a group.
+    /// If the ID is out of range for any cluster.
     pub(crate) fn get_or_insert_with(&mut self, id: GroupId, new: impl FnOnce() -> T) -> &mut T {
         let at = id.0 as usize;
         if self.0.len() <= at {
-            assert!(at < GROUPS, "there is no group {id}");
+            assert!(at < GROUPS, "group ID {id} is out of range");
             self.0.resize_with(at + 1, || None);
         }
         &mut self.0[at].get_or_insert_with(|| Box::new((id, new()))).1
@@ -80,11 +80,11 @@ impl<T> Index<&GroupId> for GroupMap<T> {
     type Output = T;
 
     fn index(&self, id: &GroupId) -> &T {
-        self.get(id).expect("the group is there")
+        self.get(id).expect("the group exists")
     }
 }
 
-/// Some groups. As an iterator it takes them out, the lowest first.
+/// A set of groups. Iterating removes them, lowest ID first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GroupSet {
     /// A bit for each word that is not zero.
@@ -93,7 +93,7 @@ pub(crate) struct GroupSet {
 }
 
 impl GroupSet {
-    /// A number that no group can have is left out: it may come from a peer.
+    /// Ignores an ID that is out of range, because it may come from a peer.
     pub(crate) fn insert(&mut self, id: GroupId) {
         if let Some(word) = self.words.get_mut(id.0 as usize / 64) {
             *word |= 1 << (id.0 % 64);

@@ -1,7 +1,8 @@
-//! A map for ids that every request looks up several times.
+//! A map for IDs that every request looks up several times.
 //!
-//! Its order follows from the calls alone, as the simulator needs it. The hash is not keyed, so it
-//! is for numbers that nodes give out, and never for what clients choose.
+//! Its iteration order depends only on the sequence of calls, which keeps the simulator
+//! deterministic. The hash is not keyed, so use it only for IDs that nodes assign, never for values
+//! that clients choose.
 
-/// Something for each of some ids.
+/// A map with a fast, unkeyed hash and deterministic order.
 pub(crate) type IdMap<K, V> = indexmap::IndexMap<K, V, rustc_hash::FxBuildHasher>;

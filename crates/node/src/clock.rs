@@ -1,23 +1,24 @@
 //! The node's hybrid logical clock (Kulkarni et al., 2014).
 //!
-//! It never goes back and never falls behind a timestamp that it has merged. Otherwise it follows
-//! the time that `cluster_time` hands it. It always merges the timestamps of log entries, and a
-//! time that at least two peers report for logs that this node does not have. It merges a time from
-//! one peer or one session only if that lies behind this clock, or at most `MAX_CLOCK_OFFSET_MS`
-//! ahead of the node's time. So one node's mistake does not become the time of all.
+//! The clock is monotonic and never falls behind a timestamp that it has merged. Otherwise it
+//! follows the time from `cluster_time`. It always merges the timestamps of log entries, and a time
+//! that at least two peers report for logs that this node does not replicate. It merges a time from
+//! a single peer or session only if that time is behind this clock, or at most
+//! `MAX_CLOCK_OFFSET_MS` ahead of the node's time. One faulty node therefore cannot move the time
+//! of the cluster.
 //!
-//! The times of tentative writes are counted apart. They order these writes among themselves, and
-//! no log follows them into the future.
+//! Timestamps of tentative writes are tracked separately. They order those writes among themselves,
+//! and never move a log into the future.
 
 use proto::hlc::Timestamp;
 use proto::limits::MAX_CLOCK_OFFSET_MS;
 
-/// A tentative write from up to so far in the future waits until its time has come. It is this much
-/// because a process that has slept, and has not read its clock since, finds the other nodes far
-/// ahead.
+/// A tentative write up to this far in the future waits until its time is reached. The bound is
+/// large because a process that was paused, and has not read its clock since, sees the other nodes
+/// far ahead.
 const WORTH_WAITING_MS: u64 = 60_000;
 
-/// The clock of one core.
+/// The clock of one worker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Clock {
     /// The newest timestamp that some log has, or is about to have.
@@ -26,8 +27,8 @@ pub struct Clock {
     newest_operation: Timestamp,
     /// The newest time at which something was committed, or that a session has seen.
     newest_seen: Timestamp,
-    /// Whether the wall clock's time is only this node's guess. A tentative write that was taken by
-    /// a guessed time must not move this clock: the guess would confirm itself.
+    /// Whether the wall time is only this node's estimate. A tentative write stamped with an
+    /// estimated time must not advance this clock, or the estimate would confirm itself.
     is_wall_guessed: bool,
 }
 
@@ -43,15 +44,15 @@ impl Clock {
         self.last
     }
 
-    /// Returns a time for a tentative write that this node takes, above every time that it has
-    /// seen.
+    /// Returns a timestamp for a tentative write that this node accepts, above every time that it
+    /// has seen.
     pub fn next_operation(&mut self, wall_ms: u64) -> Timestamp {
         let seen = self.newest_operation.max(self.last);
         self.newest_operation = seen.next().max(Timestamp::from_wall_ms(wall_ms));
         self.newest_operation
     }
 
-    /// The clock's present time, without using up a timestamp.
+    /// The current time, without consuming a timestamp.
     pub fn peek(&self, wall_ms: u64) -> Timestamp {
         self.last.max(Timestamp::from_wall_ms(wall_ms))
     }
@@ -61,7 +62,7 @@ impl Clock {
         self.last
     }
 
-    /// Merges the clock of another core of this node.
+    /// Merges the clock of another worker of this node.
     pub(crate) fn merge_sibling(&mut self, other: &Clock) {
         self.last = self.last.max(other.last);
         self.newest_operation = self.newest_operation.max(other.newest_operation);
@@ -74,14 +75,14 @@ impl Clock {
         self.newest_seen = self.newest_seen.max(seen);
     }
 
-    /// The newest time with which a session may come. Readers of every shard may soon ask for it. A
-    /// cluster at rest does not move it.
+    /// The newest time that a session can carry. Readers of any shard may soon request it. It does
+    /// not advance in an idle cluster.
     pub fn newest_seen(&self) -> Timestamp {
         self.newest_seen
     }
 
     /// Merges the time that a session has seen. Returns `false` if that is too far ahead; the
-    /// caller then refuses the whole message.
+    /// caller then rejects the whole message.
     pub fn merge_session(&mut self, seen: Timestamp, wall_ms: u64) -> bool {
         let accepts = self.accepts(seen, wall_ms);
         if accepts {
@@ -90,8 +91,8 @@ impl Clock {
         accepts
     }
 
-    /// Merges the time that one peer reports for some log. Returns `false` as for a session. No
-    /// reader came with this time, so other logs need not follow it.
+    /// Merges the time that one peer reports for some log. Returns `false` if it is too far ahead.
+    /// No reader carries this time, so other logs need not advance to it.
     pub fn merge_told(&mut self, newest: Timestamp, wall_ms: u64) -> bool {
         let accepts = self.accepts(newest, wall_ms);
         if accepts {
@@ -100,13 +101,13 @@ impl Clock {
         accepts
     }
 
-    /// Merges a time that several peers report alike, however far ahead it is.
+    /// Merges a time that several peers confirm, however far ahead it is.
     pub fn merge_witnessed(&mut self, newest: Timestamp) {
         self.last = self.last.max(newest);
     }
 
-    /// A reader wants a log to reach the time `wanted`. Returns how far the log may go: if `wanted`
-    /// is too far ahead, only to the present.
+    /// Returns how far a log may advance for a reader that needs the time `wanted`: only to the
+    /// present if `wanted` is too far ahead.
     pub fn grant(&mut self, wanted: Timestamp, wall_ms: u64) -> Timestamp {
         let granted =
             if self.accepts(wanted, wall_ms) { wanted } else { Timestamp::from_wall_ms(wall_ms).min(wanted) };
@@ -114,8 +115,8 @@ impl Clock {
         granted
     }
 
-    /// Merges the time of a tentative write that this node holds. The writes that it takes later
-    /// get newer times.
+    /// Merges the time of a tentative write that this node holds, so that later writes get newer
+    /// times.
     pub fn merge_operation(&mut self, time: Timestamp, wall_ms: u64) {
         self.newest_operation = self.newest_operation.max(time);
         if !self.is_wall_guessed && self.accepts(time, wall_ms) {
@@ -123,9 +124,9 @@ impl Clock {
         }
     }
 
-    /// The time with which the leader proposes a tentative write: usually its own. `None` if that
-    /// time has not come yet; the holder sends the write again later. A write from too far in the
-    /// future was taken by a node with a wrong clock, and gets the present time.
+    /// The timestamp with which the leader proposes a tentative write: usually the write's own.
+    /// Returns `None` if that is still in the future; the holder resends the write later. A write
+    /// too far in the future was accepted by a node with a wrong clock, and gets the current time.
     pub fn admit_operation(&mut self, time: Timestamp, wall_ms: u64) -> Option<Timestamp> {
         self.merge_operation(time, wall_ms);
         if time <= self.last {
@@ -167,7 +168,7 @@ mod tests {
         assert_eq!(clock.grant(at(1_500), 1_000), at(1_500));
         assert_eq!(clock.next(1_000).wall_ms(), 1_500);
         clock.merge_decided(at(9_000));
-        assert_eq!(clock.grant(at(9_000), 1_000), at(9_000), "what is decided already is no future");
+        assert_eq!(clock.grant(at(9_000), 1_000), at(9_000), "a committed time is not in the future");
         assert_eq!(clock.newest_seen(), at(9_000));
     }
 
@@ -188,7 +189,7 @@ mod tests {
         assert!(clock.next_operation(1_001) > at(9_000));
         assert_eq!(clock.next(1_001), at(1_001));
         let mut admit = |time| clock.admit_operation(at(time), 1_002);
-        assert_eq!(admit(9_000), None, "its time will come");
+        assert_eq!(admit(9_000), None, "the write waits for its time");
         assert_eq!(admit(1_400), Some(at(1_400)));
         let (first, second) = (admit(3_600_000), admit(3_600_001));
         assert!(first < second && second.is_some_and(|at| at.wall_ms() == 1_400), "{first:?} {second:?}");
@@ -207,7 +208,7 @@ mod tests {
         assert_eq!(
             clock.admit_operation(taken, 1_001).map(Timestamp::wall_ms),
             Some(1_001),
-            "it counts as of now"
+            "the write gets the current time"
         );
     }
 }

@@ -1,24 +1,22 @@
-//! The time by which this node goes: its own wall clock, as long as that agrees with the clocks of
-//! a majority.
+//! Cluster time: the node's own wall clock, as long as it agrees with the clocks of a majority.
 //!
-//! The time of a log's entries decides on all replicas which keys have expired, and it never goes
-//! back. A leader whose wall clock is an hour ahead would delete every key with less than an hour
-//! to live. Afterwards nothing would expire for an hour. So no node goes by a single wall clock.
+//! Log timestamps determine key expiry on all replicas, and they never decrease. A leader whose
+//! wall clock is an hour ahead would delete every key with a TTL under an hour, and then nothing
+//! would expire for an hour. So no node trusts a single wall clock.
 //!
-//! The nodes report their clocks to each other. The *anchor* is the median of the clocks on which a
-//! majority agrees, and this node's monotonic clock carries it on. As long as the own wall clock is
-//! near the anchor, the node follows it, so right clocks cost nothing. Otherwise the node goes by
-//! the anchor.
+//! Nodes exchange clock readings. The *anchor* is the median of the clocks on which a majority
+//! agrees, advanced by this node's monotonic clock. While the local wall clock is near the anchor,
+//! the node uses it, so correct clocks cost nothing. Otherwise the node uses the anchor.
 //!
-//! * If the majority's clocks leave the anchor, it waits for some seconds, so that nobody follows a
-//!   short jump. Then it *steps* forward.
-//! * It steps back only if no log has come further. Otherwise it runs slower until the clocks have
-//!   caught up.
-//! * A log that is far ahead, because of an old jump, takes the anchor along. So time always goes
-//!   on from the newest entry.
-//! * If no majority agrees, the anchor runs on as it was.
+//! * If the majority's clocks move away from the anchor, it waits a few seconds, so that short
+//!   jumps are ignored. Then it *steps* forward.
+//! * It steps back only if no log has a later timestamp. Otherwise it slews: it runs slower until
+//!   the clocks catch up.
+//! * A log that is far ahead, because of an earlier jump, advances the anchor. So time always
+//!   continues from the newest entry.
+//! * If no majority agrees, the anchor keeps running unchanged.
 //!
-//! Not here: timestamps (`clock`), and leases, which rest on the monotonic clock alone.
+//! Timestamps are in `clock`. Leases depend only on the monotonic clock.
 
 use crate::event::Event;
 use proto::hlc::Timestamp;
@@ -31,26 +29,25 @@ use std::time::Duration;
 
 /// Clocks agree if they differ by no more than this.
 const TOLERANCE_US: i64 = MAX_CLOCK_OFFSET_MS as i64 * 1_000;
-/// The clocks of a majority must have left the anchor for so long before it follows them.
+/// How long the clocks of a majority must differ from the anchor before it follows them.
 const STEP_AFTER: Duration = Duration::from_secs(5);
-/// A node that has just started waits so long for the clocks of a majority. Then it goes by those
-/// that it has received.
+/// How long a starting node waits for readings from a majority. Then it uses those that it has.
 const START_PATIENCE: Duration = Duration::from_millis(600);
-/// The same, before a leader goes by this node's clock alone: other nodes may be near and not have
-/// answered yet.
+/// How long a leader waits before it uses only the local clock. Other nodes may be up and not have
+/// replied yet.
 const ALONE_PATIENCE: Duration = Duration::from_secs(3);
-/// The reading of a peer's clock counts for so long.
+/// How long a peer's clock reading stays valid.
 const READING_LASTS: Duration = Duration::from_secs(3);
-/// Logs must have been ahead of this node's time for so long before they take it along. A process
-/// that slept after its look at the clocks meets entries of the time that it has slept through, and
-/// finds at its next look that they are not ahead.
+/// How long logs must be ahead of this node's time before they advance it. A process that was
+/// paused after reading its clocks sees entries from the pause, and finds at its next reading that
+/// they are not ahead.
 const BEHIND_FOR: Duration = Duration::from_millis(100);
-/// While time is ahead of the clocks, it runs slower by one part in so many.
+/// While time is ahead of the clocks, it runs slower by one part in this many.
 const SLOWER_BY: i64 = 10;
-/// A clock is wrong once it was off in so many looks: about half a second.
+/// A clock is marked wrong after this many failed comparisons: about half a second.
 const STRIKES: u32 = 5;
-/// It is right again once it was right for so long. So a clock that jumps to and fro counts as
-/// wrong all the time.
+/// A wrong clock must be correct for this long to recover, so one that jumps back and forth stays
+/// marked as wrong.
 const CALM: Duration = Duration::from_secs(3);
 
 /// The source of this node's time.
@@ -58,7 +55,7 @@ const CALM: Duration = Duration::from_secs(3);
 enum Basis {
     /// The node has just started and has not received the clocks of a majority.
     Nothing,
-    /// The node has waited for a majority in vain. It goes by a guess from so many clocks.
+    /// The wait for a majority timed out. The node uses an estimate from this many clocks.
     Guess(usize),
     /// The clocks of a majority.
     Majority,
@@ -70,15 +67,15 @@ struct Peer {
     incarnation: Incarnation,
     /// The newest time that the peer has seen of any log.
     newest: Timestamp,
-    /// When the peer sent its newest reading, by its own clock. This node sends the value back.
+    /// When the peer sent its newest reading, by its own clock. This node echoes the value.
     sent_ns: u64,
     heard: Mono,
-    /// The peer's wall clock less this node's monotonic clock, and the possible error of that: half
-    /// of a round trip.
+    /// The peer's wall clock minus this node's monotonic clock, and the error bound: half a round
+    /// trip.
     shown_us: Option<(i64, i64)>,
 }
 
-/// The judgement of one clock, or of whether a majority agrees.
+/// The health of one clock, or of the agreement of a majority.
 #[derive(Clone, Copy, Debug, Default)]
 struct Record {
     strikes: u32,
@@ -88,7 +85,7 @@ struct Record {
 }
 
 impl Record {
-    /// Takes one more look into account. Returns whether the judgement has changed.
+    /// Records one comparison. Returns whether `is_wrong` changed.
     fn look(&mut self, is_off: bool, now: Mono) -> bool {
         if is_off {
             (self.strikes, self.last_strike) = (self.strikes.saturating_add(1), now);
@@ -101,8 +98,7 @@ impl Record {
     }
 }
 
-/// The time was set forward from one moment to another. The span between them has not really
-/// passed.
+/// A forward jump of cluster time. The skipped span has not really elapsed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Step {
     from_ms: u64,
@@ -110,8 +106,8 @@ pub struct Step {
 }
 
 impl Step {
-    /// How much of the step lies ahead of a log with this newest entry, in milliseconds. A
-    /// difference that the clocks of two leaders may have is no step.
+    /// How many milliseconds of the step are ahead of a log whose newest entry is at `last`. A
+    /// difference within the clock offset allowed between two leaders is not a step.
     pub fn ahead_of(self, last: Timestamp) -> u64 {
         let by_ms = self.to_ms.saturating_sub(self.from_ms.max(last.wall_ms()));
         if by_ms > 2 * MAX_CLOCK_OFFSET_MS { by_ms } else { 0 }
@@ -125,15 +121,15 @@ pub struct ClusterTime {
     incarnation: Incarnation,
     started: Mono,
     basis: Basis,
-    /// Whether `tell` last had any basis, and whether that was good enough for logs.
+    /// Whether `adjust` last had any basis, and whether that was good enough for logs.
     is_known: bool,
     is_known_for_logs: bool,
-    /// This node's wall clock less its monotonic clock.
+    /// This node's wall clock minus its monotonic clock.
     own_us: i64,
-    /// The time on which a majority agrees, less this node's monotonic clock.
+    /// The time on which a majority agrees, minus this node's monotonic clock.
     anchor_us: i64,
     strays_since: Option<Mono>,
-    /// Since when the logs have been ahead of the time that this node goes by.
+    /// Since when the logs have been ahead of this node's cluster time.
     behind_since: Option<Mono>,
     looked: Mono,
     /// Round trips that began before this moment include a time in which this node was busy.
@@ -145,8 +141,7 @@ pub struct ClusterTime {
 }
 
 impl ClusterTime {
-    /// The time of a node that has just started. It goes by its own wall clock until it has
-    /// received others.
+    /// Starts with the local wall clock, until readings from peers arrive.
     pub fn new(me: NodeId, incarnation: Incarnation, now: Now) -> ClusterTime {
         let own_us = own_us(now);
         ClusterTime {
@@ -169,8 +164,8 @@ impl ClusterTime {
         }
     }
 
-    /// Returns the time that this node goes by. `newest` is the newest time that it has seen of any
-    /// log.
+    /// Returns `now` with the wall time replaced by cluster time. `newest` is the newest timestamp
+    /// seen in any log.
     pub fn tell(&mut self, now: Now, newest: Timestamp) -> Now {
         self.own_us = own_us(now);
         self.is_known = self.basis != Basis::Nothing;
@@ -181,7 +176,7 @@ impl ClusterTime {
         };
         let is_near = self.own_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64;
         let mut told_ms = wall_ms(now.mono, if is_near { self.own_us } else { self.anchor_us });
-        // Two clocks that agree with the majority may be so far apart, and a leader may go by
+        // Two clocks that agree with the majority may be this far apart, and a leader may use
         // either.
         if newest.wall_ms() <= told_ms + 2 * MAX_CLOCK_OFFSET_MS {
             self.behind_since = None;
@@ -194,13 +189,13 @@ impl ClusterTime {
         Now { mono: now.mono, wall_ms: told_ms }
     }
 
-    /// Whether the time that `tell` last returned is as sure as it can be. Until then the node
-    /// takes no tentative write that depends on it.
+    /// Whether the time that `adjust` last returned is as reliable as it can be. Until then the
+    /// node accepts no tentative write that depends on it.
     pub fn is_known(&self) -> bool {
         self.is_known
     }
 
-    /// The same for everything that a leader proposes: a wrong time in a log holds for all nodes.
+    /// Like `is_known`, for proposals: a wrong time in a log affects all nodes.
     pub fn is_known_for_logs(&self) -> bool {
         self.is_known_for_logs
     }
@@ -220,13 +215,13 @@ impl ClusterTime {
         ClockReading { wall_ms: wall_ms(now, self.own_us), sent_ns: now.0, echo }
     }
 
-    /// This node was busy until now. Round trips that include that time would make all other clocks
-    /// look off, and so its own look wrong.
+    /// Ignores round trips that began before `now`, because this node was busy. They would make all
+    /// other clocks appear skewed, and so mark the local clock as wrong.
     pub fn ignore_echoes_before(&mut self, now: Mono) {
         self.echoes_since = now;
     }
 
-    /// A peer has announced the reading of its clock.
+    /// Records the clock reading in a peer's announcement.
     pub fn heard(&mut self, node: NodeId, announce: &Announce, now: Mono) {
         let Announce { incarnation, reading, clock: newest, .. } = *announce;
         let way_us = reading
@@ -252,7 +247,7 @@ impl ClusterTime {
         second
     }
 
-    /// Compares the clocks. The core calls this with each announcement. Returns what has changed.
+    /// Compares the clocks and returns events for any changes. Called with each announcement.
     pub fn look(&mut self, now: Mono, members: usize, newest: Timestamp) -> Vec<Event> {
         let passed_us = mono_us(now) - mono_us(self.looked);
         self.looked = now;
@@ -263,7 +258,8 @@ impl ClusterTime {
         });
         let mut shown: Vec<(i64, i64, NodeId)> = others.chain([(self.own_us, 0, self.me)]).collect();
         shown.sort_unstable();
-        // Of two clocks the earlier counts: a key that lives too long is the lesser evil.
+        // Of two clocks, use the earlier: a key that expires late is less harmful than one that
+        // expires early.
         let median_us = shown[(shown.len() - 1) / 2].0;
         let is_off = |shown_us: i64, error_us: i64| {
             shown_us.abs_diff(median_us) > TOLERANCE_US.saturating_add(error_us) as u64
@@ -323,8 +319,8 @@ impl ClusterTime {
         news.push(Event::TimeStepped { by_ms });
     }
 
-    /// Moves the anchor at once. If logs already go by it, a way forward is a step: the time
-    /// between has not passed.
+    /// Moves the anchor immediately. If logs already use it, a forward move is recorded as a step,
+    /// because the skipped time has not elapsed.
     fn replace_guess(&mut self, to_us: i64) {
         if self.is_known_for_logs && to_us > self.anchor_us + TOLERANCE_US {
             let from_ms = wall_ms(self.looked, self.anchor_us);
@@ -333,9 +329,8 @@ impl ClusterTime {
         self.anchor_us = to_us;
     }
 
-    /// No majority agrees: the anchor runs on as it was, and follows this node's own clock as long
-    /// as that does not jump. A node that has just started begins with the earliest clock that is
-    /// not behind the logs.
+    /// Without a majority, the anchor keeps running and follows the local clock as long as that
+    /// does not jump. A starting node uses the earliest clock that is not behind the logs.
     fn make_do(&mut self, shown: &[(i64, i64, NodeId)], newest: Timestamp) {
         let now = self.looked;
         self.strays_since = None;
@@ -376,7 +371,7 @@ fn mono_us(mono: Mono) -> i64 {
     i64::try_from(mono.0 / 1_000).unwrap_or(i64::MAX)
 }
 
-/// The time of a clock that is so far ahead of this node's monotonic clock.
+/// The time of a clock that is `offset_us` ahead of this node's monotonic clock.
 fn wall_ms(now: Mono, offset_us: i64) -> u64 {
     u64::try_from(mono_us(now).saturating_add(offset_us) / 1_000).unwrap_or_default()
 }
@@ -444,7 +439,7 @@ mod tests {
         /// How far a node's time is from the true time, in milliseconds.
         fn off(&mut self, node: usize) -> i64 {
             let now = self.now(node);
-            let time = self.times[node].as_mut().expect("it runs");
+            let time = self.times[node].as_mut().expect("the node is running");
             time.tell(now, self.newest).wall_ms as i64 - TRUTH_MS - self.at_ms as i64
         }
 
@@ -479,7 +474,7 @@ mod tests {
         }
 
         fn is_wrong(&self, node: usize, by: usize) -> bool {
-            let time = self.times[by].as_ref().expect("it runs");
+            let time = self.times[by].as_ref().expect("the node is running");
             time.ahead_ms(NodeId(node as u64 + 1)).is_some()
         }
     }
@@ -503,7 +498,7 @@ mod tests {
             assert_eq!(
                 nodes.news.len(),
                 6,
-                "each node says it once, and once that it is over: {:?}",
+                "each node reports the fault once and the recovery once: {:?}",
                 nodes.news
             );
             assert_eq!(nodes.off(2), 0);
@@ -530,7 +525,7 @@ mod tests {
             nodes.pass(2_000);
             nodes.off_ms[0] = off_ms;
             nodes.start(0);
-            let is_known = |nodes: &Nodes| nodes.times[0].as_ref().expect("it runs").is_known();
+            let is_known = |nodes: &Nodes| nodes.times[0].as_ref().expect("the node is running").is_known();
             assert!(!is_known(&nodes));
             while !is_known(&nodes) {
                 nodes.pass(1);
@@ -547,7 +542,7 @@ mod tests {
         let mut time = ClusterTime::new(NodeId(1), Incarnation(1), ahead);
         assert_eq!(time.tell(at(100), Timestamp::ZERO).wall_ms, ahead.wall_ms + 100);
         time.look(at(100).mono, 1, Timestamp::ZERO);
-        assert!(!time.is_known(), "what was told for this step was a guess");
+        assert!(!time.is_known(), "the time returned for this step was an estimate");
         assert_eq!(time.tell(at(101), Timestamp::ZERO), at(101));
         assert!(time.is_known());
     }
@@ -557,7 +552,7 @@ mod tests {
         let mut nodes = Nodes::new(&[HOUR_MS, 0, 0]);
         (nodes.times[1], nodes.times[2]) = (None, None);
         let known = |nodes: &Nodes| {
-            let time = nodes.times[0].as_ref().expect("it runs");
+            let time = nodes.times[0].as_ref().expect("the node is running");
             (time.is_known(), time.is_known_for_logs())
         };
         nodes.pass(500);
@@ -578,7 +573,7 @@ mod tests {
         nodes.start(2);
         nodes.pass(1_000);
         assert!((nodes.off(0) - HOUR_MS).abs() <= 5);
-        let step = nodes.times[0].as_ref().expect("it runs").newest_step();
+        let step = nodes.times[0].as_ref().expect("the node is running").newest_step();
         assert!(step.ahead_of(before).abs_diff(HOUR_MS as u64) <= 1_000, "{step:?}");
     }
 
@@ -588,11 +583,11 @@ mod tests {
         nodes.pass(2_000);
         nodes.off_ms = vec![HOUR_MS, HOUR_MS, 0];
         nodes.pass(4_000);
-        assert!((0..3).all(|node| nodes.off(node).abs() <= 5), "a short jump is nobody's");
+        assert!((0..3).all(|node| nodes.off(node).abs() <= 5), "a short jump is ignored");
         nodes.pass(2_000);
         assert!((0..3).all(|node| (nodes.off(node) - HOUR_MS).abs() <= 5));
         assert!(nodes.is_wrong(2, 0) && !nodes.is_wrong(0, 2));
-        let step = nodes.times[0].as_ref().expect("it runs").newest_step();
+        let step = nodes.times[0].as_ref().expect("the node is running").newest_step();
         let before = Timestamp::from_wall_ms(TRUTH_MS as u64);
         assert!(step.ahead_of(before).abs_diff(HOUR_MS as u64) <= 5, "{step:?}");
         assert_eq!(step.ahead_of(Timestamp::from_wall_ms((TRUTH_MS + 2 * HOUR_MS) as u64)), 0);
@@ -620,8 +615,7 @@ mod tests {
         let later = nodes.off(0);
         assert!((ahead - later - 10_000).abs() < 200, "a tenth slower: {ahead} {later}");
         assert!((0..3).all(|node| !nodes.is_wrong(node, 0)), "the clocks are right, and the log is not");
-        // The log rests and time has passed its newest entry, so it does not hold time back any
-        // more.
+        // The log is idle and the clocks have passed its newest entry, so time can step back.
         nodes.at_ms += 2 * HOUR_MS as u64;
         nodes.pass(10_000);
         assert_eq!(nodes.off(0), 0);
@@ -636,7 +630,7 @@ mod tests {
         assert!((0..2).all(|node| nodes.off(node).abs() <= 5));
         assert!(!nodes.is_wrong(0, 1) && !nodes.is_wrong(1, 0));
         assert!(nodes.times.iter().flatten().all(ClusterTime::is_disputed));
-        // Both nodes start anew, so the earlier clock counts.
+        // Both nodes restart, so the earlier clock is used.
         (0..2).for_each(|node| nodes.start(node));
         nodes.pass(3_000);
         assert!((0..2).all(|node| nodes.off(node).abs() <= 5));
@@ -646,7 +640,7 @@ mod tests {
     fn a_single_node_follows_its_clock_but_not_for_a_moment() {
         let mut nodes = Nodes::new(&[0]);
         nodes.pass(200);
-        assert!(nodes.times[0].as_ref().expect("it runs").is_known());
+        assert!(nodes.times[0].as_ref().expect("the node is running").is_known());
         nodes.off_ms[0] = HOUR_MS;
         nodes.pass(3_000);
         assert_eq!(nodes.off(0), 0);
@@ -670,7 +664,7 @@ mod tests {
     #[test]
     fn what_one_peer_alone_says_of_a_log_is_no_fact() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
-        let time = nodes.times[0].as_mut().expect("it runs");
+        let time = nodes.times[0].as_mut().expect("the node is running");
         for (node, newest) in [(2, 900), (3, 5), (3, 7)] {
             let announce = Announce { clock: Timestamp(newest), ..Announce::default() };
             time.heard(NodeId(node), &announce, Mono(0));

@@ -10,70 +10,69 @@ use std::time::Duration;
 use storage::identity::Identity;
 use storage::log::SegmentSizes;
 
-/// The settings that all cores of a node share.
+/// The settings that all workers of a node share.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Cluster and node of the data folder, and the number of this start.
+    /// The cluster ID and node ID from the data directory, and the incarnation number.
     pub identity: Identity,
-    /// The set that founded the cluster.
+    /// The bootstrap set of the cluster.
     pub founding: BootstrapSet,
-    /// This node, with its present addresses.
+    /// This node, with its current addresses.
     pub member: Member,
-    /// How many cores the node runs in this start, from 1 to `MAX_CORES`.
+    /// The number of workers, from 1 to `MAX_CORES`.
     pub cores: u8,
-    /// The seed for election timeouts and other draws.
+    /// The seed for election timeouts and other random choices.
     pub seed: u64,
-    /// Above so much data, this node refuses writes that grow it. `None` means no limit.
+    /// Above this data size, the node rejects writes that grow the data. `None` means no limit.
     pub memory_limit_bytes: Option<u64>,
-    /// With less free space than this, this node refuses writes that grow the data.
+    /// With less free space than this, this node rejects writes that grow the data.
     pub disk_reserve_bytes: u64,
-    /// If a log batch is under way for longer, the disk counts as stalled.
+    /// The disk counts as stalled if a WAL batch is in flight for longer than this.
     pub stall: Duration,
     /// The time between two ticks of every group.
     pub tick: Duration,
-    /// The ticks of elections and heartbeats.
+    /// Election and heartbeat timeouts, in ticks.
     pub pace: Pace,
     /// The time between two announcements to each peer.
     pub announce_interval: Duration,
-    /// A peer from which nothing arrives for so long counts as silent.
+    /// A peer from which nothing arrives for this long counts as silent.
     pub silence: Duration,
-    /// The set of live nodes must stay the same for so long before the core moves leaderships to
-    /// spread them.
+    /// How long the set of live nodes must be stable before leaders are rebalanced.
     pub settle: Duration,
-    /// Whether linearizable reads may rest on a lease (`docs/internals/consensus.md`, rule 8). The simulator
-    /// and the stories turn it off to see rounds.
+    /// Whether linearizable reads may use a lease (`docs/internals/consensus.md`, rule 8). The
+    /// simulator and the stories turn it off to exercise quorum rounds.
     pub lease: bool,
-    /// A read round without an answer for so long begins again, and its answer counts no more. So
-    /// this must be longer than any round trip with which a leader can be elected.
+    /// A read round without a response is restarted after this long, and a late response is
+    /// ignored. So this must exceed any round trip with which a leader can be elected.
     pub round_patience: Duration,
-    /// If a leader has had a time newer than its shard's last entry for so long, it appends an
-    /// empty entry. It asks for promises about the gc floor at most this often.
+    /// A leader appends an empty entry once it has seen a time newer than its shard's last entry
+    /// for this long. It requests gc floor promises at most this often.
     pub safe_time_interval: Duration,
-    /// Whether this node plans changes of replicas when it leads the directory's group.
+    /// Whether this node plans replica moves when it leads the metadata group.
     pub moves_replicas: bool,
     /// Whether this node reports its limits and shard sizes, and plans moves by such reports. The
     /// simulator's random worlds turn it off: their nodes leave even when memory is full.
     pub reports_usage: bool,
-    /// The replicas of a node that has been silent for so long are replaced, unless the directory
-    /// has a setting for it.
+    /// The replicas of a node that has been silent for this long are replaced, unless a cluster
+    /// setting overrides this.
     pub replace_after: Duration,
     /// How much two monotonic clocks may drift apart, in parts per thousand.
     pub drift_per_mille: u32,
-    /// The sizes of log segments.
+    /// The sizes of WAL segments.
     pub segment_sizes: SegmentSizes,
-    /// A group gets no snapshot for less log than this.
+    /// The minimum log growth for which a group takes a snapshot.
     pub snapshot_min_log_bytes: u64,
     /// Bytes of entries that each group keeps in memory for followers. A follower that needs older
     /// ones gets a snapshot.
     pub tail_bytes: usize,
-    /// If more keys than this fall due together in a shard, each entry removes a part of them.
+    /// If more keys than this expire together in a shard, each entry removes only some of them.
     pub expired_at_once: u32,
-    /// Whether the core keeps applied entries for `Core::take_applied`. The judges of the simulator
-    /// read them.
+    /// Whether the core records applied entries for `Core::take_applied`, which the simulator's
+    /// checkers call.
     pub record_applied: bool,
     /// Whether clients need a password. The core only shows this in its status.
     pub has_password: bool,
-    /// The newest version of the protocol between nodes that this node speaks.
+    /// The newest peer protocol version that this node supports.
     pub speaks: u8,
     /// A bug that is planted to test a checker.
     pub planted: Planted,

@@ -1,11 +1,11 @@
-//! Typed observations of a node, for logs, metrics and traces.
+//! Typed events of a node, for logs, metrics and traces.
 //!
-//! Events carry facts, not sentences: `observe` makes text and numbers of them. The core does not
-//! depend on who reads them.
+//! Events carry data, and `observe` turns them into text and metrics. The core does not depend on
+//! their consumers.
 
 use proto::ids::{GroupId, LogIndex, NodeId, Term};
 
-/// One observation.
+/// One event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A replica of this node became leader.
@@ -22,19 +22,19 @@ pub enum Event {
         /// The term that it led.
         term: Term,
     },
-    /// This node has begun to hand a leadership over.
+    /// This node has started a leadership transfer.
     TransferBegun {
         /// The group.
         group: GroupId,
         /// The next leader.
         to: NodeId,
     },
-    /// Frames of a peer arrive again, or for the first time.
+    /// A peer is reachable again, or for the first time.
     PeerHeard {
         /// The peer.
         node: NodeId,
     },
-    /// No frame of a peer has arrived for too long.
+    /// No frame has arrived from a peer for too long.
     PeerSilent {
         /// The peer.
         node: NodeId,
@@ -49,15 +49,15 @@ pub enum Event {
         /// The other node.
         node: NodeId,
     },
-    /// A majority of a group's replicas agrees on another state than this node's replica has. This
-    /// node has dropped its state and rebuilds it from the others.
+    /// A majority of a group's replicas agrees on a state that differs from the local replica's.
+    /// This node has dropped its state and rebuilds it from the others.
     Quarantined {
         /// The group.
         group: GroupId,
         /// The entry after which the states differed.
         index: LogIndex,
     },
-    /// From now on frames for a node take another way.
+    /// The route to a node has changed.
     Rerouted {
         /// The node.
         node: NodeId,
@@ -69,11 +69,11 @@ pub enum Event {
         /// Its size.
         bytes: u64,
     },
-    /// This node has refused a frame or message of a peer.
+    /// This node has rejected a frame or message of a peer.
     PeerRefused {
         /// The peer.
         node: NodeId,
-        /// The reason, for people.
+        /// The human-readable reason.
         why: String,
     },
     /// The clocks of a majority contradict one node's wall clock, or no longer do.
@@ -93,7 +93,7 @@ pub enum Event {
         /// Whether they are disputed from now on.
         disputed: bool,
     },
-    /// The clocks of a majority were set, and this node's time has followed.
+    /// The clocks of a majority have jumped, and this node's time has followed.
     TimeStepped {
         /// By how much, in milliseconds. Negative if it went back.
         by_ms: i64,
@@ -125,7 +125,7 @@ pub enum Event {
         /// Slots that it already had: unchanged, or kept from an earlier attempt.
         kept_slots: usize,
     },
-    /// The Raft library has panicked in one group. The core makes the replica anew from the durable
+    /// The Raft library has panicked in one group. The core restarts the replica from its durable
     /// state.
     GroupPoisoned {
         /// The group.
@@ -133,21 +133,21 @@ pub enum Event {
         /// The text of the panic.
         why: String,
     },
-    /// This node has started on a folder that was emptied. It rebuilds its replicas from the peers.
+    /// This node has started on an emptied data directory. It rebuilds its replicas from its peers.
     RebuildBegun {
         /// The number of these groups.
         groups: usize,
         /// Those of them without another replica. Their data is lost, and they stay unavailable.
         alone: usize,
     },
-    /// A peer has asked this leader to take its rebuilt replica in.
+    /// A peer has asked this leader to readmit a replica that is being rebuilt.
     RebuildWanted {
         /// The group.
         group: GroupId,
         /// The peer.
         node: NodeId,
     },
-    /// A replica of this node is rebuilt from its peers and takes part again.
+    /// A local replica has been rebuilt from its peers and participates again.
     ReplicaReborn {
         /// The group.
         group: GroupId,
@@ -158,18 +158,18 @@ pub enum Event {
         /// Slots that it had kept from an earlier attempt.
         kept_slots: usize,
     },
-    /// The directory gives this node a new replica. It is filled from the others.
+    /// The cluster metadata assigns this node a new replica, which is built from a snapshot.
     ReplicaWanted {
         /// The group.
         group: GroupId,
     },
-    /// A replica of this node was removed from its group, and is gone.
+    /// A local replica was removed from its group and deleted.
     ReplicaGone {
         /// The group.
         group: GroupId,
     },
-    /// A group has lost a majority of its replicas for good. It goes on with a new one, which this
-    /// node has made from what it had.
+    /// A group has permanently lost its quorum. This node has force-recovered it from its local
+    /// state.
     GroupRefounded {
         /// The group.
         group: GroupId,
@@ -178,36 +178,36 @@ pub enum Event {
         /// How many of the last entries the lost majority may never have committed.
         uncertain: u64,
     },
-    /// This node leads the directory's group and has planned a change of replicas.
+    /// This node leads the metadata group and has planned a replica move.
     MovePlanned {
-        /// What changes, and why, for people.
+        /// A human-readable description of the change and its reason.
         why: String,
     },
     /// This node's data has reached the memory limit, or is below it again.
     MemoryLimit {
-        /// Whether this node refuses writes that grow the data from now on.
+        /// Whether this node rejects writes that grow the data from now on.
         reached: bool,
     },
-    /// Space on the disk has become scarce, or is sufficient again.
+    /// Free disk space has become low, or is sufficient again.
     DiskSpace {
-        /// Whether this node refuses writes that grow the data.
+        /// Whether this node rejects writes that grow the data.
         low: bool,
-        /// Whether nothing but votes goes into the log.
+        /// Whether only votes are written to the WAL.
         out: bool,
-        /// The free space; 0 if a file found none.
+        /// The free space; 0 if a write failed for lack of space.
         free_bytes: u64,
     },
-    /// A file found no space. It was not a log batch, so the node tries again later.
+    /// A write failed for lack of space. It was not a WAL batch, so the node retries later.
     SpaceRanOut {
         /// The file, and the error.
         place: String,
     },
-    /// The log's sync hangs, or has ended after all.
+    /// The WAL's fsync is stalled, or has completed.
     DiskStalled {
-        /// Whether it hangs.
+        /// Whether it is stalled.
         stalled: bool,
     },
-    /// A log batch became durable.
+    /// A WAL batch became durable.
     LogSynced {
         /// Bytes of the batch.
         bytes: u64,

@@ -1,28 +1,28 @@
 //! The contract between the core and its driver.
 //!
-//! 1. Inputs reach the core through `Core::step(now, input)` alone. A step runs to completion and
+//! 1. Inputs reach the core only through `Core::step(now, input)`. A step runs to completion and
 //!    never blocks.
-//! 2. After a batch of inputs the driver calls `Core::drain(now)` and carries out the outputs in
-//!    order. In the drain the core closes the batch: it proposes, makes **one** log batch for all
-//!    groups, and makes one frame for each peer.
-//! 3. The core holds back everything that must be durable first until `DiskDone` arrives. So every
-//!    output may leave as soon as the driver has drained it.
-//! 4. An answer to a command comes only from an applied entry, a proven read, a replica's state
-//!    that is as new as the session asks, or a durable tentative write. Leases, and the promises of
-//!    voters on which they rest, go by `now` of a drain. The driver reads the clock for it after it
-//!    has stepped the batch, and after the drain before has ended. The reason is that a process may
-//!    sleep at any moment, and its sockets may then hold messages that are younger than an earlier
-//!    look at the clock. The core keeps answers that it has read under a lease until the next
-//!    drain, unless it has applied nothing since that look (`core/direct_reads.rs`). While
-//!    `Core::needs_lease_recheck()` is true, the driver drains again at once.
-//! 5. `Core::next_deadline()` is the next moment at which the core needs an `Input::Tick`, whatever
-//!    else happens.
-//! 6. A failed sync is not an error value: the core puts out `Output::Fatal`, and the driver stops
-//!    the process.
-//! 7. A node may have several cores (`siblings`). All inputs about one connection go to the same
-//!    core. That is the first, unless `Core::may_spread_clients()`. Links, disks and `Input::Stop`
-//!    are the first core's alone: the others put out nothing but mail and what is for their
-//!    clients.
+//! 2. After a batch of inputs the driver calls `Core::flush(now)` and executes the outputs in
+//!    order. During the flush the core proposes, seals **one** WAL batch for all groups, and builds
+//!    one frame for each peer.
+//! 3. The core withholds everything that depends on durability until `DiskDone` arrives. So the
+//!    driver may send every output as soon as `flush` returns it.
+//! 4. A reply to a command comes only from an applied entry, a proven read, replica state that is
+//!    as new as the session requires, or a durable tentative write. Leases, and the voters'
+//!    promises on which they depend, use the `now` of a flush. The driver reads the clock for it
+//!    after stepping the batch, and after the previous flush has ended. The reason is that a
+//!    process may be paused at any moment, and its sockets may then hold messages that are newer
+//!    than an earlier clock reading. The core holds replies that were read under a lease until the
+//!    next flush, unless it has applied nothing since that reading (`core/direct_reads.rs`). While
+//!    `Core::needs_lease_recheck()` is true, the driver flushes again immediately.
+//! 5. `Core::next_deadline()` is the next moment at which the core needs an `Input::Tick`,
+//!    regardless of other inputs.
+//! 6. A failed fsync is not recoverable: the core emits `Output::Fatal`, and the driver stops the
+//!    process.
+//! 7. A node may have several workers, each with its own core (`siblings`). All inputs for one
+//!    connection go to the same worker. That is the first, unless `Core::may_spread_clients()`.
+//!    Only the first worker handles links, disks and `Input::Stop`: the others emit only worker
+//!    messages and outputs for their clients.
 
 use bytes::Bytes;
 use metadata::state;
@@ -45,37 +45,37 @@ use crate::siblings::mail::Mail;
 pub enum Input {
     /// Only time has passed.
     Tick,
-    /// A client has sent a data command. The request ids of one connection rise. The core may
-    /// answer in any order; the front restores the order.
+    /// A client has sent a data command. Request IDs increase within a connection. The core may
+    /// reply in any order; the frontend restores the order.
     Request {
         /// The client's connection.
         connection: ConnectionId,
-        /// The core returns it with the answer.
+        /// The core returns it with the reply.
         request: RequestId,
         /// The command, with its level, session and deadline.
         body: Request,
     },
-    /// The client has closed its connection. The core drops its answers, but its writes may still
+    /// The client has closed its connection. The core drops its replies, but its writes may still
     /// take effect.
     ConnectionClosed {
         /// The connection.
         connection: ConnectionId,
     },
-    /// The client need not wait for an element any longer.
+    /// Unblocks a client that waits in a blocking command.
     Unblock {
         /// Its connection.
         connection: ConnectionId,
-        /// Whether it gets an error, and not the answer of a command that found nothing.
+        /// Whether the client gets an error instead of the command's empty reply.
         with_error: bool,
     },
-    /// The client's blocking commands and `WAIT`s must not wait, usually because it has
-    /// disconnected. This covers the requests that the core has so far. All are still answered.
+    /// The client's blocking commands and `WAIT`s must not block, usually because it has
+    /// disconnected. This covers the requests received so far. Each still gets a reply.
     StopWaiting {
         /// The client's connection.
         connection: ConnectionId,
     },
-    /// A whole frame has arrived from an authenticated peer link (`proto::frame`). That peer made
-    /// it or relayed it.
+    /// A complete frame has arrived on an authenticated peer link (`proto::frame`). That peer
+    /// created or relayed it.
     Frame {
         /// The peer at the other end of the link.
         from: NodeId,
@@ -92,10 +92,11 @@ pub enum Input {
         /// The peer.
         node: NodeId,
     },
-    /// A core is in a long step or drain, usually because of a slow command. The driver repeats
-    /// this at least every 100 ms while it lasts. That core itself gets it before its next drain.
+    /// A worker is in a long step or flush, usually because of a slow command. The driver repeats
+    /// this at least every 100 ms while it lasts. The busy worker itself receives it before its
+    /// next flush.
     Busy(Busy),
-    /// Another core of this node has put out this mail.
+    /// Messages from another worker of this node.
     Mail(Mail),
     /// A disk job ended.
     DiskDone {
@@ -104,27 +105,27 @@ pub enum Input {
         /// The bytes that it read, or why it failed.
         result: JobResult,
     },
-    /// The free space on the file system of the data folder, in bytes. The driver reports it now
-    /// and then.
+    /// The free space on the file system of the data directory, in bytes. The driver reports it
+    /// periodically.
     DiskSpace {
         /// The part that this process may still use.
         free_bytes: u64,
     },
-    /// Change the directory: an operator's order, or a newcomer that asks to join. The core sends
-    /// it to the node that leads the directory's group, once. Whoever wants the change looks at
-    /// `Core::directory()` and repeats it until it shows there.
+    /// Changes the cluster metadata, for an operator or a joining node. The core sends the change
+    /// once to the leader of the metadata group. The caller must repeat it until it appears in the
+    /// local metadata.
     Change {
         /// The change.
         change: state::Change,
     },
-    /// A majority of the directory's replicas is lost for good, with these nodes. The directory
-    /// begins anew with this node's copy.
+    /// The metadata group has permanently lost its quorum with these nodes. Force-recovers it from
+    /// this node's copy.
     RecoverMetadata {
         /// The nodes.
         lost: Vec<NodeId>,
     },
-    /// Keep the state of all shards here as of this time, for a backup. The state is released
-    /// unless this input is repeated within `BACKUP_LEASE_MS`.
+    /// Keeps a point-in-time snapshot of all local shards, for a backup. It is released unless this
+    /// input is repeated within `BACKUP_LEASE_MS`.
     Cut {
         /// The time.
         at: Timestamp,
@@ -134,66 +135,66 @@ pub enum Input {
         /// The time.
         at: Timestamp,
     },
-    /// Clients keep copies of what they read, and want to know which keys change; or none does any
-    /// more.
+    /// Starts or stops reporting changed keys, for client-side caching.
     FollowChanges {
-        /// Whether there are any.
+        /// Whether any client tracks keys.
         is_on: bool,
     },
-    /// A reply waits for the changes of a shard (`Core::knows_changes`). Without a replica, the
-    /// node asks for them at once.
+    /// A reply waits for the changes of a shard (`Core::knows_changes`). A node without a replica
+    /// requests them immediately.
     AwaitChanges {
         /// The shard.
         group: GroupId,
         /// The commit timestamp up to which they are needed.
         up_to: Timestamp,
     },
-    /// A client subscribes to messages, or does not any more.
+    /// A client subscribes or unsubscribes.
     Subscribe {
         /// The client's connection.
         connection: ConnectionId,
-        /// To what.
+        /// The channel or pattern.
         subscription: Subscription,
         /// Whether it subscribes.
         is_on: bool,
     },
-    /// Send an administrative message to a member. The first core gets this. It drops the message
-    /// if it has no route there, and a request if the cluster's protocol version is too old for it.
+    /// Sends an administrative message to a member. Only the first worker receives this. It drops
+    /// the message if there is no route, and drops a request if the cluster's protocol version is
+    /// too old for it.
     Admin {
         /// The member.
         to: NodeId,
         /// The message.
         message: AdminMessage,
     },
-    /// Stop in good order: the core hands its leaderships over, finishes the requests that are
-    /// under way, and then puts out `Output::Stopped`.
+    /// Graceful shutdown: the core transfers its leaderships, finishes the requests in flight, and
+    /// then emits `Output::Stopped`.
     Stop,
 }
 
-/// Where a core is busy.
+/// Which worker or peer is busy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Busy {
-    /// At this peer. Only the first core gets this from the driver.
+    /// A peer. Only the first worker receives this from the driver.
     Peer(NodeId),
-    /// At this node. Every core gets this.
+    /// A worker of this node. Every worker receives this.
     Core(CoreId),
 }
 
 /// An output, from the core to the driver.
 #[derive(Debug)]
 pub enum Output {
-    /// Answer a client.
+    /// Reply to a client.
     Answer {
         /// The client's connection.
         connection: ConnectionId,
         /// The request.
         request: RequestId,
-        /// How it ended.
+        /// The result.
         outcome: Outcome,
         /// The level that was met, the state, the session token and the like.
         achieved: Achieved,
     },
-    /// Hand a message to these clients, which have subscribed to it.
+    /// Deliver a Pub/Sub message to these subscribers.
     Push {
         /// Their connections.
         to: Vec<ConnectionId>,
@@ -202,7 +203,7 @@ pub enum Output {
     },
     /// These keys have changed (`Input::FollowChanges`).
     Changed {
-        /// In the order of each shard.
+        /// The changes, in log order within each shard.
         changes: Vec<Change>,
     },
     /// Send a frame to a peer. Drop it if there is no link.
@@ -215,19 +216,19 @@ pub enum Output {
     /// Relay another node's frame. Drop it if there is no link, or if this node's own frames
     /// already keep the link busy.
     Relay {
-        /// The next node on its way.
+        /// The next hop.
         to: NodeId,
         /// Header and payload.
         frame: Bytes,
     },
-    /// Hand mail to another core of this node, behind all earlier mail.
+    /// Deliver messages to another worker of this node, after all earlier ones.
     Mail {
         /// The core.
         to: CoreId,
         /// For `Input::Mail`.
         mail: Mail,
     },
-    /// Run a job and hand its result back as `Input::DiskDone`.
+    /// Run a job and return its result as `Input::DiskDone`.
     Disk(DiskJob),
     /// A member has sent an administrative message. The driver handles it.
     Admin {
@@ -236,29 +237,26 @@ pub enum Output {
         /// The message.
         message: AdminMessage,
     },
-    /// An observation for logs and metrics.
+    /// An event for logs and metrics.
     Event(Event),
-    /// The members or their addresses have changed. `Core::directory()` has the new ones; keep a
-    /// link to each.
+    /// The members or their addresses in the cluster metadata have changed. Keep a link to each.
     MembersChanged,
-    /// After `Input::Stop`: the core leads nothing any more and its log is synced. The process may
-    /// end.
+    /// After `Input::Stop`: the core leads no group and its WAL is durable. The process may exit.
     Stopped,
-    /// The node cannot go on without risking a broken promise. Print the message and end the
-    /// process.
+    /// The node cannot continue without risking its guarantees. Print the message and exit.
     Fatal {
         /// The failure, and what to do.
         message: String,
     },
-    /// End the process and start it again at once, on the same data folder.
+    /// Restart the process immediately, on the same data directory.
     StartAgain {
         /// The reason.
         message: String,
     },
-    /// The data folder has forgotten what the node had promised with it. It must be emptied, and
-    /// the node must start again: then its peers fill it.
+    /// The data directory has lost state that the node had acknowledged. It must be emptied and the
+    /// node restarted, which then rebuilds it from its peers.
     Forgotten {
-        /// What has happened.
+        /// What happened.
         message: String,
     },
 }

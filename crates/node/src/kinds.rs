@@ -1,19 +1,19 @@
-//! Kinds of events and messages, for counting: the macro `kinds!`, and the kinds of messages.
+//! The `kinds!` macro, which classifies values for counting, and the kinds of peer messages.
 //!
-//! A list that people keep by hand falls behind the code. So the macro makes each list from the
-//! `match` that names the kinds, and that `match` has no wildcard. A new variant does not compile
-//! until it has a name. From then on the coverage of `sim` fails a batch of runs that never reaches
-//! it.
+//! A hand-written list falls behind the code. So the macro generates each list from the `match`
+//! that names the kinds, and that `match` has no wildcard. A new variant does not compile until it
+//! has a name. From then on, the simulator's coverage check fails a batch of runs that never
+//! reaches it.
 
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, ReadRequirement, RejectReason, SnapshotStep};
 
-/// Makes an enum of kinds from the patterns for which they stand.
+/// Generates an enum of kinds from the patterns that they match.
 #[macro_export]
 macro_rules! kinds {
     ($(#[$doc:meta])* $kind:ident of $type:ty { $($name:ident $text:literal = $pattern:pat,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        #[allow(missing_docs)] // their names in words are their texts
+        #[allow(missing_docs)] // `text` describes each variant
         pub enum $kind {
             $($name,)*
         }
@@ -29,7 +29,7 @@ macro_rules! kinds {
                 }
             }
 
-            /// Its name in words.
+            /// The name for reports.
             pub fn text(self) -> &'static str {
                 match self {
                     $($kind::$name => $text,)*

@@ -1,12 +1,13 @@
-//! The core of a node: inputs in, outputs out.
+//! The deterministic core of a node.
 //!
-//! [`Core`](core::Core) is one deterministic state machine. A driver hands it inputs with the time,
-//! drains its outputs and carries them out. `server` has the real driver, `sim` the simulated one.
-//! `io` is the contract between them. `core` takes inputs and messages to the other modules, and
-//! lends each of them what it may touch.
+//! [`Core`](core::Core) is a state machine. A driver passes it inputs with the current time, and
+//! executes its outputs. `server` has the real driver and `sim` the simulated one. `io` is the
+//! contract between them. `core` dispatches inputs and messages to the other modules, and passes
+//! each the state that it may use.
 //!
-//! Invariants: there is no clock, thread, socket, file or random source here. The same inputs give
-//! the same outputs, byte for byte. Only `consensus` names the Raft library.
+//! Invariants: this crate has no clock, thread, socket, file or random source. The same inputs give
+//! the same outputs, byte for byte. Only `consensus` uses the Raft library, and no other module
+//! imports from `core`.
 
 mod by_group;
 mod by_id;

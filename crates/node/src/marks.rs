@@ -1,15 +1,15 @@
-//! Marks on rare and important branches of the protocol. Tests read from them which branches a
-//! batch of runs has taken.
+//! Coverage marks on rare and important branches of the protocol. Tests use them to check which
+//! branches a batch of runs has taken.
 //!
 //! A mark only counts that a line was reached. The core never reads the counts, so its behaviour
-//! cannot depend on them. Each thread has its own counts, because a simulated run is one thread.
-//! They exist only with the feature `marks`, which the simulator turns on. Without it `reached` is
-//! empty, so a release binary pays nothing.
+//! cannot depend on them. Counts are thread-local, because a simulated run is one thread. They
+//! exist only with the feature `marks`, which the simulator enables. Without it `reached` is empty,
+//! so a release binary pays nothing.
 //!
-//! A new mark is a line in the list below and a call in its branch. The coverage of `sim` takes the
-//! list from here and fails a batch that never reached one of them. The messages of peers are
-//! counted here too, as the core reads them. Not here: results that are visible from outside
-//! ([`crate::event::Event`]s, answers, verdicts). Coverage counts these itself.
+//! To add a mark, add a line to the list below and a call in its branch. The simulator's coverage
+//! check fails a batch that never reaches a mark in the list. Received peer messages are counted
+//! here too. The coverage check itself counts externally visible results ([`crate::event::Event`]s,
+//! replies, verdicts).
 
 #[cfg(feature = "marks")]
 use crate::kinds::MessageKind;
@@ -48,7 +48,7 @@ marks! {
     ReadByLease: "a read was proven by the lease",
     LeaseEndedMeanwhile: "a lease ended between a read and its answer, and the read waited for a round",
     ReadAwaitsExpiry: "a linearizable read met an expiry that the log had not decided",
-    // replicas that come and go
+    // membership changes
     VotersChange: "a leader began a joint change of voters",
     JointLeft: "a leader left a joint configuration",
     LeavingLeaderHandsOver: "a leader that was to be removed handed over",
@@ -56,7 +56,7 @@ marks! {
     ReplicaGone: "a removed replica was told that it may go",
     LeftBehindResolved: "operations of a shard whose replica had gone were resolved",
     OriginLeft: "an origin left a shard's list by its own word",
-    // transactions over several shards
+    // cross-shard transactions
     TransactionPrepared: "a shard prepared its part of a transaction over several shards",
     TransactionCommitted: "a transaction over several shards was committed",
     TransactionRefused: "a part of a transaction over several shards came too late, or had no room",
@@ -72,7 +72,7 @@ marks! {
     OutcomeAsked: "a participant asked for the outcome of a transaction",
     OutcomeToldAgain: "a participant was told the outcome of a transaction again",
     WatermarkCompleted: "the watermark of an origin that was away was completed",
-    // writes on their way to the leader
+    // forwarded writes
     WriteAtFollower: "a write was forwarded to a replica that did not lead",
     WriteAtNewLeader: "a write was forwarded to a leader that did not serve yet",
     WriteAnsweredFromTable: "a repeated forward was answered from the table",
@@ -97,12 +97,12 @@ marks! {
     LadderIsHeld: "a request could not step down, because somebody had a part of it",
     SessionAwaitsDecision: "a request waited until what its session depends on was decided",
     SessionTooWide: "an answer waited because its session would have had too many dots",
-    // reads below linearizable
+    // sequential reads
     ReadAtFollower: "a linearizable read was sent to a replica that did not serve",
     SequentialReadAwaitsExpiry: "a sequential read waited for an expiry",
     EmptyEntryAtRest: "a shard at rest followed the newest time",
     TimeGrantedInPart: "a reader wanted a time further ahead than a leader may grant",
-    // below sequential
+    // causal and eventual operations
     WeakAwaitsTime: "a weak request waited for the safe time",
     WeakAwaitsOperations: "a weak request waited for operations that others hold",
     UnlistedLacksNothing: "a session depended on an origin that the shard does not list, and lacked nothing",
@@ -158,7 +158,7 @@ pub(crate) fn reached(mark: Mark) {
     let _ = mark;
 }
 
-/// Counts that the core has read this message of a peer.
+/// Counts a message received from a peer.
 #[inline(always)]
 pub(crate) fn heard(message: &Message) {
     #[cfg(feature = "marks")]

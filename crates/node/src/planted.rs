@@ -1,9 +1,9 @@
-//! Bugs that other systems have had, planted on purpose. A checker counts only once it has caught
-//! one.
+//! Planted bugs: faults that other systems have had, injected on purpose. A checker is trusted only
+//! once it has caught one.
 //!
-//! Each is one `if` at the place where the real bug would be, and a line in the list below. Only
-//! the feature `planted` makes them real, and no release binary has it. Without it [`Planted`] is
-//! an empty type and [`Planted::is`] always returns false, so the compiler removes the bugs.
+//! Each is one `if` where the real bug would be, and a line in the list below. They are active only
+//! with the feature `planted`, which no release binary has. Without it [`Planted`] is an empty type
+//! and [`Planted::is`] always returns false, so the compiler removes the bugs.
 
 macro_rules! planted {
     ($($(#[$attribute:meta])* $name:ident,)*) => {
@@ -50,12 +50,11 @@ macro_rules! planted {
 }
 
 planted! {
-    /// A replica sends messages and acknowledgements that must be durable first before the log is
-    /// synced.
+    /// A replica sends messages and acknowledgements before the WAL fsync that they depend on.
     ReplyBeforeSync,
     /// A snapshot does not contain the dedup table.
     DedupNotInSnapshot,
-    /// The state machine applies a client's repeated numbered write again.
+    /// The state machine applies a retried idempotent write again.
     RepeatAppliedAgain,
     /// At its start a replica applies all entries of its log, committed or not. It applies them
     /// once more when they are committed.
@@ -64,33 +63,32 @@ planted! {
     VoteCountedTwice,
     /// A replica does not make its vote durable.
     VoteForgotten,
-    /// A leader answers a read without proof that it still leads.
+    /// A leader serves a read without proof that it is still the leader.
     ReadWithoutRound,
-    /// A leader judges its lease by a look at the clock from before it took the request from its
-    /// socket, and never again.
+    /// A leader checks its lease against a clock reading taken before it received the request, and
+    /// never rechecks it.
     LeaseByAnEarlierClock,
-    /// A leader uses its lease for seconds, while the voters keep quiet for one election timeout
-    /// only.
+    /// A leader uses its lease for seconds, although voters withhold their votes for only one
+    /// election timeout.
     LeaseTooLong,
-    /// The coordinator takes answers to pipelined reads as they come.
+    /// The coordinator accepts replies to pipelined reads in arrival order.
     ReadsOutOfLine,
-    /// A leader answers a read before it has applied the index that the round named.
+    /// A leader serves a read before it has applied the read index.
     ReadBeforeApplied,
-    /// A replica answers a sequential read at once, however much newer the session's time is.
+    /// A replica serves a sequential read immediately, however much newer the session's time is.
     SessionNotAwaited,
     /// A leader proposes a write without merging the time of the writer's session first.
     SessionNotMerged,
-    /// A replica takes its own clock for its safe time. The log never promised that.
+    /// A replica uses its own clock as its safe time, which the log does not guarantee.
     SafeTimeByClock,
-    /// A replica takes a causal write although it lacks some of what the writer's session depends
-    /// on.
+    /// A replica accepts a causal write although it lacks some of the session's dependencies.
     CausalWriteDoesNotWait,
     /// An origin sends a watermark that covers unresolved writes.
     FoldIsNoPrefix,
     /// An origin announces regularly up to where it has sent all its writes. Nothing ties that to
     /// the messages before it, which may be lost.
     CoverageOutsideTheStream,
-    /// An origin answers a tentative write before that is durable.
+    /// An origin acknowledges a tentative write before it is durable.
     OutboxAnsweredBeforeSync,
     /// After a restart the clock does not begin above the node's tentative journal.
     ClockBackOnRestart,
@@ -115,111 +113,111 @@ planted! {
     AbsentIsVersionZero,
     /// A replica removes expired keys by its own clock.
     ExpiryByReplicaClock,
-    /// A node goes by its own wall clock, whatever the clocks of the others show.
+    /// A node uses its own wall clock, regardless of the other nodes' clocks.
     TimeByOwnClock,
-    /// A strong write waits until what its session depends on is resolved, but the leader does not
-    /// put it behind the time of that.
+    /// A strong write waits until its session's dependencies are resolved, but the leader does not
+    /// order it after their time.
     FoldAfterProposal,
-    /// A removal takes a member away although its origin had not seen the write that added it
-    /// again.
+    /// A removal deletes a member although its origin had not seen the write that added it again.
     RemovalTakesUnseen,
-    /// A replica that has lost its state votes and follows at once, as if it had never promised
-    /// anything.
+    /// A replica that has lost its state votes and acknowledges entries immediately, ignoring its
+    /// earlier promises.
     RebuiltVotesAtOnce,
-    /// An origin takes writes of a shard that does not list it.
+    /// An origin accepts writes for a shard that does not list it.
     TakesUnlisted,
-    /// The answer to a tentative write is not as late as the listing of its origin.
+    /// The reply to a tentative write carries a time earlier than the listing of its origin.
     ListingUnseen,
-    /// A replica that is rebuilt says that nothing of its origin is unresolved, whatever it has
-    /// taken.
+    /// A replica that is being rebuilt reports no unresolved writes for its origin, regardless of
+    /// what it has accepted.
     BaseIsNewest,
-    /// A gc floor asks the replicas of the moment, and no origin whose data folder is gone.
+    /// The gc floor considers only current replicas, and no origin whose data directory is gone.
     FloorOfReplicas,
     /// A node completes the watermark of an origin that is away without asking the shards of which
     /// it has no replica.
     FoldOfOwnShards,
-    /// A leader that was removed goes on leading.
+    /// A removed leader keeps leading.
     RemovedLeaderStays,
-    /// A replica does not hear those that its own configuration does not name.
+    /// A replica ignores messages from replicas outside its own configuration.
     StrangersRefused,
     /// Only the leader that began a joint change leaves the joint configuration.
     OnlyBeginnerLeavesJoint,
-    /// A leader changes voters whether or not the new ones answer.
+    /// A leader changes voters whether or not the new ones respond.
     PromotedOnOldWord,
-    /// A replica goes as soon as the directory does not name it, without asking its group.
+    /// A replica is deleted as soon as the cluster metadata omits it, without asking its group.
     DestroyedAtOnce,
-    /// An old copy of the directory makes a replica again that is gone.
+    /// Stale cluster metadata recreates a deleted replica.
     LateCopyMakesReplica,
-    /// What a node holds of a shard is gone with its replica.
+    /// A node drops a shard's tentative writes together with its replica.
     OutboxGoesWithReplica,
     /// A node forgets which numbers it has used, when it drops the replica that knew them.
     NumbersForgotten,
-    /// A watermark is earlier than the decisions of a shard whose replica here is gone.
+    /// A watermark is earlier than the resolutions in a shard whose local replica was deleted.
     FoldWithoutTime,
-    /// An origin leaves a shard's list although its node still holds something.
+    /// An origin leaves a shard's list although its node still holds unresolved writes.
     LeavesWithReplica,
-    /// A late word ends a newer listing of its origin.
+    /// A delayed leave message ends a newer listing of its origin.
     OldWordUnlists,
-    /// A new replica thinks that it lacks nothing that its origins took before.
+    /// A new replica assumes that it has all earlier writes of its origins.
     CoverageInSnapshot,
-    /// A shard forgets the streams of a node that was removed.
+    /// A shard forgets the write channels of a removed node.
     FrontRowDropped,
-    /// A start makes the replicas of the founding, also those that were removed since.
+    /// Startup creates the replicas of the bootstrap set, including those that were removed since.
     GroupsFromFoundingSet,
-    /// A cut for a backup has the first entry that is later.
+    /// A point-in-time snapshot includes the first entry after its time.
     CutTooLate,
-    /// A replica makes a cut when its own clock has come to the time.
+    /// A replica takes a point-in-time snapshot when its own clock reaches the time.
     CutByOwnClock,
-    /// A cluster that begins with a backup keeps the marks of the old one's origins.
+    /// A cluster restored from a backup keeps the marks of the old cluster's origins.
     RestoredMarksStay,
-    /// A group that goes on by force has its last snapshot, without the log behind it.
+    /// A force-recovered group uses its last snapshot without the log entries after it.
     RecoveredWithoutLog,
-    /// A transaction is committed although a shard has refused to prepare its part.
+    /// A transaction is committed although a shard has failed to prepare its part.
     CommittedWithoutAll,
-    /// The shard that decides tells a participant "aborted" without writing that into its log.
+    /// The deciding shard reports "aborted" to a participant without logging that.
     RefusalNotWritten,
     /// A transaction is prepared or committed after its latest time.
     PreparesTooLate,
     /// The shard that decides forgets a commit before all participants have it.
     ForgottenEarly,
-    /// A client whose commit has no answer is told that nothing was applied.
+    /// A client whose commit got no reply receives an error stating that nothing was applied.
     AbsenceToldAsRefusal,
     /// A commit may be earlier than the time at which a part was prepared.
     TimestampOfFirstPart,
-    /// A participant carries its part out at its own time, which may be before the commit.
+    /// A participant applies its part at its own time, which may be before the commit.
     TimestampPerShard,
     /// A leader proposes writes, strong and weak ones, while a part waits for its outcome.
     WriteThroughLock,
-    /// Transactions that hold each other's shards go on waiting.
+    /// Transactions that hold each other's shards keep waiting.
     WaitsInAnyOrder,
-    /// A leader answers linearizable reads while a part waits for its outcome.
+    /// A leader serves linearizable reads while a part waits for its outcome.
     PreparedKeyRead,
     /// The safe time passes a part that waits for its outcome.
     SafeTimeShowsHalf,
     /// The effects of a script meet a key that has expired since it was prepared.
     LockedKeyExpires,
-    /// What is made of a copy does not wait for the tentative writes that its original rests on.
+    /// A write derived from a key in another shard does not wait for the tentative writes that the
+    /// key depends on.
     DotsStayInTheirShard,
     /// Only the client's node compares the versions of what a script has read.
     WatchedByTheFront,
     /// A shard in which a transaction only watches is free again as soon as it has compared.
     WatchedNotLocked,
-    /// A command begins while a transaction before it on its connection is under way.
+    /// A command starts while an earlier transaction on its connection is in flight.
     PipelineOvertakes,
     /// A snapshot lacks prepared parts and commits.
     LocksNotInSnapshot,
-    /// A script over several shards trusts its copies.
+    /// A cross-shard script does not validate its read set.
     LooksOnce,
-    /// A new leader is not told who waits for an element.
+    /// Blocked clients are not registered with a new leader.
     LinesDieWithLeader,
-    /// An element that a transaction or a script brings wakes nobody.
+    /// An element added by a transaction or a script wakes no blocked client.
     WokenByPushesOnly,
     /// A client that waits in two shards pops at both at once.
     TwoPopsAtOnce,
-    /// Records count as durable as soon as the first core has them.
+    /// Records count as durable as soon as the first worker receives them.
     DurableWhenHandedOver,
-    /// The first core makes the node's watermark of its own writes alone.
+    /// The first worker computes the node's watermark from its own writes only.
     WatermarkOfOneCore,
-    /// A core goes on using numbers below one that a sibling has used.
+    /// A worker keeps using numbers below one that a sibling has used.
     NumbersNotLeftOut,
 }

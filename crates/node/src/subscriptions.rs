@@ -1,11 +1,12 @@
-//! The clients of this node that have subscribed to channels and patterns, and the orders for the
-//! clients of all nodes (`proto::subscribers`).
+//! Pub/Sub: this node's subscribers, and requests that are broadcast to the subscribers of all
+//! nodes (`proto::subscribers`).
 //!
-//! A message goes to every node that this one reaches, and each hands it to its own clients. A node
-//! carries out the orders of one sender in their order, each once. So a subscriber hears a
-//! publisher's messages in their order, each at most once.
+//! A message is sent to every reachable node, which delivers it to its own clients. A node executes
+//! one sender's requests in order, each once. So a subscriber receives a publisher's messages in
+//! order, each at most once.
 //!
-//! An order is answered when all those nodes have answered, or after `PATIENCE` with what has come.
+//! A broadcast completes when all those nodes have replied, or after `REPLY_TIMEOUT` with the
+//! replies received so far.
 
 use crate::io::Output;
 use crate::resources::outbox::Outbox;
@@ -20,16 +21,16 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A node that has not answered in so long is left out.
+/// A node that has not replied within this time is left out.
 const PATIENCE: Duration = Duration::from_millis(300);
 
-/// A client, with the core that has it. The first core knows the subscribers of all cores, and the
-/// others their own.
+/// A client and its worker. The first worker tracks the subscribers of all workers, the others only
+/// their own.
 type Client = (CoreId, ConnectionId);
-/// A request of a client.
+/// The client request that started a broadcast.
 pub(crate) type Asker = (CoreId, ConnectionId, RequestId);
 
-/// An order that was sent to other nodes.
+/// A broadcast that waits for replies.
 #[derive(Debug)]
 struct Sent {
     order: ToSubscribers,
@@ -39,7 +40,7 @@ struct Sent {
     until: Mono,
 }
 
-/// See the module's description.
+/// The subscribers of this node, and its broadcasts in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     subscribers: BTreeMap<Subscription, BTreeSet<Client>>,
@@ -47,12 +48,12 @@ pub(crate) struct Subscriptions {
     patterns: usize,
     orders: BTreeMap<u64, Sent>,
     last: u64,
-    /// The newest order of each node that was carried out here.
+    /// The newest request of each node that was executed here.
     newest: BTreeMap<NodeId, (Incarnation, u64)>,
 }
 
 impl Subscriptions {
-    /// A client subscribes, or does not any more.
+    /// Subscribes or unsubscribes a client.
     pub(crate) fn set(&mut self, connection: Client, subscription: Subscription, is_on: bool) {
         let known = self.subscribers.len();
         let own = self.by_connection.entry(connection).or_default();
@@ -80,12 +81,12 @@ impl Subscriptions {
         (self.subscribers.len() - self.patterns, self.patterns)
     }
 
-    /// All that a client has subscribed to.
+    /// The subscriptions of a client.
     pub(crate) fn of(&self, client: Client) -> BTreeSet<Subscription> {
         self.by_connection.get(&client).cloned().unwrap_or_default()
     }
 
-    /// Carries an order out for the clients of this node.
+    /// Executes a request for the clients of this node.
     fn carry_out(&self, order: &ToSubscribers, outbox: &mut Outbox, out: &mut Vec<Output>) -> Reply {
         match order {
             ToSubscribers::Publish(publication) => Reply::Int(self.hand_out(publication, outbox, out) as i64),
@@ -116,8 +117,9 @@ impl Subscriptions {
         }
     }
 
-    /// Hands a message to the subscribers of this core. A sibling that has some gets it once, and
-    /// looks again: its client may just have left. Returns how many there are in all.
+    /// Delivers a message to this worker's subscribers. A sibling with subscribers receives it once
+    /// and looks them up again, because a client may just have unsubscribed. Returns the total
+    /// number of receivers.
     pub(crate) fn hand_out(
         &self,
         publication: &Publication,
@@ -158,8 +160,8 @@ impl Subscriptions {
         receivers
     }
 
-    /// Sends an order to the clients of this node and of all others. Returns its answer if nobody
-    /// else has to answer.
+    /// Executes a request here and sends it to `others`. Returns the reply if there are no other
+    /// nodes to wait for.
     pub(crate) fn order(
         &mut self,
         order: ToSubscribers,
@@ -183,8 +185,8 @@ impl Subscriptions {
         None
     }
 
-    /// Another node has sent an order. Returns the answer for it; `None` if a later one came
-    /// before.
+    /// Executes another node's request and returns the reply. Returns `None` for a duplicate, or if
+    /// a later request arrived first.
     pub(crate) fn ordered(
         &mut self,
         from: NodeId,
@@ -202,7 +204,8 @@ impl Subscriptions {
         Some(self.carry_out(order, outbox, out))
     }
 
-    /// Another node has answered. Returns who gets the whole answer, if it was the last one.
+    /// Records another node's reply. If it was the last one, returns the requester and the merged
+    /// reply.
     pub(crate) fn told(&mut self, from: NodeId, number: u64, reply: Reply) -> Option<(Asker, Reply)> {
         let sent = self.orders.get_mut(&number)?;
         if sent.missing.remove(&from) {
@@ -211,14 +214,15 @@ impl Subscriptions {
         if sent.missing.is_empty() { self.end(number) } else { None }
     }
 
-    /// This node is busy, and will answer. Orders wait for it, so that their counts are complete.
+    /// Extends the timeout of broadcasts that wait for a busy node, so that their counts are
+    /// complete.
     pub(crate) fn wait_for(&mut self, node: NodeId, now: Mono) {
         for sent in self.orders.values_mut().filter(|sent| sent.missing.contains(&node)) {
             sent.until = now + PATIENCE;
         }
     }
 
-    /// The next order that has waited for long enough.
+    /// Completes the next broadcast that has timed out.
     pub(crate) fn overdue(&mut self, now: Mono) -> Option<(Asker, Reply)> {
         while let Some((number, _)) = self.orders.first_key_value().filter(|(_, sent)| now >= sent.until) {
             let number = *number;
@@ -248,7 +252,7 @@ fn of_channel(channel: &Bytes, is_sharded: bool) -> Subscription {
     }
 }
 
-/// One answer of those of all nodes: the sum of numbers, place by place, or all names, each once.
+/// Merges the replies of all nodes: numbers are summed by position, and names are deduplicated.
 fn gathered(replies: Vec<Reply>) -> Reply {
     let mut replies = replies.into_iter();
     let first = replies.next().unwrap_or(Reply::Int(0));
@@ -272,7 +276,7 @@ fn gathered(replies: Vec<Reply>) -> Reply {
     })
 }
 
-/// The whole answer as the client gets it.
+/// Converts the merged reply to the form that the client expects.
 fn shown(order: &ToSubscribers, all: Reply) -> Reply {
     match (order, all) {
         (ToSubscribers::Count { channels, .. }, Reply::Array(counts)) => {
@@ -363,6 +367,6 @@ mod tests {
                 .is_some()
         };
         assert!(is_taken(1, 4) && !is_taken(1, 4) && !is_taken(1, 3) && is_taken(1, 5));
-        assert!(is_taken(2, 1) && !is_taken(1, 9), "an earlier start");
+        assert!(is_taken(2, 1) && !is_taken(1, 9), "an earlier incarnation is ignored");
     }
 }

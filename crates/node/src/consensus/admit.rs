@@ -1,9 +1,8 @@
-//! The check of peers' messages before the Raft library sees them (`docs/internals/consensus.md`, rule 7).
-//! Each message that is refused here would make the library panic, or make it accept something
-//! false.
+//! Validates peer messages before the Raft library sees them (`docs/internals/consensus.md`, rule
+//! 7). Each message rejected here would make the library panic or accept invalid state.
 //!
-//! Damaged frames never come this far. A message that is refused here comes from a peer that is
-//! broken, hostile, or runs another version.
+//! Corrupt frames are dropped earlier. A message rejected here comes from a peer that is faulty,
+//! hostile, or runs another version.
 
 use super::tail::Tail;
 use super::translate::MAX_CONFIGURATION_CHANGE_BYTES;
@@ -14,15 +13,15 @@ use std::fmt;
 
 /// No group ever reaches this term.
 const TERM_CEILING: u64 = 1 << 62;
-/// The context with which the library marks a vote that the leader has ordered, to hand over.
+/// The context with which the library marks a vote request for a leadership transfer.
 const FORCED: &[u8] = b"CampaignTransfer";
 
-/// The reason for refusing a message. The sender gets no answer; an event has the reason.
+/// Why a message is rejected. The sender gets no reply; an event reports the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Inadmissible {
-    /// It claims to come from this very replica.
+    /// It claims to come from this replica.
     Own,
-    /// The term is zero or absurd.
+    /// The term is zero or implausibly large.
     Term,
     /// Messages of this kind never travel between peers.
     Kind,
@@ -30,7 +29,7 @@ pub enum Inadmissible {
     Entries,
     /// It names a log position that this replica cannot have acknowledged.
     Position,
-    /// It says that this replica has acknowledged entries that it does not have.
+    /// It implies that this replica has acknowledged entries that it does not have.
     Forgotten,
     /// It has a configuration change that is too long.
     ConfigurationChange,
@@ -39,11 +38,11 @@ pub enum Inadmissible {
 impl fmt::Display for Inadmissible {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Inadmissible::Own => "it comes under this replica's own name",
-            Inadmissible::Term => "its term is zero or absurd",
-            Inadmissible::Kind => "messages of that kind never travel between nodes",
-            Inadmissible::Entries => "its entries are not contiguous or their terms go back",
-            Inadmissible::Position => "it names a log position that cannot be",
+            Inadmissible::Own => "the sender uses this replica's own ID",
+            Inadmissible::Term => "its term is zero or too large",
+            Inadmissible::Kind => "this message type is never sent between nodes",
+            Inadmissible::Entries => "its entries are not contiguous or their terms are out of order",
+            Inadmissible::Position => "it refers to an invalid log index",
             Inadmissible::Forgotten => "this replica has acknowledged entries that it does not have",
             Inadmissible::ConfigurationChange => "its configuration change is too long",
         })
@@ -52,9 +51,9 @@ impl fmt::Display for Inadmissible {
 
 /// Whether the library may step this message.
 ///
-/// The sender need not be in this replica's configuration. After a change of members that it has
-/// slept through, a replica must still hear the new ones. Otherwise two replicas that are a
-/// majority may never elect anybody.
+/// The sender need not be in this replica's configuration. A replica that has missed a membership
+/// change must still accept messages from the new members. Otherwise two replicas that form a
+/// majority may never elect a leader.
 pub(super) fn check(
     raft: &RawNode<Tail>,
     from: ReplicaId,
@@ -74,7 +73,7 @@ pub(super) fn check(
         ConsensusKind::ReadIndex | ConsensusKind::ReadIndexResponse | ConsensusKind::TransferLeader => {
             return Err(Inadmissible::Kind);
         }
-        // A leader names no entry here that the receiver has not acknowledged.
+        // The commit index in a heartbeat never exceeds what the receiver has acknowledged.
         ConsensusKind::Heartbeat if message.commit.0 > last => return Err(Inadmissible::Forgotten),
         ConsensusKind::AppendResponse if !message.reject && message.index.0 > last => {
             return Err(Inadmissible::Position);
@@ -104,12 +103,12 @@ fn check_entries(message: &ConsensusMessage) -> Result<(), Inadmissible> {
     Ok(())
 }
 
-/// Whether the message asks for a vote that no leader has ordered.
+/// Whether the message is a vote request outside a leadership transfer.
 pub(super) fn asks_unforced_vote(message: &ConsensusMessage) -> bool {
     asks_vote(message) && message.context != FORCED
 }
 
-/// Whether the message asks for a vote that a leader has ordered.
+/// Whether the message is a vote request for a leadership transfer.
 pub(super) fn forces_vote(message: &ConsensusMessage) -> bool {
     asks_vote(message) && message.context == FORCED
 }

@@ -1,11 +1,11 @@
-//! Which entries a replica keeps in memory, for followers that it has or may have one day.
+//! Compaction of the in-memory log, which a replica keeps for current or future followers.
 //!
-//! Nobody needs an entry that every replica has. The leader names the last such entry in its
-//! heartbeats, in a field that the library leaves unused, and all drop them at their next tick. So
-//! a healthy group holds few entries, and their memory is used again while it is in the processor's
-//! cache.
+//! An entry that every replica has is no longer needed. The leader sends the last such index in its
+//! heartbeats, in a field that the library leaves unused, and all replicas drop those entries at
+//! their next tick. So a healthy group holds few entries, and their memory is reused while it is
+//! still in the CPU cache.
 //!
-//! Safety never rests on this: a follower that lacks a dropped entry gets a snapshot.
+//! Safety never depends on this: a follower that lacks a dropped entry gets a snapshot.
 
 use super::{Replica, View};
 use proto::ids::LogIndex;
@@ -28,8 +28,8 @@ impl Replica {
         raft.into_iter().flat_map(move |raft| raft.store().unapplied(decided))
     }
 
-    /// The lowest log position that an answering follower still needs from memory. `None` if this
-    /// replica does not lead.
+    /// The lowest log index that an active follower still needs from memory. `None` if this replica
+    /// is not the leader.
     pub fn needed_from(&self) -> Option<LogIndex> {
         let raft = self.raft.as_ref().filter(|_| self.last_view.leads)?;
         raft.raft
@@ -51,7 +51,7 @@ impl Replica {
     /// still need them get a snapshot.
     pub fn compact(&mut self, index: LogIndex) {
         let applied = self.last_view.applied;
-        assert!(index <= applied, "compaction to {index} passes what is applied ({applied})");
+        assert!(index <= applied, "compaction to {index} passes the applied index {applied}");
         if let Some(raft) = &mut self.raft {
             raft.mut_store().compact(index);
         }

@@ -1,15 +1,16 @@
-//! When a replica stands for election, so that the first election after a leader's death succeeds.
+//! Election timing, tuned so that the first election after a leader fails succeeds.
 //!
-//! An election that fails costs another timeout. It fails if the candidate asks a voter whose own
-//! timeout is not quite over, if the candidate's log is older than a voter's, or if two candidates
-//! ask each other at the same moment. The rules here meet each case by sending or dropping requests
-//! for pre-votes, which change nobody's term or vote.
+//! A failed election costs another timeout. It fails if the candidate asks a voter whose own
+//! timeout has not quite expired, if the candidate's log is older than a voter's, or if two
+//! candidates ask each other at the same moment. The rules here handle each case by sending or
+//! dropping pre-vote requests, which change no replica's term or vote.
 //!
-//! Invariants: a replica stands only after an election timeout without a message of its leader,
-//! because a lease rests on that (`docs/internals/consensus.md`, rule 8). From its second election on, only
-//! its timeouts count. So a replica that reaches no majority cannot hold up one that does.
+//! Invariants: a replica campaigns only after an election timeout without a message from its
+//! leader, because leases depend on that (`docs/internals/consensus.md`, rule 8). From its second
+//! election on, only its timeouts apply. So a replica that cannot reach a majority cannot delay one
+//! that can.
 //!
-//! Not here: which replica is preferred (`group::leadership`).
+//! `group::leadership` chooses the preferred replica.
 
 use super::{Pace, Replica};
 use crate::marks::{Mark, reached};
@@ -18,16 +19,16 @@ use proto::peer::{ConsensusKind, ConsensusMessage};
 use raft::StateRole;
 use std::cmp::Ordering;
 
-/// A candidate asks again at so many ticks. The ticks of two nodes are up to one apart, and may
-/// drift by another during a timeout.
+/// A candidate repeats its request for this many ticks. The ticks of two nodes are up to one apart,
+/// and may drift by another during a timeout.
 const REPEAT_TICKS: usize = 2;
 
-/// Why a replica stands against a candidate that has asked it for a pre-vote.
+/// Why a replica campaigns against a candidate that has asked it for a pre-vote.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Contest {
     /// This replica's log is newer.
     NewerLog,
-    /// Both stand with equal logs, and this replica has the lower id.
+    /// Both are campaigning with equal logs, and this replica has the lower ID.
     Tie,
 }
 
@@ -37,14 +38,14 @@ impl Replica {
         self.preferred = preferred;
     }
 
-    /// This follower's leader is alive, as a heartbeat would show.
+    /// Restarts a follower's election timeout, as a heartbeat would.
     pub fn restart_election_timeout(&mut self) {
         if self.last_view.leader.0 != 0 && !self.last_view.leads {
             self.guard(|raft| raft.raft.election_elapsed = 0);
         }
     }
 
-    /// The follower on this node is alive, so it counts when the leader checks its quorum.
+    /// Marks the follower on `node` as active for the leader's quorum check.
     pub fn count_as_active(&mut self, node: NodeId) {
         let Some(replica) = self.replica_on(node) else { return };
         self.guard(|raft| {
@@ -88,7 +89,7 @@ impl Replica {
         }
     }
 
-    /// Whether this message is a request that this replica answers by standing itself.
+    /// Whether this replica responds to the message by campaigning itself.
     pub(super) fn contest(&self, from: ReplicaId, message: &ConsensusMessage) -> Option<Contest> {
         if message.kind != ConsensusKind::RequestPreVote || !self.is_first_election() {
             return None;
@@ -106,7 +107,7 @@ impl Replica {
         }
     }
 
-    /// Asks all voters for their pre-votes. The timeout runs on.
+    /// Requests pre-votes from all voters. The election timeout keeps running.
     pub(super) fn stand(&mut self) {
         self.guard(|raft| raft.campaign().is_ok());
     }

@@ -1,7 +1,6 @@
-//! The configuration changes by which one replica goes on without the others.
+//! The configuration changes that reduce a group to one replica in a forced recovery.
 //!
-//! No leader proposes these. They are written into the log of a node at its start, after a majority
-//! of the group was lost for good (`core::members::forced_recovery`).
+//! No leader proposes these. A node writes them to its log at startup, after permanent quorum loss.
 
 use super::Reconfiguration;
 use super::translate::{configuration_change, reconfiguration};
@@ -11,8 +10,8 @@ use proto::peer::{Configuration, ConsensusEntry};
 use protobuf::Message as _;
 use std::collections::BTreeSet;
 
-/// The changes, in order, that leave only `replica` in the group, whatever configuration is in
-/// force after these entries.
+/// The changes, in order, that leave only `replica` in the group, whatever configuration is active
+/// after these entries.
 pub fn alone(replica: ReplicaId, point: &Configuration, entries: &[ConsensusEntry]) -> [Bytes; 3] {
     let changed = entries.iter().filter_map(configuration_change);
     let changed = changed.flat_map(|change| change.changes.into_iter().map(|single| single.node_id));
@@ -21,7 +20,7 @@ pub fn alone(replica: ReplicaId, point: &Configuration, entries: &[ConsensusEntr
         named.into_iter().flatten().copied().chain(changed.map(ReplicaId)).collect();
     let others = others.into_iter().filter(|other| *other != replica).map(Reconfiguration::Remove);
     let steps: Vec<Reconfiguration> = std::iter::once(Reconfiguration::Vote(replica)).chain(others).collect();
-    // If no joint configuration is in force, the first change is void.
+    // The first change has no effect unless the configuration is joint.
     [(&[][..], false), (&steps[..], true), (&[][..], false)].map(|(steps, is_joint)| {
         let change = reconfiguration(steps, is_joint);
         Bytes::from(change.write_to_bytes().expect("writing to memory cannot fail"))

@@ -1,16 +1,16 @@
-//! One replica of one Raft group: the only way to the Raft library.
+//! One replica of a Raft group, and the only interface to the Raft library.
 //!
-//! Raft itself (Ongaro 2014) is `raft` 0.7.0. This folder drives it by the rules of
-//! `docs/internals/consensus.md` and translates between its types and ours. Nothing else in Quartet names the
-//! library, so another one would be one module. [`Replica`] is a small state machine. Its group
-//! steps messages and ticks in, takes [`Work`] out, and reports what is durable and what is
+//! Raft itself (Ongaro 2014) is `raft` 0.7.0. This module drives it by the rules of
+//! `docs/internals/consensus.md` and translates between its types and ours. No other code uses the
+//! library, so replacing it would affect one module. [`Replica`] is a small state machine. Its
+//! group passes in messages and ticks, takes [`Work`] out, and reports what is durable and what is
 //! applied.
 //!
-//! Invariants: work becomes durable in the order of its numbers. While a snapshot is being made
-//! durable, nothing else happens to the replica (rule 1). The library's own random draw never shows
-//! (rule 4). A panic inside the library poisons this replica and nothing else (rule 13).
+//! Invariants: work becomes durable in the order of its numbers. While a snapshot is being
+//! persisted, nothing else happens to the replica (rule 1). The library's own randomness has no
+//! effect (rule 4). A panic inside the library poisons only this replica (rule 13).
 //!
-//! Not here: the meaning of entries, the disk, and the other groups of the node.
+//! This module does not interpret entries, access the disk, or see the node's other groups.
 
 mod admit;
 mod compaction;
@@ -39,8 +39,8 @@ pub use view::View;
 /// The timeouts of a replica, in ticks of the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// Without a message from a leader for so many ticks, a replica stands for election. The actual
-    /// timeout is drawn from one to two times this.
+    /// A replica campaigns after this many ticks without a message from a leader. The actual
+    /// timeout is randomized between one and two times this.
     pub election_timeout_ticks: usize,
     /// Ticks between a leader's heartbeats.
     pub heartbeat_ticks: usize,
@@ -55,7 +55,7 @@ pub struct Birth {
     pub replica: ReplicaId,
     /// The seed of election timeouts.
     pub seed: u64,
-    /// The durable applied state: a snapshot, or the founding of the group.
+    /// The durable applied state: a snapshot, or the group's initial state.
     pub point: SnapshotPoint,
     /// The durable term, vote and commit index.
     pub hard_state: HardState,
@@ -66,15 +66,15 @@ pub struct Birth {
 }
 
 /// The work that one round of the library asks for, in our own types. The group sends the messages
-/// of `now` at once, hands entries and hard state to the log, and applies `committed`. Once the log
+/// of `now` at once, hands entries and hard state to the log, and applies `committed`. Once the WAL
 /// batch is durable, it sends `after_persist` and calls `Replica::persisted(number)`.
 #[derive(Debug, Default)]
 pub struct Work {
     /// The number of this work. Numbers rise.
     pub number: u64,
-    /// Messages that leave while the disk writes. Only a leader has these.
+    /// Messages that are sent in parallel with the disk write. Only a leader has these.
     pub now: Vec<(ReplicaId, ConsensusMessage)>,
-    /// Followers that need a snapshot, which has the applied state of this moment.
+    /// Followers that need a snapshot of the currently applied state.
     pub snapshots: Vec<(ReplicaId, SnapshotPoint)>,
     /// Messages that must wait until this work is durable.
     pub after_persist: Vec<(ReplicaId, ConsensusMessage)>,
@@ -84,8 +84,8 @@ pub struct Work {
     pub hard_state: Option<HardState>,
     /// Entries to apply, in order.
     pub committed: Vec<ConsensusEntry>,
-    /// Reads for which leadership is proven. The leader answers them once it has applied this
-    /// index. The number is the one given to `read_index`.
+    /// Reads for which leadership is proven. The leader serves them once it has applied this index.
+    /// The number is the one given to `read_index`.
     pub reads: Vec<(LogIndex, u64)>,
     /// The library has accepted a snapshot. It must be durable before anything else happens to this
     /// replica.
@@ -93,42 +93,42 @@ pub struct Work {
 }
 
 impl Work {
-    /// Whether this work has records for the log.
+    /// Whether this work has records for the WAL.
     pub fn needs_log(&self) -> bool {
         !self.entries.is_empty() || self.hard_state.is_some() || self.restore.is_some()
     }
 }
 
-/// One step of a change of members.
+/// One step of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reconfiguration {
-    /// This replica follows without a vote.
+    /// Makes this replica a learner.
     Follow(ReplicaId),
-    /// This replica votes.
+    /// Makes this replica a voter.
     Vote(ReplicaId),
-    /// This replica leaves.
+    /// Removes this replica.
     Remove(ReplicaId),
 }
 
-/// The library's state of one replica, with what the library does not keep for us.
+/// The library's state of one replica, and the state that the library does not track.
 pub struct Replica {
     birth: Birth,
     raft: Option<RawNode<Tail>>,
-    /// Elections that this replica has begun since it last had a leader. With this, two replicas do
-    /// not draw alike for ever.
+    /// Elections that this replica has started since it last had a leader. This keeps two replicas
+    /// from drawing the same timeout forever.
     attempts: u64,
-    /// For so many ticks the replica still drops votes that no leader has ordered (rule 8). A
-    /// leader's lease may rest on that. The library keeps from voting only while it has a leader.
-    /// After a start it has none. A late answer of a higher term, to a candidate of an election
-    /// that is over, makes it forget its leader.
+    /// For this many more ticks the replica drops vote requests, except for a leadership transfer
+    /// (rule 8). A leader's lease may depend on that. The library withholds votes only while it has
+    /// a leader. It has none after a restart, and it forgets its leader when a late response with a
+    /// higher term arrives for an election that is over.
     deaf_ticks: usize,
     /// Whether this replica is the group's preferred leader. If so, it draws short timeouts.
     preferred: bool,
     frozen: Option<raft::Ready>,
     transferring: Option<ReplicaId>,
     poisoned: Option<String>,
-    /// Whether this leader has a newer commit index than its followers, and no message on its way
-    /// carries that.
+    /// Whether this leader has a newer commit index than its followers, and no message in flight
+    /// carries it.
     untold: bool,
     /// Every replica has the committed entries up to here (`compaction`).
     all_have: LogIndex,
@@ -171,7 +171,7 @@ impl Replica {
             read_only_option: ReadOnlyOption::Safe,
             batch_append: true,
             // Rule 6: if no append carries a new commit index, the core decides when the followers
-            // get it (`tell_decided`).
+            // get it (`broadcast_commit`).
             skip_bcast_commit: true,
             max_uncommitted_size: proto::limits::MAX_UNCOMMITTED_BYTES_PER_GROUP as u64,
             max_committed_size_per_ready: 4 * 1024 * 1024,
@@ -184,7 +184,7 @@ impl Replica {
         self.refresh_view();
     }
 
-    /// This replica's id.
+    /// This replica's ID.
     pub fn id(&self) -> ReplicaId {
         self.birth.replica
     }
@@ -194,12 +194,12 @@ impl Replica {
         self.last_view
     }
 
-    /// The configuration that is in force.
+    /// The current configuration.
     pub fn configuration(&self) -> Configuration {
         self.raft.as_ref().map(|raft| raft.store().point().configuration.clone()).unwrap_or_default()
     }
 
-    /// Whether the configuration in force is exactly this one.
+    /// Whether the current configuration is exactly this one.
     pub fn has(&self, seats: &ReplicaSet) -> bool {
         let in_force = self.raft.as_ref().map(|raft| &raft.store().point().configuration);
         in_force.is_some_and(|in_force| {
@@ -209,17 +209,17 @@ impl Replica {
         })
     }
 
-    /// Whether the configuration in force names this replica.
+    /// Whether the current configuration includes this replica.
     pub fn is_named(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| raft.store().point().configuration.has(self.id()))
     }
 
-    /// The replica on this node, by the configuration that is in force.
+    /// The replica on `node` in the current configuration.
     pub fn replica_on(&self, node: NodeId) -> Option<ReplicaId> {
         self.raft.as_ref()?.store().point().configuration.replica_on(node)
     }
 
-    /// Why the replica can do nothing more until it is made anew. `None` while it is sound.
+    /// The panic message, if the replica is unusable until it is restarted.
     pub fn poisoned(&self) -> Option<&str> {
         self.poisoned.as_deref()
     }
@@ -230,8 +230,8 @@ impl Replica {
         self.frozen.is_some()
     }
 
-    /// One tick. A frozen replica has none (rule 1). The core drops ticks that a stall has delayed,
-    /// and never makes them up (rule 8).
+    /// Advances one tick, unless the replica is frozen (rule 1). The core drops ticks that a stall
+    /// has delayed, and never catches up on them (rule 8).
     pub fn tick(&mut self) {
         if self.frozen() {
             return;
@@ -268,15 +268,15 @@ impl Replica {
             let follows = raft.state == StateRole::Follower && raft.leader_id != INVALID_ID;
             follows.then(|| raft.election_timeout().saturating_sub(raft.election_elapsed))
         };
-        // If its leader orders a replica to stand for election, the replica forgets the leader too,
-        // but is no follower then. That leader has no lease any more.
+        // In a leadership transfer the target also forgets its leader, but it is then no longer a
+        // follower, and that leader has given up its lease.
         let is_lost = |raft: &RawNode<Tail>| {
             raft.raft.state == StateRole::Follower && raft.raft.leader_id == INVALID_ID
         };
         let message = translate::message_in(from, self.birth.replica, message);
         let forgotten = self.guard(|raft| {
             let before = promised(raft);
-            // The library refuses stale messages. A refused message counts as lost.
+            // The library rejects stale messages. They count as lost.
             let _ = raft.step(message);
             before.filter(|ticks| *ticks > 0 && !is_forced && is_lost(raft))
         });
@@ -284,16 +284,16 @@ impl Replica {
             reached(Mark::LeaderForgotten);
             self.deaf_ticks = self.deaf_ticks.max(ticks);
         }
-        // The library has refused the request first, because its refusal carries the commit index.
+        // The library rejects the request first, because the rejection carries the commit index.
         if contest == Some(Contest::NewerLog) {
             self.stand();
         }
         Ok(())
     }
 
-    /// Offers the library a snapshot of `point` that is complete and durable here, in the name of
-    /// the leader of `term`. Either the library accepts it, and the next work has `restore`, or it
-    /// no longer needs a snapshot.
+    /// Offers the library a snapshot at `point` that is complete and durable here, on behalf of the
+    /// leader of `term`. Either the library accepts it, and the next work has `restore`, or it no
+    /// longer needs a snapshot.
     pub fn offer_snapshot(&mut self, from: ReplicaId, term: Term, point: &SnapshotPoint) {
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgSnapshot);
@@ -328,7 +328,7 @@ impl Replica {
         self.untold && self.last_view.leads
     }
 
-    /// Sends the followers the commit index. The core calls this when no proposal is on its way
+    /// Sends the commit index to the followers. The core calls this when no proposal is in flight
     /// that would carry it.
     pub fn tell_decided(&mut self) {
         if self.untold() && self.frozen.is_none() {
@@ -338,10 +338,10 @@ impl Replica {
         self.untold = false;
     }
 
-    /// Proposes a change of members. Without steps, it leaves a joint configuration.
+    /// Proposes a membership change. Without steps, it leaves a joint configuration.
     ///
-    /// The library turns a change that comes at the wrong moment into an empty entry. So nothing
-    /// follows from this call: the configuration in force shows what has become of it.
+    /// The library turns a badly timed change into an empty entry. So this call guarantees nothing:
+    /// check the current configuration for the result.
     pub fn reconfigure(&mut self, steps: &[Reconfiguration], is_joint: bool) {
         if self.last_view.serves && self.frozen.is_none() {
             let change = translate::reconfiguration(steps, is_joint);
@@ -349,13 +349,13 @@ impl Replica {
         }
     }
 
-    /// Whether a change of members may be under way that is not applied yet.
+    /// Whether a proposed membership change may still be unapplied.
     pub fn is_reconfiguring(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| raft.raft.has_pending_conf())
     }
 
-    /// Ends this replica's leadership. A leader that was removed would otherwise keep the others
-    /// quiet for ever, and propose nothing.
+    /// Ends this replica's leadership. A removed leader would otherwise suppress elections forever
+    /// while proposing nothing.
     pub fn step_down(&mut self) {
         if self.last_view.leads && self.frozen.is_none() {
             let term = self.last_view.term.0;
@@ -382,7 +382,7 @@ impl Replica {
         }
     }
 
-    /// Begins to hand leadership to `to`. The library gives up after an election timeout.
+    /// Starts a leadership transfer to `to`. The library aborts it after an election timeout.
     pub fn transfer(&mut self, to: ReplicaId) {
         if self.last_view.leads && self.transferring.is_none() && self.frozen.is_none() {
             self.transferring = Some(to);
@@ -395,8 +395,8 @@ impl Replica {
         Term(self.raft.as_ref().map_or(0, |raft| raft.raft.raft_log.last_term()))
     }
 
-    /// Up to where a follower's log agrees with this leader's, as far as is known. `None` if this
-    /// replica does not lead, or if the follower does not answer.
+    /// The last index at which a follower's log is known to match the leader's. `None` if this
+    /// replica is not the leader, or if the follower is not responding.
     pub fn matched(&self, replica: ReplicaId) -> Option<LogIndex> {
         let raft = self.raft.as_ref().filter(|_| self.last_view.leads)?;
         let progress = raft.raft.prs().get(replica.0)?;
@@ -493,8 +493,8 @@ impl Replica {
         Some(work)
     }
 
-    /// All work up to `number` is durable. If the last of it restored a snapshot, the replica is no
-    /// longer frozen and stands at its point.
+    /// Reports that all work up to `number` is durable. If the last of it restored a snapshot, the
+    /// replica is unfrozen and continues from the snapshot's index.
     pub fn persisted(&mut self, number: u64) {
         let thaw = self.frozen.as_ref().is_some_and(|ready| ready.number() <= number);
         if thaw {
@@ -507,8 +507,9 @@ impl Replica {
             });
         } else {
             self.guard(|raft| {
-                // Others may have decided a change that removes this leader, before the change was
-                // durable here. The library looks for the leader among the replicas and panics.
+                // The other replicas may have committed a change that removes this leader before it
+                // was durable here. The library would then panic when it looks up the leader's
+                // progress.
                 let me = raft.raft.id;
                 if raft.raft.state == StateRole::Leader && raft.raft.prs().get(me).is_none() {
                     reached(Mark::RemovedLeaderStops);
@@ -540,9 +541,9 @@ impl Replica {
         self.configuration()
     }
 
-    /// Makes a poisoned replica anew from the durable state: `hard_state` and the entries up to
-    /// `durable_last`. Everything that was handed to the log before must be durable by now.
-    /// `applied` and `term` are those of the state machine.
+    /// Restarts a poisoned replica from its durable state: `hard_state` and the entries up to
+    /// `durable_last`. Everything queued for the WAL must be durable by now. `applied` and `term`
+    /// are those of the state machine.
     pub fn rebuild(&mut self, hard_state: HardState, durable_last: LogIndex, applied: LogIndex, term: Term) {
         let Some(raft) = self.raft.take() else { return };
         let mut tail = raft.store().clone();
@@ -555,8 +556,7 @@ impl Replica {
         self.start(tail, applied.0);
     }
 
-    /// Runs `body` on the library. A panic in it poisons this replica and goes no further (rule
-    /// 13).
+    /// Runs `body` on the library. A panic is caught and poisons this replica (rule 13).
     fn guard<R>(&mut self, body: impl FnOnce(&mut RawNode<Tail>) -> R) -> Option<R> {
         if self.poisoned.is_some() {
             return None;
@@ -572,7 +572,7 @@ impl Replica {
                     .downcast_ref::<String>()
                     .cloned()
                     .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-                self.poisoned = Some(text.unwrap_or_else(|| "a panic without words".to_owned()));
+                self.poisoned = Some(text.unwrap_or_else(|| "panic without a message".to_owned()));
                 self.last_view.leads = false;
                 self.last_view.serves = false;
                 None
@@ -589,7 +589,7 @@ impl Replica {
     }
 }
 
-/// The state that every founder computes alike for a new group: index 1, term 1, no entries.
+/// The state of a new group, identical on every initial member: index 1, term 1, no entries.
 pub fn founding_point(voters: Vec<ReplicaId>) -> SnapshotPoint {
     SnapshotPoint {
         index: LogIndex(1),

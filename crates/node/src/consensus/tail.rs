@@ -1,9 +1,9 @@
-//! The part of a group's log that is in memory. The library reads it through `Storage`, and that
-//! cannot fail (`docs/internals/consensus.md`, rule 12).
+//! The in-memory part of a group's log. The library reads it through `Storage`, which cannot fail
+//! (`docs/internals/consensus.md`, rule 12).
 //!
-//! It has the entries above a compaction point. The library can read them at once; they become
-//! durable with the next log batch, which is written elsewhere. If the library asks for a snapshot,
-//! it gets only the point of the present applied state. `group::snapshot_transfer` sends the
+//! It holds the entries above a compaction point. The library can read them immediately; they
+//! become durable with the next WAL batch, which is written elsewhere. When the library requests a
+//! snapshot, it gets only the metadata of the applied state. `group::snapshot_transfer` sends the
 //! content.
 
 use super::{Birth, translate};
@@ -30,7 +30,7 @@ pub(super) struct Tail {
 
 /// The memory that an entry takes beside its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
-/// After a burst, room for so many entries stays.
+/// The capacity that is retained after a burst, in entries.
 const KEPT_ROOM_ENTRIES: usize = 128;
 
 fn weight(entry: &Entry) -> usize {
@@ -38,7 +38,7 @@ fn weight(entry: &Entry) -> usize {
 }
 
 impl Tail {
-    /// Takes the entries out of `birth`, which the replica keeps for ever.
+    /// Moves the entries out of `initial`, which the replica keeps for its lifetime.
     pub(super) fn new(birth: &mut Birth) -> Tail {
         let mut tail = Tail {
             hard_state: RaftHardState::default(),
@@ -136,7 +136,7 @@ impl Tail {
         }
     }
 
-    /// Drops the entries that are not durable, to make a replica anew.
+    /// Drops the entries that are not durable, before a replica is restarted.
     pub(super) fn keep_durable(&mut self, hard_state: HardState, durable_last: LogIndex) {
         while self.last() > durable_last.0.max(self.applied.index.0) {
             let Some(dropped) = self.entries.pop_back() else { break };
@@ -164,7 +164,7 @@ impl Storage for Tail {
         if low <= self.compacted.0 {
             return Err(Error::Store(StorageError::Compacted));
         }
-        assert!(high <= self.last() + 1, "entries up to {high} wanted, the log ends at {}", self.last());
+        assert!(high <= self.last() + 1, "entries up to {high} were requested, but the log ends at {}", self.last());
         let max_bytes = max_size.into().unwrap_or(u64::MAX);
         let skip = usize::try_from(low - self.compacted.0 - 1).expect("within memory");
         let take = usize::try_from(high.saturating_sub(low)).expect("within memory");

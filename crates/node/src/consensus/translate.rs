@@ -1,7 +1,7 @@
-//! The translation between the library's types and ours, in both directions. It decides nothing.
+//! Conversions between the Raft library's types and ours.
 //!
-//! The library's generated types are never parsed from bytes (`docs/internals/consensus.md`, rule 15). The
-//! one exception is a committed configuration change of at most 4 KiB.
+//! The library's generated types are never parsed from bytes (`docs/internals/consensus.md`, rule
+//! 15). The one exception is a committed configuration change of at most 4 KiB.
 
 use super::Reconfiguration;
 use bytes::Bytes;
@@ -51,17 +51,17 @@ pub(super) fn entry_out(entry: ConsensusEntry) -> Entry {
     }
 }
 
-/// Whether the entries of an append do not follow the index that it names. With `batch_append` the
-/// library adds new entries to a message that still waits. That message may be an empty append, and
-/// the follower's position may have changed since, after a report that it is unreachable or after a
-/// refusal. Then the two do not belong together. The follower would have to refuse the message
-/// (`admit`), so it never leaves.
+/// Whether the entries of an append do not follow its `index`. With `batch_append` the library adds
+/// new entries to a message that is still queued. That message may be an empty append, and the
+/// follower's position may have changed since, after a rejection or a report that it is
+/// unreachable. The follower would reject such a message (`admit`), so it is never sent.
 pub(super) fn has_gap(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgAppend
         && message.entries.first().is_some_and(|first| first.index != message.index + 1)
 }
 
-/// Sorts the library's messages into ordinary ones and snapshots. Drops kinds that never travel.
+/// Separates the library's messages into ordinary ones and snapshots. Drops types that are never
+/// sent between nodes.
 pub(super) fn message_out(
     mut message: Message,
     messages: &mut Vec<(ReplicaId, ConsensusMessage)>,
@@ -187,7 +187,7 @@ pub(super) fn snapshot_out(point: &SnapshotPoint) -> Snapshot {
     snapshot
 }
 
-/// The number of a read round, and the index at which its reads may be answered.
+/// The number of a read round, and its read index.
 pub(super) fn read_state(state: ReadState) -> Option<(LogIndex, u64)> {
     let number = state.request_ctx.try_into().ok().map(u64::from_le_bytes)?;
     Some((LogIndex(state.index), number))
@@ -215,8 +215,8 @@ pub(super) fn reconfiguration(steps: &[Reconfiguration], is_joint: bool) -> Conf
     change
 }
 
-/// A committed configuration change. `None` if its bytes are not valid, which every replica finds
-/// alike. Only the second kind is ever proposed here.
+/// Decodes a committed configuration change. Returns `None` if the bytes are invalid, which is the
+/// same on every replica. Only `ConfChangeV2` is ever proposed.
 pub(super) fn configuration_change(entry: &ConsensusEntry) -> Option<ConfChangeV2> {
     if entry.kind != EntryKind::ConfigurationChangeV2 || entry.data.len() > MAX_CONFIGURATION_CHANGE_BYTES {
         return None;

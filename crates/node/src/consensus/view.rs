@@ -1,24 +1,23 @@
-//! The state of a replica that the rest of the node sees without asking the library.
-//!
-//! Not here: what the node makes of it.
+//! A cached summary of a replica's Raft state, so that the rest of the node need not call the
+//! library.
 
 use super::tail::Tail;
 use proto::ids::{LogIndex, ReplicaId, Term};
 use raft::{INVALID_ID, Raft, StateRole};
 
-/// The state of a replica that the rest of the node sees without asking the library.
+/// A summary of a replica's Raft state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct View {
     /// The current term.
     pub term: Term,
     /// Whether this replica leads in that term.
     pub leads: bool,
-    /// Whether this leader takes proposals and reads. It does once it has applied an entry of its
-    /// own term, unless it is handing over.
+    /// Whether this leader accepts proposals and reads. It does once it has applied an entry of its
+    /// own term, unless it is transferring leadership.
     pub serves: bool,
-    /// The leader, as this replica has it. 0 if it has none.
+    /// The leader known to this replica; 0 if there is none.
     pub leader: ReplicaId,
-    /// The last entry that is committed, as far as is known here.
+    /// The commit index known to this replica.
     pub decided: LogIndex,
     /// The last applied entry.
     pub applied: LogIndex,
@@ -30,8 +29,8 @@ impl View {
     /// The view of the library's state at this moment.
     pub(super) fn of(raft: &Raft<Tail>) -> View {
         let leads = raft.state == StateRole::Leader;
-        // The library forgets a silent leader when it stands for election. A replica without a vote
-        // never does, and would name a dead leader for ever.
+        // The library forgets a silent leader when it campaigns. A learner never campaigns, and
+        // would report a dead leader forever.
         let is_forgotten = !raft.promotable() && !leads && raft.pass_election_timeout();
         View {
             term: Term(raft.term),
@@ -83,13 +82,13 @@ mod tests {
             entries: Vec::new(),
         };
         for _ in 0..30 {
-            replica.step(leader, beat.clone()).expect("a heartbeat is let in");
+            replica.step(leader, beat.clone()).expect("a heartbeat is accepted");
             replica.tick();
             assert_eq!(replica.view().leader, leader);
         }
         (0..20).for_each(|_| replica.tick());
         assert_eq!(replica.view().leader, ReplicaId(0));
-        replica.step(leader, beat).expect("a heartbeat is let in");
+        replica.step(leader, beat).expect("a heartbeat is accepted");
         assert_eq!(replica.view().leader, leader);
     }
 }

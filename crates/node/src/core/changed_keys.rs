@@ -17,12 +17,11 @@ use std::time::Duration;
 
 /// How often this node asks for the changes of a shard that it does not replicate.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// A replica forgets the changes about which nobody has asked for so long.
+/// A replica drops its change history after this long without a request for it.
 const REMEMBERED_FOR: Duration = Duration::from_secs(5);
 
 impl Core {
-    /// A client of this core or of a sibling wants to know which keys change, or none does there
-    /// any more.
+    /// Starts or stops reporting changed keys to the clients of a worker.
     pub(super) fn follow_changes(&mut self, core: CoreId, is_on: bool) {
         if core == self.layout.me {
             self.coordinator.reports_commits = is_on;
@@ -40,13 +39,13 @@ impl Core {
         }
     }
 
-    /// A sibling begins to tell what changes in its shards.
+    /// Records that a sibling reports all changes to its shards after these times.
     pub(super) fn followed_at_sibling(&mut self, times: Vec<(GroupId, Timestamp)>) {
         self.changed.reported(times.iter().copied());
         self.changed.at_siblings.extend(times.into_iter().map(|(id, since)| (id, (since, VecDeque::new()))));
     }
 
-    /// It tells some.
+    /// Handles changes reported by a sibling.
     pub(super) fn changed_at_sibling(&mut self, news: Vec<(GroupId, Change)>) {
         self.hand_changes_out(&news);
         for (id, change) in news {
@@ -64,8 +63,8 @@ impl Core {
         self.out.push(Output::Changed { changes: news.iter().map(|(_, change)| change.clone()).collect() });
     }
 
-    /// Whether a key may have changed after this time, as far as this node knows. Changes that it
-    /// does not know yet come with `Output::Changed`.
+    /// Whether a key may have changed after this time, based on the changes received so far. Later
+    /// ones arrive as `Output::Changed`.
     pub fn has_changed_since(&self, key: &[u8], since: Timestamp) -> bool {
         let id = self.routing.shard_of(slot_of(key)).group();
         match self.groups.get(&id).and_then(|group| group.machine.as_shard()) {
@@ -87,7 +86,8 @@ impl Core {
         self.changed.reported_up_to.get(&id).is_some_and(|reported| *reported >= up_to)
     }
 
-    /// A reply waits for the changes of a shard. A replica on this node gets them anyway.
+    /// Requests the changes of a shard for a waiting reply. A local replica gets them without a
+    /// request.
     pub(super) fn await_changes(&mut self, id: GroupId, up_to: Timestamp) {
         if !self.layout.has(id) {
             return self.pass_on(self.layout.core_of(id), Input::AwaitChanges { group: id, up_to });
@@ -101,7 +101,7 @@ impl Core {
         }
     }
 
-    /// The state of a replica here was replaced.
+    /// Invalidates all keys of a local replica whose state was replaced.
     pub(super) fn state_replaced(&mut self, id: GroupId) {
         let last = self.groups.get(&id).map(|group| group.machine.last());
         if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
@@ -110,7 +110,7 @@ impl Core {
         }
     }
 
-    /// Hands the changes out that are new.
+    /// Reports the new changes.
     pub(super) fn tell_changes(&mut self) {
         if self.changed.news_up_to.is_empty() {
             return;
@@ -131,7 +131,8 @@ impl Core {
         }
     }
 
-    /// Asks about shards elsewhere, and has leaders remove what has expired. Called once a tick.
+    /// Polls remote shards for changes, and asks leaders to remove expired keys. Called once per
+    /// tick.
     pub(super) fn look_at_changes(&mut self) {
         let now = self.now.mono;
         self.changed.remembered.retain(|_, remembered| now - remembered.asked < REMEMBERED_FOR);
@@ -165,7 +166,7 @@ impl Core {
                 self.outbox.send(*node, Message::ChangedKeys { group: id, step });
             }
         }
-        // Where a replica has come here, changes may have been missed on the way.
+        // Changes may have been missed while a replica moved to this node.
         let arrived: Vec<GroupId> =
             self.changed.elsewhere.keys().copied().filter(|id| self.groups.contains_key(id)).collect();
         for id in arrived {
@@ -174,7 +175,7 @@ impl Core {
         }
     }
 
-    /// A node asks for the changes of a shard here, or answers this one.
+    /// Handles a peer's request for a local shard's changes, or its reply.
     pub(super) fn changed_keys_step(&mut self, from: NodeId, id: GroupId, step: ChangedKeysStep) {
         match step {
             ChangedKeysStep::Wanted { after } => {

@@ -1,7 +1,7 @@
-//! The contexts: what the core lends each of its parts for one call.
+//! Builds the contexts that the core passes to its components for one call.
 //!
-//! No part sees the core itself. Its context lists what it may touch, and is defined beside the
-//! part (`GroupContext` in `group`, for example). This file puts the contexts together.
+//! No component sees the core itself. Its context lists the state that it may use, and is defined
+//! next to the component (`GroupContext` in `group`, for example).
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::transactions::optimistic::ProgramContext;
@@ -62,8 +62,8 @@ impl Core {
         body(&mut self.coordinator, &mut ctx)
     }
 
-    /// Runs `body` on the tentative writes with their context. Afterwards the coordinator gets the
-    /// watermarks that they have learnt.
+    /// Runs `body` on the tentative writes with their context, then passes new watermarks to the
+    /// coordinator.
     pub(super) fn with_tentative<R>(
         &mut self,
         body: impl FnOnce(&mut Tentative, &mut TentativeContext<'_>) -> R,
@@ -111,7 +111,7 @@ impl Core {
         body(&mut self.rebuilding, &mut ctx)
     }
 
-    /// Runs `body` on the hashes of states with their context.
+    /// Runs `body` on the state digests with their context.
     pub(super) fn with_digests<R>(
         &mut self,
         body: impl FnOnce(&mut Digests, &mut DigestContext<'_>) -> R,
@@ -126,7 +126,7 @@ impl Core {
         body(&mut self.digests, &mut ctx)
     }
 
-    /// Runs `body` on the judgement of the disk with its context.
+    /// Runs `body` on the disk health with its context.
     pub(super) fn with_disk_health<R>(
         &mut self,
         body: impl FnOnce(&mut DiskHealth, &mut DiskContext<'_>) -> R,

@@ -1,12 +1,13 @@
-//! The short way of a read that this node can answer at once, from its own replica
+//! The fast path for reads that a local replica can serve immediately
 //! (`docs/internals/decisions/0060`).
 //!
-//! Requests wait from their step until the drain, in their order. Its look at the clock is later
-//! than their arrival, and nothing is applied before they are read. So if a lease holds at that
-//! look, the answers are true at that moment, however long the process sleeps afterwards.
+//! Requests are queued in order from their step until the flush. The flush reads the clock after
+//! their arrival, and nothing is applied before they are served. So if a lease holds at that
+//! reading, the replies are correct at that moment, however long the process is paused afterwards.
 //!
-//! Invariant: a read takes this way only if the long one would not make it wait. Any doubt sends it
-//! there: dots, tentative writes of its keys, an expiry, a prepared part, a large answer.
+//! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
+//! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a prepared
+//! transaction, a large reply.
 
 use crate::core::Core;
 use crate::group::reading::SMALL_EFFORT;
@@ -23,7 +24,7 @@ use proto::ops::Read;
 use proto::outcome::{Achieved, Certificate, Outcome};
 
 impl Core {
-    /// A client's request has arrived.
+    /// Handles a client's request.
     pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
         if self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
             self.take_long_way(connection, request, body);
@@ -32,15 +33,16 @@ impl Core {
         }
     }
 
-    /// Hands the requests that have arrived to the coordinator, before another input about a
-    /// connection.
+    /// Passes the queued requests to the coordinator, before another input about a connection is
+    /// handled.
     pub(super) fn pass_on_arrived(&mut self) {
         for (connection, request, body) in std::mem::take(&mut self.arrived) {
             self.take_long_way(connection, request, body);
         }
     }
 
-    /// The same at the beginning of a drain, without those that can be answered now.
+    /// At the start of a flush, serves the queued requests that qualify for the fast path and
+    /// passes the rest to the coordinator.
     pub(super) fn answer_arrived(&mut self) {
         self.prefetch_arrived();
         let mut arrived = std::mem::take(&mut self.arrived);
@@ -60,7 +62,7 @@ impl Core {
         self.exchange_reads();
     }
 
-    /// The read, unless something in the request or its connection asks for the long way.
+    /// Returns the read, unless the request or its connection requires the slow path.
     fn as_direct_read<'a>(
         &self,
         connection: ConnectionId,
@@ -86,7 +88,7 @@ impl Core {
         Some((DirectRead { group, level, session: self.coordinator.time_if_free(connection, group)? }, read))
     }
 
-    /// Reads from the replica of this core, if that need not wait.
+    /// Reads from this worker's replica, if that requires no waiting.
     pub(super) fn read_directly(
         &self,
         DirectRead { group: id, level, session }: DirectRead,

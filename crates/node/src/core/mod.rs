@@ -1,40 +1,33 @@
-//! A core of a node: inputs in, outputs out (`io` has the contract).
+//! The core: the deterministic state machine of one worker. `io` has its contract with the driver.
 //!
-//! The core takes each input to its place and keeps the order of a drain. The work is done in the
-//! parts that it owns: the `coordinator` (clients), the `group`s (consensus and state), `tentative`
-//! writes, and the `mesh`. For each call the core lends a part what it may touch (`contexts`). No
-//! part sees the core: its fields are private to this folder.
+//! The core dispatches each input and sequences the flush. Its components do the work: the
+//! `coordinator` (clients), the `group`s (consensus and state), `tentative` writes, and the `mesh`.
+//! For each call the core passes a component the state that it may use (`contexts`). No component
+//! sees the core, whose fields are private to this module.
 //!
-//! The other files here have the core's own work:
+//! * `disk`: WAL batches, snapshot files, startup, backup and restore.
+//! * `members`: cluster metadata, adding and removing replicas, forced recovery.
+//! * `network`: messages from peers and other workers, announcements, relaying.
+//! * `inspect`: status and statistics.
+//! * `direct_reads`, `sibling_reads`, `prefetch`: the fast path for reads, and CPU cache
+//!   prefetching.
+//! * `subscribers`, `changed_keys`: Pub/Sub and client-side cache invalidation.
 //!
-//! * `peer_messages`, `belonging`, `relaying`, `announce`: messages of peers, links and relayed
-//!   frames, announcements;
-//! * `sealing`, `snapshot_files`, `disk_jobs`, `recovery`: log batches, snapshots, the start;
-//! * `replicas`, `membership`, `leaving`, `metadata_copy`: replicas that are rebuilt, come and go,
-//!   this node's copy of the directory;
-//! * `takeover`, `usage`: the readiness of a replacement node; reports of memory and disk space;
-//! * `refounding`: groups that have lost their majority for good;
-//! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
-//! * `subscribers`, `changed_keys`: messages for clients;
-//! * `letters`, `sibling_reads`: the mail of the node's other cores;
-//! * `busy`: nodes that run a slow command; `admin`: relayed administrative commands;
-//! * `prefetch`: keys on their way into the processor's cache;
-//! * `report`, `figures`, `whole_node`: the view from outside.
+//! A flush takes these steps, in order:
 //!
-//! A drain takes these steps, in order:
-//!
-//! 1. `judge_leased`: with the new look at the clock, each leader judges the answers that it has
-//!    read under its lease. Then `answer_arrived`: reads that need not wait (`direct_reads`).
-//! 2. `timers`: deadlines of requests, ticks and announcements that are due.
-//! 3. `settle`: rounds until nothing moves. In each, the coordinator sends parts of requests, the
-//!    core handles messages of this node to itself, pumps the groups with news, and takes answers.
-//! 4. `tell_decided`: leaders send their followers the commit index, if nothing is under way that
+//! 1. `recheck_lease`: each leader checks the replies that it read under its lease against the new
+//!    clock reading. Then `serve_queued_requests` serves the reads that need not wait
+//!    (`direct_reads`).
+//! 2. `timers`: request deadlines, ticks and announcements that are due.
+//! 3. `settle`: rounds until there is no more progress. In each, the coordinator sends request
+//!    parts, and the core handles loopback messages, pumps the dirty groups and collects replies.
+//! 4. `broadcast_commit`: leaders send the commit index to their followers, if nothing in flight
 //!    would carry it.
-//! 5. `seal`: the core closes one log batch for all groups, if none is in flight and this one has
-//!    waited for its company (`batching`). While the log syncs, the core steps the next inputs.
-//! 6. `flush`: the outbox makes one frame for each peer, or several if it is large.
-//! 7. `free_some`: the core frees a part of the deleted data.
-//! 8. `send_mail`: one mail for each sibling.
+//! 5. `seal`: the core closes one WAL batch for all groups, if none is in flight and the group
+//!    commit delay is over (`batching`). During the fsync, the core steps the next inputs.
+//! 6. `Outbox::flush`: the outbox builds one frame for each peer, or several if it is large.
+//! 7. `free_some`: the core frees part of the deleted data.
+//! 8. `send_worker_batches`: one batch of messages for each sibling.
 
 mod changed_keys;
 mod contexts;
@@ -97,63 +90,64 @@ use storage::disk::{JobId, Lane};
 use storage::folder::Folder;
 use storage::state::Remains;
 
-/// A stopping node waits for at most so long until its leaderships are handed over and its clients
-/// are answered.
+/// The maximum time that a stopping node waits for leadership transfers and client requests to
+/// finish.
 const STOP_PATIENCE: Duration = Duration::from_secs(5);
-/// After its last leadership is gone, a stopping node goes on for so long, so that its messages
-/// still reach the peers.
+/// How long a stopping node keeps running after its last leadership is gone, so that its messages
+/// still reach its peers.
 const STOP_LINGER: Duration = Duration::from_millis(100);
-/// A drain looks at so many elements to answer large reads. The last read may pass the limit.
+/// The number of elements that one flush may visit for large reads. The last read may exceed it.
 const EFFORT_PER_DRAIN: usize = 16_384;
-/// While deleted data is left to be freed, there is a drain this often.
+/// The flush interval while deleted data remains to be freed.
 const FREE_AGAIN_AFTER: Duration = Duration::from_millis(1);
 
-/// The deterministic state machine of one core.
+/// The deterministic state machine of one worker.
 pub struct Core {
     config: Config,
     me: NodeId,
     layout: Layout,
-    /// All cores of the node.
+    /// All workers of the node.
     cores: Vec<CoreState>,
     handovers: Handovers,
     held_frames: HeldFrames,
-    /// Keys that expired under the lead of replicas that are gone.
+    /// Keys that expired while replicas that have since been removed were leaders.
     earlier_expired_keys: u64,
-    /// The monotonic clock, and the time that this node goes by (`cluster_time`), not its wall
+    /// The monotonic clock and cluster time (`cluster_time`), which may differ from the local wall
     /// clock.
     now: Now,
     time: ClusterTime,
-    /// The monotonic clock at the last input. Only a planted bug goes by it.
+    /// The monotonic clock at the last input. Only a planted bug uses it.
     stepped_at: Mono,
     clock: Clock,
     log: SharedLog,
     lease: LeaseTerms,
     groups: GroupMap<Group>,
-    /// The number of this node's data folder, and how far it is set up.
+    /// The number and setup phase of this node's data directory.
     folder: Folder,
     /// The replicas that have lost their state. Their groups are not among `groups`.
     rebuilding: RebuildingReplicas,
     digests: Digests,
     comings: Comings,
     wanted_cuts: WantedCuts,
-    /// How often a leader has named entries that a replica here had acknowledged and does not have.
+    /// How often a leader has referred to entries that a local replica acknowledged but does not
+    /// have.
     proofs_of_loss: u32,
     dirty: GroupSet,
-    /// Groups that have answered reads under their lease since the last look at the clock.
+    /// Groups that have served reads under their lease since the last clock reading.
     leased: GroupSet,
     unsealed: GroupSet,
     /// Those of `unsealed` with entries that a client or a leader waits for.
     awaited: GroupSet,
     /// Groups whose leader here has not sent its followers the newest commit index.
     untold: GroupSet,
-    /// Groups with large reads that are left for the next drain.
+    /// Groups with large reads that are left for the next flush.
     postponed: GroupSet,
-    /// How many elements this drain may still look at for large reads.
+    /// How many more elements this flush may visit for large reads.
     effort: usize,
     batching: Batching,
     busy: BusyReports,
     outbox: Outbox,
-    /// Requests since the last drain, from the first read on.
+    /// Requests since the last flush, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
     sibling_reads: SiblingReads,
     coordinator: Coordinator,
@@ -165,9 +159,9 @@ pub struct Core {
     peers: Peers,
     leadership: Leadership,
     routing: Routing,
-    /// This node's copy of the directory, and the log index to which it corresponds.
+    /// This node's copy of the cluster metadata, and the log index to which it corresponds.
     metadata: MetadataState,
-    /// Which events about keys the cluster tells its clients.
+    /// The cluster's keyspace notification setting.
     told: KeyEvents,
     metadata_index: LogIndex,
     snapshots: Snapshots,
@@ -190,7 +184,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// Takes one input. Runs to completion and never blocks.
+    /// Handles one input. Runs to completion and never blocks.
     pub fn step(&mut self, now: Now, input: Input) {
         self.set_now(now);
         self.stepped_at = now.mono;
@@ -251,19 +245,20 @@ impl Core {
         }
     }
 
-    /// From now on this node runs scripts when it leads a shard.
+    /// Sets the interpreter with which this node runs scripts.
     pub fn run_scripts_with(&mut self, interpreter: Box<dyn Interpreter>) {
         self.scripts = Some(interpreter);
     }
 
-    /// Does all that follows from the inputs since the last drain, and returns the outputs.
+    /// Processes everything that follows from the inputs since the last flush, and returns the
+    /// outputs.
     pub fn drain(&mut self, now: Now) -> Vec<Output> {
         self.set_now(now);
         if !self.fatal {
             // This comes first, before anything else can end a lease that held at `now`.
             let leased = std::mem::take(&mut self.leased);
-            // A drain that only serves the new look at the clock does no more for large reads:
-            // other inputs come first.
+            // A flush that only rechecks leases gets no new budget for large reads, so that other
+            // inputs run first.
             if leased.is_empty() {
                 self.effort = EFFORT_PER_DRAIN;
                 self.dirty.extend(&mut self.postponed);
@@ -308,7 +303,7 @@ impl Core {
         }
     }
 
-    /// Whether answers wait for a new look at the clock. The driver then drains again at once.
+    /// Whether replies wait for a new clock reading. The driver then flushes again immediately.
     pub fn needs_lease_recheck(&self) -> bool {
         !self.leased.is_empty() && !self.fatal
     }
@@ -321,7 +316,7 @@ impl Core {
         self.coordinator.wall_ms = self.now.wall_ms;
     }
 
-    /// Goes round until nothing moves.
+    /// Repeats until no component makes progress.
     fn settle(&mut self) {
         loop {
             self.coordinator.send(self.now.mono, &self.routing, &mut self.outbox);
@@ -374,14 +369,14 @@ impl Core {
         }
     }
 
-    /// Whether nothing is under way whose messages would soon carry the commit index to the
-    /// followers.
+    /// Whether nothing is in flight that would soon carry the commit index to the followers.
     fn is_idle(&self) -> bool {
         self.coordinator.is_idle() && !self.is_syncing() && !self.log.has_queued()
     }
 
     /// Leaders send their followers the commit index if no append has carried it
-    /// (`docs/internals/consensus.md`, rule 6). This happens at the end of an idle drain and at each tick.
+    /// (`docs/internals/consensus.md`, rule 6). This happens at the end of an idle flush and at
+    /// each tick.
     fn tell_decided(&mut self) {
         for id in std::mem::take(&mut self.untold) {
             let Some(group) = self.groups.get_mut(&id) else { continue };
@@ -450,8 +445,8 @@ impl Core {
         self.compact(id);
     }
 
-    /// Keeps the entries in memory within their limit. Followers that answer and still need an
-    /// entry may hold back eight times that much.
+    /// Keeps the in-memory entries within their limit. Active followers that still need an entry
+    /// may retain up to eight times that much.
     fn compact(&mut self, id: GroupId) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         let bytes = group.replica_ref().tail_bytes();
@@ -480,8 +475,8 @@ impl Core {
             self.coordinator.timers(now, &self.routing);
         }
         if now >= self.next_tick {
-            // Ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8). Each group
-            // gets at most one for each drain.
+            // Ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8).
+            // Each group gets at most one for each flush.
             self.next_tick = now + self.config.tick;
             self.tick();
         }
@@ -508,7 +503,7 @@ impl Core {
             group.replica().tick();
             group.leader_state.reads.retry(now, self.config.round_patience);
             group.safe_reads.drop_overdue(now);
-            // No session reads the directory.
+            // Sessions never read the cluster metadata.
             if group.view().serves && *id != GroupId::METADATA {
                 let newest = self.clock.newest_seen();
                 group.leader_state.keep_up(group.machine.last(), newest, now, self.config.safe_time_interval);
@@ -541,8 +536,8 @@ impl Core {
         }
     }
 
-    /// A stopping node is done when it leads nothing, its clients are answered and its log is
-    /// quiet, or when `STOP_PATIENCE` is over.
+    /// A stopping node is done when it leads no group, has replied to its clients and has no WAL
+    /// write in flight, or after `STOP_TIMEOUT`.
     fn stop_if_done(&mut self) {
         let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
         let now = self.now.mono;

@@ -1,7 +1,7 @@
-//! Names the keys that the core is about to read or write, so that `storage` prefetches them.
+//! Prefetches the keys that the core is about to read or write into the CPU cache.
 //!
-//! One group has too few of them at a time, so the keys of all groups go together. Nothing here has
-//! an effect but on speed.
+//! One group has too few keys at a time, so the keys of all groups are prefetched together. This
+//! affects only speed.
 
 use crate::core::Core;
 use proto::command::Command;
@@ -10,11 +10,11 @@ use proto::log_entry::LogEntry;
 use proto::ops::{Read, StringRead};
 use storage::state::prefetch;
 
-/// More keys would push the first ones out of the cache before their turn.
+/// More keys would evict the first ones from the cache before they are used.
 const MOST_KEYS: usize = 256;
 
 impl Core {
-    /// The keys of the reads that have arrived, if this core will answer them.
+    /// Prefetches the keys of the queued reads that this worker will serve.
     pub(super) fn prefetch_arrived(&self) {
         let keys = self.arrived.iter().filter_map(|(_, _, body)| {
             let Command::Read { slot, read } = &body.command else { return None };
@@ -27,7 +27,7 @@ impl Core {
         prefetch(keys.take(MOST_KEYS));
     }
 
-    /// The keys of the entries that the next pumps apply.
+    /// Prefetches the keys of the entries that the next pumps apply.
     pub(super) fn prefetch_committed(&self) {
         let groups = self.dirty.clone().filter_map(|id| self.groups.get(&id));
         let keys = groups.filter_map(|group| Some((&group.machine.as_shard()?.state, group))).flat_map(

@@ -1,9 +1,10 @@
-//! The short way of a read (`direct_reads`) whose shard is at a sibling.
+//! The read fast path (`direct_reads`) for shards on another worker.
 //!
-//! The sibling answers in its next drain, or says that it cannot. Then the read takes the long way.
-//! The coordinator knows nothing of a read that is away, so this file keeps its connection's order:
-//! only reads of other shards may begin meanwhile. After one that was sent back, the connection's
-//! later reads are read again too. Otherwise they could show an older state than that one.
+//! The sibling serves the read in its next flush or declines it, in which case the read takes the
+//! slow path. The coordinator does not see reads at a sibling, so this module preserves the
+//! connection's order: only reads of other shards may start meanwhile. After a declined read, the
+//! connection's later reads are repeated too. Otherwise they could return an older state than that
+//! one.
 
 use crate::coordinator::stop_waiting::clear_timeout;
 use crate::core::Core;
@@ -15,17 +16,17 @@ use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};
 use proto::ops::Read;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The reads that this core has sent to siblings, and those that they have sent here.
+/// The reads that this worker has sent to siblings, and those that they have sent here.
 #[derive(Debug, Default)]
 pub(super) struct SiblingReads {
-    /// By core.
+    /// Indexed by worker.
     asked: Vec<Asked>,
     connections: BTreeMap<ConnectionId, Away>,
-    /// They wait for the next look at the clock.
+    /// Reads from siblings, which wait for the next clock reading.
     pub(super) arrived: Vec<(CoreId, Vec<(DirectRead, Read)>)>,
 }
 
-/// The reads for one sibling, which answers in their order.
+/// The reads for one sibling, which replies in order.
 #[derive(Debug, Default)]
 struct Asked {
     unsent: Vec<(DirectRead, Read)>,
@@ -39,17 +40,17 @@ struct Away {
     /// See `bit_of`.
     groups: u64,
     was_sent_back: bool,
-    /// Later requests, which begin when all reads are back.
+    /// Later requests, which start when all reads have returned.
     behind: Vec<(RequestId, Request)>,
 }
 
-/// Groups that share a bit only wait for each other without need.
+/// A collision between two groups only causes needless waiting.
 fn bit_of(group: GroupId) -> u64 {
     1 << (group.0 % 64)
 }
 
 impl SiblingReads {
-    /// Whether no read is away.
+    /// Whether no read is at a sibling.
     pub(super) fn is_empty(&self) -> bool {
         self.connections.is_empty()
     }
@@ -59,8 +60,8 @@ impl SiblingReads {
         self.connections.get(&connection).is_some_and(Away::holds_back)
     }
 
-    /// The requests that are held back must not wait once they begin (`Input::StopWaiting`).
-    /// Returns whether one is a blocking command that would have.
+    /// Makes the held-back requests non-blocking (`Input::StopWaiting`). Returns whether one of
+    /// them would have blocked.
     pub(super) fn stop_waiting(&mut self, connection: ConnectionId) -> bool {
         let behind = self.connections.get_mut(&connection).into_iter().flat_map(|away| &mut away.behind);
         behind.fold(false, |any, (_, body)| any | clear_timeout(body))
@@ -74,7 +75,7 @@ impl Away {
 }
 
 impl Core {
-    /// Hands a request to the coordinator, as soon as it cannot overtake a read that is away.
+    /// Passes a request to the coordinator, as soon as it cannot overtake a read at a sibling.
     pub(super) fn take_long_way(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
         if let Some(away) = self.sibling_reads.connections.get_mut(&connection) {
             let is_apart = matches!(body.command, Command::Read { slot, .. } if away.groups & bit_of(self.routing.shard_of(slot).group()) == 0);
@@ -101,7 +102,7 @@ impl Core {
         asked.unanswered.push_back(request);
     }
 
-    /// Sends this core's new reads, and answers those of its siblings.
+    /// Sends this worker's new reads, and serves those from its siblings.
     pub(super) fn exchange_reads(&mut self) {
         for (asked, core) in
             self.sibling_reads.asked.iter_mut().zip(0..).filter(|(asked, _)| !asked.unsent.is_empty())
@@ -114,13 +115,13 @@ impl Core {
         }
     }
 
-    /// A sibling has answered the oldest reads that it was sent.
+    /// Handles a sibling's results for the oldest reads sent to it.
     pub(super) fn found_at_sibling(&mut self, core: CoreId, all: Vec<Option<Found>>) {
         self.out.reserve(all.len());
         for found in all {
             let SiblingReads { asked, connections, .. } = &mut self.sibling_reads;
             let (connection, request, body) =
-                asked[core.index()].unanswered.pop_front().expect("it was asked");
+                asked[core.index()].unanswered.pop_front().expect("each result has a pending read");
             let Some(away) = connections.get_mut(&connection) else { continue };
             away.reads -= 1;
             away.was_sent_back |= found.is_none();
@@ -138,7 +139,7 @@ impl Core {
         }
     }
 
-    /// All reads of a connection are back, or it is closed and nobody wants them.
+    /// Starts a connection's held-back requests, once its reads have returned or it has closed.
     pub(super) fn release_behind(&mut self, connection: ConnectionId) {
         let Some(away) = self.sibling_reads.connections.remove(&connection) else { return };
         for (request, body) in away.behind {

@@ -1,4 +1,4 @@
-//! Orders for the clients of all nodes: to whom the core sends them, and who gets the answers.
+//! Routes Pub/Sub requests to the subscribers of all nodes, and their replies to the requester.
 
 use crate::core::Core;
 use crate::siblings::mail::Letter;
@@ -10,7 +10,7 @@ use proto::subscribers::{SubscribersStep, Subscription, ToSubscribers};
 use proto::versions::Versions;
 
 impl Core {
-    /// A client of this core subscribes, or does not any more.
+    /// Subscribes or unsubscribes a client of this worker.
     pub(super) fn subscribe(&mut self, connection: ConnectionId, subscription: Subscription, is_on: bool) {
         if !self.layout.is_first() {
             self.outbox.post(CoreId::FIRST, Letter::Subscribe(connection, subscription.clone(), is_on));
@@ -18,14 +18,14 @@ impl Core {
         self.subscriptions.set((self.layout.me, connection), subscription, is_on);
     }
 
-    /// The client has closed its connection.
+    /// Removes all subscriptions of a closed connection.
     pub(super) fn unsubscribe_all(&mut self, connection: ConnectionId) {
         for subscription in self.subscriptions.of((self.layout.me, connection)) {
             self.subscribe(connection, subscription, false);
         }
     }
 
-    /// Answers the client that gave an order.
+    /// Replies to the client that started a broadcast.
     pub(super) fn tell_asker(&mut self, asker @ (core, connection, request): Asker, reply: Reply) {
         match core == self.layout.me {
             true => self.coordinator.told((connection, request), reply),
@@ -33,7 +33,7 @@ impl Core {
         }
     }
 
-    /// Sends an order to the clients of this node, and of all others that it reaches.
+    /// Broadcasts a request to this node and all reachable nodes.
     pub(super) fn order_subscribers(&mut self, order: ToSubscribers, asker: Option<Asker>) {
         if !self.layout.is_first() {
             return self.outbox.post(CoreId::FIRST, Letter::Order(order, asker));
@@ -52,7 +52,7 @@ impl Core {
         }
     }
 
-    /// Another node has sent an order, or the answer to one.
+    /// Handles another node's broadcast request or reply.
     pub(super) fn subscribers_step(
         &mut self,
         from: NodeId,
@@ -84,7 +84,7 @@ impl Core {
         }
     }
 
-    /// Answers the orders to which some node has not answered in time.
+    /// Completes the broadcasts that have timed out.
     pub(super) fn look_at_orders(&mut self) {
         while let Some((asker, reply)) = self.subscriptions.overdue(self.now.mono) {
             self.tell_asker(asker, reply);

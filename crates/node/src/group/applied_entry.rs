@@ -7,7 +7,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::tentative::Dot;
 
-/// An entry that a replica applied, for the simulator's judges.
+/// An entry that a replica applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedEntry {
     /// The group.
@@ -18,13 +18,13 @@ pub struct AppliedEntry {
     pub term: Term,
     /// Its bytes. `None` if a snapshot replaced all entries up to this one.
     pub data: Option<Bytes>,
-    /// Whether a write took effect here. A repetition does not.
+    /// Whether a write took effect here. A duplicate does not.
     pub fresh: bool,
-    /// The fate of the tentative write that it carried.
+    /// The outcome of the tentative write that it carried.
     pub decision: Option<Decision>,
 }
 
-/// The decision of one entry about the tentative write that it carried.
+/// How an entry resolved the tentative write that it carried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decision {
     /// The dot of the write.

@@ -32,7 +32,8 @@ impl Group {
             self.waiting_pops.touched(touched.keys);
             self.count_left_out(data, &applied);
             let published = self.machine.take_published();
-            // The leader of an earlier term may have sent those of its own entries.
+            // The leader of an earlier term may already have published the messages of its own
+            // entries.
             if self.led == Some(entry.term) {
                 self.published.extend(published);
             }

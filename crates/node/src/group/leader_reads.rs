@@ -1,27 +1,27 @@
-//! Linearizable reads of one group at its leader, without log writes.
+//! Linearizable reads at a group's leader, using ReadIndex and leases instead of log writes.
 //!
 //! Reads that arrive together share one quorum round (Ongaro 2014, section 6.4). The round proves
-//! that this replica still led when it began. It also names the index that must be applied before
-//! the reads are answered. A round may be lost: no entry of the term is committed yet, or a message
-//! was lost. So it begins again on a timer.
+//! that this replica was still the leader when it began, and yields the index that must be applied
+//! before the reads are served. A round is lost if no entry of the term is committed yet or a
+//! message is dropped, so a timer restarts it.
 //!
-//! A proven round also grants the **lease**. No other replica can have been elected before
-//! `sent + election timeout - margin`, so until then reads need no round. The lease counts from the
-//! moment at which the round was *sent*, and ends one tick early. It is void for the rest of a term
-//! in which a transfer began. It rests on the monotonic clock.
+//! A proven round also grants the **lease**. No other replica can be elected before `sent +
+//! election timeout - margin`, so until then reads need no round. The lease counts from the moment
+//! at which the round was *sent*, and ends one tick early. It is void for the rest of a term in
+//! which a leadership transfer began. It depends on the monotonic clock.
 //!
-//! An answer that was read under the lease is held until the core has read the clock once more
-//! (`judge`). If the process slept meanwhile and the lease is over, the read waits for a round like
-//! any other. If the lease still held, the state was the newest when it was read, and that was
-//! after the read had arrived. From then on the answer may take any time, also on the way to
-//! another node.
+//! A reply read under the lease is held until the core has read the clock again (`release_held`).
+//! If the process was paused meanwhile and the lease has expired, the read waits for a round like
+//! any other. If the lease still held, the state was current when it was read, which was after the
+//! read arrived. From then on the reply may be delayed arbitrarily, including on its way to another
+//! node.
 //!
-//! A proof of one read also proves those that arrived before it, so as a rule reads are answered in
-//! that order. Some wait longer, for an expiry or for what their session depends on. The
-//! coordinator keeps the order of a connection (`coordinator::replies`).
+//! A proof for one read also covers those that arrived before it, so reads are usually served in
+//! order. Some wait longer, for an expiry or for their session's dependencies. The coordinator
+//! restores the order of a connection's replies.
 //!
-//! Invariant: the state that answers a read has every write that was answered before the read
-//! arrived, and every earlier write of the read's own connection.
+//! Invariant: the state that serves a read includes every write acknowledged before the read
+//! arrived, and every earlier write on the read's own connection.
 
 use crate::config::Config;
 use crate::marks::{Mark, reached};
@@ -38,20 +38,20 @@ use std::time::Duration;
 pub struct PendingRead {
     /// The node and core whose client waits.
     pub coordinator: CoordinatorId,
-    /// The start of that node.
+    /// That node's incarnation.
     pub incarnation: Incarnation,
-    /// The number of the read there.
+    /// The read's ID at the coordinator.
     pub id: u64,
-    /// The write of the same coordinator's stream that must be applied first; 0 for none.
+    /// The write on the same coordinator's write channel that must be applied first; 0 for none.
     pub after_write: u64,
     /// The dots of the read's session. The shard's writes that they cover must be resolved and
     /// applied first.
     pub dots: Dots,
-    /// The client does not wait any longer than this.
+    /// The client's deadline.
     pub deadline: Mono,
     /// The read itself.
     pub read: Read,
-    /// The wall clock in milliseconds by which expiries are judged. It is set when the read is
+    /// The wall time in milliseconds against which expiry is checked. It is set when the read is
     /// first attempted.
     pub judged_at_ms: Option<u64>,
     /// The read may take longer than a lease lasts, and would then run twice. So a round proves it.
@@ -87,14 +87,14 @@ impl PendingRead {
 pub struct ProvenRead {
     /// The read.
     pub read: PendingRead,
-    /// The read may be answered once this entry is applied.
+    /// The read may be served once this entry is applied.
     pub index: LogIndex,
     /// The end of the lease that proved the read; `None` if a round proved it.
     pub valid_until: Option<Mono>,
 }
 
-/// An answer that was read under a lease. It may leave once a later look at the clock finds that
-/// the lease still held.
+/// A reply read under a lease. It may be sent once a later clock reading shows that the lease still
+/// held.
 #[derive(Debug)]
 struct Held {
     read: PendingRead,
@@ -118,7 +118,7 @@ pub struct Reads {
     held: Vec<Held>,
     next_round: u64,
     lease: Option<(Term, Mono)>,
-    /// The term in which a transfer began. It has no lease again.
+    /// The term in which a leadership transfer began. No further lease is granted in it.
     no_lease_in: Option<Term>,
 }
 
@@ -127,7 +127,7 @@ pub struct Reads {
 pub struct LeaseTerms {
     /// Whether leases are used at all.
     pub enabled: bool,
-    /// The election timeout, less one tick, less the drift of two monotonic clocks.
+    /// The election timeout minus one tick and the drift between two monotonic clocks.
     pub span: Duration,
 }
 
@@ -152,11 +152,11 @@ impl Reads {
         self.lease.is_some_and(|(of, until)| of == term && now < until)
     }
 
-    /// Takes in a read.
+    /// Queues a read.
     ///
-    /// A read with dots may wait for long, and its coordinator sends it again. Such a repetition is
-    /// dropped, unless its dots have changed. Then it replaces the first one. Reads without dots
-    /// are not compared, because there may be very many.
+    /// A read with dots may wait a long time, and its coordinator resends it. Such a duplicate is
+    /// dropped, unless its dots have changed, in which case it replaces the original. Reads without
+    /// dots are not compared, because there may be very many.
     pub fn add(&mut self, read: PendingRead) {
         if read.dots.is_empty() {
             return self.waiting.push(read);
@@ -226,18 +226,18 @@ impl Reads {
         self.rounds.retain(|round| !round.reads.is_empty());
     }
 
-    /// Holds an answer that was read under a lease until `until`.
+    /// Holds a reply that was read under a lease until `until`.
     pub fn hold(&mut self, read: PendingRead, answer: Message, until: Mono) {
         self.held.push(Held { read, answer, until });
     }
 
-    /// Whether an answer was read under a lease and the clock has not been read since.
+    /// Whether a reply was read under a lease and the clock has not been read since.
     pub fn needs_lease_recheck(&self) -> bool {
         !self.held.is_empty()
     }
 
-    /// Judges the held answers by a new reading of the clock. Returns those that may leave, with
-    /// the nodes that wait for them. A read whose lease is over waits for a round.
+    /// Checks the held replies against a new clock reading. Returns those that may be sent, with
+    /// their coordinators. A read whose lease has expired waits for a round.
     pub fn judge(&mut self, now: Mono) -> Vec<(CoordinatorId, Message)> {
         let mut good = Vec::with_capacity(self.held.len());
         for Held { read, answer, until } in self.held.drain(..) {
@@ -262,8 +262,8 @@ impl Reads {
         self.next_round
     }
 
-    /// Begins rounds again that had no answer for `patience`. Drops reads whose deadline has
-    /// passed, because their coordinator has answered the client.
+    /// Restarts rounds that have had no response within `timeout`. Drops reads past their deadline,
+    /// because their coordinator has already replied to the client.
     pub fn retry(&mut self, now: Mono, patience: Duration) {
         for round in self.rounds.extract_if(.., |round| now - round.sent > patience) {
             reached(Mark::ReadRoundRepeated);
@@ -289,7 +289,7 @@ impl Reads {
         self.proven.extend(reads.map(|read| ProvenRead { read, index, valid_until: None }));
     }
 
-    /// A transfer begins in this term, and ends the lease for good.
+    /// Gives up the lease for the rest of this term, because a leadership transfer begins.
     pub fn give_up_lease(&mut self, term: Term) {
         self.lease = None;
         let under_it = self.proven.extract_if(.., |proven| proven.valid_until.is_some());
@@ -298,8 +298,8 @@ impl Reads {
         self.no_lease_in = Some(term);
     }
 
-    /// Takes the reads that may be answered now. `applied` is the last applied entry, and `ready`
-    /// checks everything else for which a read waits.
+    /// Takes the reads that can be served now. `applied` is the last applied entry, and `ready`
+    /// checks all other conditions.
     pub fn take_answerable(
         &mut self,
         applied: LogIndex,
@@ -438,7 +438,7 @@ mod tests {
         assert_eq!(reads.take_answerable(LogIndex(7), |_| true).len(), 1);
         reads.hold(read(), answer(), Mono(1_000));
         reads.give_up_lease(Term(2));
-        assert!(reads.judge(Mono(100)).is_empty(), "nothing is said under a lease that was given up");
+        assert!(reads.judge(Mono(100)).is_empty(), "no reply is sent under a lease that was given up");
         assert_eq!(reads.give_up().len(), 1);
         reads.hold(read(), answer(), Mono(1_000));
         assert_eq!(reads.give_up().len(), 1, "leadership is gone");

@@ -1,12 +1,13 @@
-//! The volatile state of a leader, which it loses with its leadership: writes on their way into the
-//! log, how far each coordinator's stream is accepted, and reads.
+//! A leader's volatile state, which ends with its leadership: queued proposals, the accepted
+//! position of each coordinator's write channel, and reads.
 //!
-//! The leader accepts the writes of a coordinator strictly in their order
-//! (`ChannelPosition::previous`). So writes that are sent again after a failover cannot change the
-//! order of a connection's commands. If the deadline of a write has passed, the leader proposes it
-//! as `EntryAction::Nothing`. That uses its number up, so the writes behind it need not wait.
+//! The leader accepts a coordinator's writes strictly in order (`ChannelPosition::previous`). So
+//! writes that are resent after a failover cannot reorder a connection's commands. A write past its
+//! deadline is proposed as `EntryAction::Nothing`. That consumes its sequence number, so later writes need
+//! not wait.
 //!
-//! Invariant: accepted writes are proposed in the order in which they were accepted, or sent back.
+//! Invariant: accepted writes are proposed in the order of acceptance, or returned to their
+//! coordinator.
 
 use crate::cluster_time::Step;
 use crate::group::leader_reads::Reads;
@@ -28,10 +29,10 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// The most bytes of entries that are proposed together.
+/// The maximum size of the entries proposed in one batch.
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
 
-/// Why there is no room for a write.
+/// Why a write that grows the data is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The memory limit is reached.
@@ -50,7 +51,7 @@ impl Refusal {
     }
 }
 
-/// A proposal that waits.
+/// A queued proposal.
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
 pub enum Proposal {
@@ -60,12 +61,12 @@ pub enum Proposal {
         forward: ForwardedWrite,
         /// After this moment the write is proposed as `EntryAction::Nothing`.
         deadline: Mono,
-        /// Why there is no room for the write, if there is none. It is then proposed as a refusal.
+        /// If set, a rejection for this reason is proposed instead of the write.
         refused: Option<Refusal>,
     },
-    /// Very many keys have expired, or are about to. This many of their items are removed.
+    /// Removes up to this many expired items, when very many keys expire together.
     Expire(u32),
-    /// An empty entry, which moves the safe time on.
+    /// An empty entry, which advances the safe time.
     Empty {
         /// The safe time that is needed.
         at: Timestamp,
@@ -79,11 +80,12 @@ pub enum Proposal {
         /// The newest watermark of each origin.
         watermarks: Vec<Watermark>,
     },
-    /// A change of the directory.
+    /// A change of the cluster metadata.
     Metadata(Bytes),
-    /// A replica is to be taken in. Its origin has nothing unresolved here up to the number.
+    /// Admits a rebuilt replica. Its origin has no unresolved writes in this shard up to the given
+    /// number.
     Admitted(ReplicaId, Rebuild, u64),
-    /// An origin whose data folder is gone is to be closed.
+    /// Closes an origin whose data directory is gone.
     Closed(Origin),
     /// An origin leaves the list that it joined at this time.
     Left(Origin, Timestamp),
@@ -101,19 +103,18 @@ impl Proposal {
 /// The leader's response to a forwarded write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acceptance {
-    /// The write waits to be proposed, or is in the log already. Its answer follows when it is
-    /// applied.
+    /// The write is queued or already in the log. The reply is sent when it is applied.
     Accepted,
     /// A write before it is missing.
     Gap {
-        /// The newest number of the stream that the leader has.
+        /// The newest sequence number that the leader has on this write channel.
         after: u64,
     },
-    /// It comes from an earlier start of its coordinator, and no client waits for it. If the leader
-    /// accepted it, the newer start's stream would lose its place, and its writes would be accepted
-    /// twice.
+    /// The write is from an earlier incarnation of its coordinator, and no client waits for it.
+    /// Accepting it would reset the position of the newer incarnation's write channel, whose writes
+    /// would then be accepted twice.
     Stale,
-    /// There is no room for it.
+    /// The proposal queue is full.
     Busy,
 }
 
@@ -148,13 +149,13 @@ pub struct LeaderState {
     closed: BTreeSet<Origin>,
     /// The listings that were proposed to end in this leadership.
     left: BTreeSet<(Origin, Timestamp)>,
-    /// Removed replicas that have asked whether they may go.
+    /// Removed replicas that have asked for permission to be deleted.
     pub(crate) leaving: Leaving,
-    /// The term in which this leader last began to change voters. Only a planted bug goes by it.
+    /// The term in which this leader last began to change voters. Only a planted bug uses it.
     pub(crate) began_change: Option<Term>,
     /// By how much the deadlines of the queue were extended since it was last empty.
     extended: Duration,
-    /// Transactions over several shards.
+    /// Transactions across shards.
     pub(crate) two_phase: TwoPhaseLeader,
     /// Linearizable reads.
     pub reads: Reads,
@@ -172,7 +173,7 @@ fn weight(proposal: &Proposal) -> usize {
 }
 
 impl LeaderState {
-    /// Begins or ends a leadership: nothing is accepted yet.
+    /// Resets the state when a leadership begins or ends.
     pub fn begin_leadership(&mut self) {
         self.accepted.clear();
         self.submitted = Dots::NONE;
@@ -187,7 +188,7 @@ impl LeaderState {
         self.two_phase = TwoPhaseLeader::default();
     }
 
-    /// Records that the replica is poisoned. Returns whether that is news.
+    /// Records that the replica is poisoned. Returns `true` the first time.
     pub fn note_poison(&mut self) -> bool {
         !std::mem::replace(&mut self.poison_noted, true)
     }
@@ -197,8 +198,9 @@ impl LeaderState {
         !self.proposals.is_empty()
     }
 
-    /// Accepts a coordinator's write if it is the next one. The stream is applied up to `mark`. A
-    /// write that is `refused` for want of room uses its number up in the log like any other.
+    /// Accepts a coordinator's write if it is next in sequence. The write channel is applied up to
+    /// `mark`. A write that is rejected for lack of space consumes its sequence number in the log
+    /// like any other.
     pub fn accept(
         &mut self,
         forward: ForwardedWrite,
@@ -229,8 +231,8 @@ impl LeaderState {
         Acceptance::Accepted
     }
 
-    /// Some node was busy for so long. Coordinators wait longer for their requests, so the leader
-    /// keeps them longer too. A queue that never empties still sheds its load.
+    /// Extends deadlines by the time for which some node was busy, as the coordinators do. A queue
+    /// that never empties still sheds load.
     pub fn extend_deadlines(&mut self, span: Duration) {
         let span = span.min(Duration::from_millis(MAX_BUSY_MS).saturating_sub(self.extended));
         for proposal in &mut self.proposals {
@@ -243,9 +245,9 @@ impl LeaderState {
         }
     }
 
-    /// Whether a tentative write may be proposed next, for a state with these `marks`: there is
-    /// room, and everything that must be resolved before it is resolved or proposed. That keeps
-    /// each origin's writes in their order, and behind those of other origins that this one held.
+    /// Whether a tentative write may be proposed next, given a state with these `marks`: the queue
+    /// has space, and every write that must precede it is resolved or proposed. This keeps each
+    /// origin's writes in order, and after the writes of other origins that it held.
     pub fn takes_tentative(&self, operation: &Operation, marks: &Dots) -> bool {
         let dot = operation.dot;
         let newest = |origin: Origin| self.newest_tentative(origin, marks);
@@ -279,12 +281,13 @@ impl LeaderState {
         self.push(Proposal::GcFloor { gc_floor, watermarks });
     }
 
-    /// Proposes a change of the directory.
+    /// Proposes a change of the cluster metadata.
     pub fn propose_metadata(&mut self, change: Bytes) {
         self.push(Proposal::Metadata(change));
     }
 
-    /// Proposes to take a replica in. Returns whether that is news in this leadership.
+    /// Proposes to admit a rebuilt replica. Returns `false` if this leadership has already proposed
+    /// that.
     pub fn propose_admitted(&mut self, replica: ReplicaId, rebuild: Rebuild, base: u64) -> bool {
         let is_news = self.rebuilds.insert(replica, rebuild) != Some(rebuild);
         if is_news {
@@ -307,17 +310,17 @@ impl LeaderState {
         }
     }
 
-    /// Proposes an empty entry, whatever the time. `last` is the timestamp of the shard's last one.
+    /// Proposes an empty entry unconditionally. `last` is the timestamp of the shard's last entry.
     pub fn want_entry(&mut self, last: Timestamp) {
         self.push(Proposal::Empty { at: last.max(self.proposed).next() });
     }
 
-    /// A reader needs the safe time to reach `at`.
+    /// Advances the safe time to `at` for a reader.
     ///
-    /// The reader asks again until it has, and that may take as long as the log's sync. So the
-    /// leader proposes an empty entry only if it moves the time further than the entries under way.
-    /// The entry stands exactly at the time that was asked for, so that no other shard has to
-    /// follow it.
+    /// The reader repeats its request until that happens, which may take as long as a WAL fsync. So
+    /// the leader proposes an empty entry only if that advances the time beyond the entries in
+    /// flight. The entry gets exactly the requested time, so that no other shard has to catch up
+    /// with it.
     pub fn want_time(&mut self, at: Timestamp) {
         if at <= self.proposed {
             return;
@@ -333,7 +336,7 @@ impl LeaderState {
     }
 
     /// Queues an entry that removes `most` expired items, ahead of all other proposals. Only one
-    /// such entry is under way at a time. `last` is the timestamp of the shard's last entry.
+    /// such entry is in flight at a time. `last` is the timestamp of the shard's last entry.
     pub fn expire(&mut self, last: Timestamp, most: u32) {
         if match self.expiring {
             Expiring::Not => true,
@@ -342,14 +345,14 @@ impl LeaderState {
         } {
             self.expiring = Expiring::Waits;
             self.proposal_bytes += weight(&Proposal::Expire(most));
-            // A step of time must come first, or this entry would count it as time that has passed.
+            // A time step must come first, or this entry would count it as elapsed time.
             let place = usize::from(matches!(self.proposals.front(), Some(Proposal::Stepped(_))));
             self.proposals.insert(place, Proposal::Expire(most));
         }
     }
 
     /// Queues an empty entry if the shard has been behind the `newest` time for an `interval`.
-    /// Called once a tick. `last` is the timestamp of the shard's last entry.
+    /// Called once per tick. `last` is the timestamp of the shard's last entry.
     pub fn keep_up(&mut self, last: Timestamp, newest: Timestamp, now: Mono, interval: Duration) {
         if newest <= last.max(self.proposed) {
             self.behind_since = None;
@@ -377,10 +380,10 @@ impl LeaderState {
         self.proposals.push_back(proposal);
     }
 
-    /// The next entries to propose together, encoded, and their proposals, for
-    /// [`LeaderState::put_back`]. `judge` checks whether a write may grow the data, and runs
-    /// scripts; it is told how many entries are before it, and may give another deed for the entry.
-    /// The batch ends before a write for which it is unsure.
+    /// Returns the next batch of encoded entries, and their proposals for
+    /// [`LeaderState::put_back`]. `check` decides whether a write may grow the data, and runs
+    /// scripts. It receives the number of earlier entries in the batch, and may replace the entry's
+    /// action. The batch ends before a write that it cannot decide yet.
     pub fn next_batch(
         &mut self,
         now: Mono,
@@ -417,7 +420,7 @@ impl LeaderState {
                 self.expiring = Expiring::Proposed(proposed);
             }
             let (entry, mut back) = into_entry(proposal, now, proposed);
-            // A program that has to be put back runs again: the state may be another one by then.
+            // A program that is put back runs again, because the state may have changed by then.
             if let (Some(program), Proposal::Write { forward, .. }) = (program, &mut back) {
                 forward.action = program;
             }
@@ -434,7 +437,7 @@ impl LeaderState {
         (entries, taken)
     }
 
-    /// Puts a batch back in front, because the library did not take it.
+    /// Returns a batch to the front of the queue, because the library did not accept it.
     pub fn put_back(&mut self, taken: Vec<Proposal>) {
         reached(Mark::ProposalPutBack);
         for proposal in taken.into_iter().rev() {
@@ -474,7 +477,7 @@ impl LeaderState {
     }
 }
 
-/// Encodes a proposal. Returns it too, in case the library does not take the entry.
+/// Encodes a proposal. Also returns the proposal, in case the library does not accept the entry.
 fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Proposal) {
     // The weight includes the entry's head, so the buffer never grows.
     let room_bytes = weight(&proposal);
@@ -529,8 +532,8 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
             let entry = LogEntry::Write { proposed, position, client, action };
             let bytes = encode(&entry);
             let LogEntry::Write { client, action, .. } = entry else { unreachable!("made above") };
-            // A refusal stays a refusal, and a past deadline stays past. So the write that they
-            // replaced is not needed again.
+            // A rejection or an expired deadline is final, so the original write is not needed
+            // again.
             let forward = ForwardedWrite { position, deadline_ms, session, client, action };
             (bytes, Proposal::Write { forward, deadline, refused })
         }
@@ -571,7 +574,7 @@ mod tests {
         assert_eq!(
             leader_state.accept(forward(2, 1), None, 0, Mono(0)),
             Acceptance::Accepted,
-            "a repetition is not proposed again"
+            "a duplicate is not proposed again"
         );
         assert!(!leader_state.proposals_wait());
     }
@@ -586,7 +589,7 @@ mod tests {
         assert_eq!(leader_state.accept(delayed, None, 0, Mono(0)), Acceptance::Stale);
         assert_eq!(leader_state.accept(newer, None, 0, Mono(0)), Acceptance::Accepted);
         let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
-        assert_eq!(entries.len(), 1, "the repetition is not proposed again");
+        assert_eq!(entries.len(), 1, "the duplicate is not proposed again");
     }
 
     #[test]
@@ -619,7 +622,7 @@ mod tests {
         assert_eq!(entries.len(), 1);
         for now in [111, 300, 900] {
             leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(now), interval);
-            assert!(!leader_state.proposals_wait(), "what is proposed will be applied");
+            assert!(!leader_state.proposals_wait(), "the proposed entry already covers this time");
         }
     }
 

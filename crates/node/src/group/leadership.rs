@@ -1,12 +1,12 @@
-//! Spreads leaders evenly over the live nodes, and transfers leadership in good order.
+//! Balances leaders across the live nodes through graceful leadership transfers.
 //!
-//! Every node computes the same plan (`metadata::planner`) from the nodes that it receives frames
-//! from. A leader transfers its group to the preferred replica once the set of live nodes has been
-//! stable for a while and that replica has caught up. A node that stops, or whose disk is not fit,
-//! transfers all its groups at once.
+//! Every node computes the same plan from the set of nodes that it receives frames from. A leader
+//! transfers its group to the preferred replica once that set has been stable for a while and the
+//! replica has caught up. A node that is stopping, or whose disk is unhealthy, transfers all its
+//! groups immediately.
 //!
-//! The views of two nodes may differ for a moment. A transfer to the wrong node costs a moment, and
-//! never safety.
+//! The views of two nodes may differ briefly. A transfer to the wrong node costs a short delay and
+//! never affects safety.
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
@@ -19,8 +19,8 @@ use std::time::Duration;
 
 /// A follower more entries behind than this does not get leadership.
 const CAUGHT_UP_ENTRIES: u64 = 1_000;
-/// The most transfers that begin in one round, so that spreading leaders does not disturb the whole
-/// cluster at once.
+/// The maximum number of transfers started per round, so that rebalancing does not disturb the
+/// whole cluster at once.
 const TRANSFERS_PER_ROUND: usize = 4;
 
 /// The plan, and since when it has been stable.
@@ -29,14 +29,14 @@ pub struct Leadership {
     eligible: BTreeSet<NodeId>,
     /// The epoch of the shard map for which the plan was made.
     epoch: u64,
-    /// The replicas of the directory for which it was made. The epoch does not count them.
+    /// The metadata replicas for which the plan was made. The epoch does not cover them.
     metadata_replicas: Vec<NodeId>,
     since: Mono,
     preferred: BTreeMap<GroupId, NodeId>,
 }
 
 impl Leadership {
-    /// Takes in the set of live nodes. If it has changed, computes the plan again.
+    /// Updates the set of live nodes, and recomputes the plan if anything has changed.
     pub fn update(
         &mut self,
         eligible: BTreeSet<NodeId>,
@@ -65,7 +65,7 @@ impl Leadership {
         self.eligible = eligible;
     }
 
-    /// The node that is to lead a group.
+    /// The preferred leader of a group.
     pub fn preferred(&self, group: GroupId) -> Option<NodeId> {
         self.preferred.get(&group).copied()
     }
@@ -91,7 +91,7 @@ impl Leadership {
             }
             let Some(to) = self.preferred(*id).filter(|to| *to != me && reaches(*to)) else { continue };
             let Some(replica) = group.replica_ref().replica_on(to) else { continue };
-            // A replica that is about to leave would hand the leadership back.
+            // A replica that is about to leave would transfer the leadership back.
             if !group.replica_ref().configuration().voters.contains(&replica) {
                 continue;
             }
@@ -118,7 +118,8 @@ mod tests {
     use metadata::state::MetadataState;
     use proto::ids::ClusterId;
 
-    /// If two nodes went by different plans, they would hand the directory to each other for ever.
+    /// If two nodes used different plans, they would transfer the metadata group back and forth
+    /// forever.
     #[test]
     fn the_plan_uses_the_current_replicas_of_the_metadata_group() {
         let founder = |number: u16| {
@@ -138,6 +139,6 @@ mod tests {
         };
         let (before, after) = ([1, 2, 3].map(NodeId), [2, 3, 4].map(NodeId));
         assert_eq!(planned(Some(&before), &after), planned(None, &after));
-        assert_ne!(planned(None, &before), planned(None, &after), "else this shows nothing");
+        assert_ne!(planned(None, &before), planned(None, &after), "the two plans must differ for this test");
     }
 }

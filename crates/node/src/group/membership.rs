@@ -1,26 +1,24 @@
-//! How the leader of a group changes its replicas, one safe step after the other.
+//! Membership changes at a group's leader, one safe step at a time.
 //!
-//! The directory says which configuration a group is to have (`metadata::placement`). At each tick
-//! the leader compares that with the configuration in force, and takes the next step that is
-//! missing. So a change has no state of its own that a crash could lose, and any later leader goes
-//! on with it:
+//! The cluster metadata specifies a group's target configuration. At each tick the leader compares
+//! it with the current configuration and takes the next missing step. So a change has no state that
+//! a crash could lose, and any later leader can continue it:
 //!
-//! 1. New replicas are added as learners. Their nodes ask for the state (`rebuild`).
-//! 2. When they have caught up, one joint change makes them voters and removes others.
-//! 3. The leader leaves the joint configuration, whoever began it. If it is to go itself, it hands
-//!    its leadership over first.
-//! 4. It reports the new configuration to the directory.
+//! 1. New replicas are added as learners. Their nodes request a snapshot (`rebuild`).
+//! 2. When they have caught up, one joint change promotes them and removes others.
+//! 3. The leader leaves the joint configuration, even if another leader entered it. If the leader
+//!    itself is being removed, it transfers leadership first.
+//! 4. The leader reports the new configuration to the metadata group.
 //!
-//! A removed replica stays until the leader has told it that it may go, because those that do not
-//! know of the change yet may need its vote.
+//! A removed replica stays until the leader permits its deletion, because replicas that have not
+//! seen the change may still need its vote.
 //!
 //! Invariants:
-//! * A step rests on the configuration in force, never on what was proposed.
-//! * A joint change begins only if the new configuration could lose one more of the replicas that
-//!   answer.
+//! * A step depends on the current configuration, never on a proposed one.
+//! * A joint change begins only if the new configuration could lose one more of its responding
+//!   replicas.
 //!
-//! Not here: which configuration is wanted, and what becomes of a replica's data
-//! (`core::members::membership`).
+//! The core chooses the target configuration and deletes replicas (`core/members/membership.rs`).
 
 use crate::consensus::{Reconfiguration, Replica};
 use crate::group::{Group, GroupContext};
@@ -31,25 +29,25 @@ use proto::ids::{LogIndex, ReplicaId};
 use proto::peer::Configuration;
 use std::collections::BTreeMap;
 
-/// A new replica that lacks more entries than these does not become a voter.
+/// A learner that lags by more entries than this is not promoted.
 const CAUGHT_UP_ENTRIES: u64 = 256;
 
-/// The replicas that have asked this leader whether they may go. For each one the entry that a
-/// majority must know first.
+/// The replicas that have asked this leader for permission to be deleted, each with the entry that
+/// a majority must first see committed.
 pub(crate) type Leaving = BTreeMap<ReplicaId, LogIndex>;
 
-/// What the leader wants the directory to know.
+/// A leader's report to the metadata group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// Up to where the leader has applied the log.
+    /// The leader's applied index.
     pub(crate) at: LogIndex,
-    /// The configuration in force.
+    /// The current configuration.
     pub(crate) seats: ReplicaSet,
 }
 
 impl Group {
-    /// Takes the next step towards the configuration that the directory wants. Returns a report if
-    /// the directory lacks the one in force. Only a leader does anything.
+    /// Takes the next step towards the target configuration. Returns a report if the cluster
+    /// metadata lacks the current one. Does nothing on a follower.
     pub(crate) fn change_members(
         &mut self,
         wanted: &Placement,
@@ -79,11 +77,11 @@ impl Group {
         if wanted.force_recovered() == Some(me) {
             return Some(Report { at: self.applied(), seats });
         }
-        // A copy of the directory that is behind says nothing about what should change.
+        // Stale metadata cannot determine the next change.
         if wanted.now.voters != seats.voters {
             return Some(Report { at: self.applied(), seats });
         }
-        // Without a wish, only what an earlier one has left behind goes.
+        // Without a pending change, only the learners left by an earlier one are removed.
         let goal = wanted.next.as_ref().unwrap_or(&wanted.now);
         match next_step(self.replica_ref(), &seats, goal, view.last, ctx.planted) {
             Step::Nothing if seats != wanted.now => Some(Report { at: self.applied(), seats }),
@@ -101,8 +99,8 @@ impl Group {
         }
     }
 
-    /// Leaves a joint configuration. A leader that is not in its new half hands over instead, and
-    /// its successor leaves it.
+    /// Leaves a joint configuration. A leader that is not in the new configuration transfers
+    /// leadership instead, and its successor leaves it.
     fn leave_joint(&mut self, in_force: &Configuration, ctx: &GroupContext<'_>) {
         let me = self.replica_ref().id();
         if in_force.voters.contains(&me) || ctx.planted.is(Planted::RemovedLeaderStays) {
@@ -119,16 +117,15 @@ impl Group {
         }
     }
 
-    /// A replica that the directory does not name asks whether it may go. Returns up to where this
-    /// leader has applied the log, if it may.
+    /// Checks whether an unassigned replica may be deleted. If so, returns this leader's applied
+    /// index.
     pub(crate) fn may_go(&mut self, replica: ReplicaId) -> Option<LogIndex> {
         let view = self.view();
         let in_force = self.replica_ref().configuration();
         if !view.serves || !in_force.voters_outgoing.is_empty() || in_force.has(replica) {
             return None;
         }
-        // Only a leader that still leads gets a new entry committed, so a deposed one sends nobody
-        // away.
+        // Only a current leader can commit a new entry, so a deposed one never permits a deletion.
         let needed = match self.leader_state.leaving.get(&replica) {
             Some(needed) => *needed,
             None => {
@@ -146,11 +143,11 @@ impl Group {
 /// The next step of a leader.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
-    /// The group has the configuration that is wanted.
+    /// The group has the target configuration.
     Nothing,
     /// Something must happen first.
     Wait,
-    /// One learner comes or goes.
+    /// Adds or removes one learner.
     Learners(Reconfiguration),
     /// Voters change, all at once.
     Voters(Vec<Reconfiguration>),
@@ -172,7 +169,7 @@ fn next_step(
     if goal.voters == seats.voters {
         return Step::Nothing;
     }
-    // The library counts a new replica as active before it has said anything, with nothing matched.
+    // The library counts a new replica as active before it has responded, with a match index of 0.
     let matched = |voter: &ReplicaId| replica.matched(*voter).filter(|matched| matched.0 > 0);
     let answers = |voter: &&ReplicaId| **voter == replica.id() || matched(voter).is_some();
     let answering = goal.voters.iter().filter(answers).count();

@@ -1,15 +1,12 @@
 //! One Raft group on this node: its replica, its state machine, and the reads and writes that wait
 //! for them.
 //!
-//! The core pumps a group in each drain in which it has news. The pump proposes the writes that
-//! wait, begins a read round, and carries out the library's work in the one safe order
-//! (`docs/internals/consensus.md`, rule 5). First the messages leave that may go at once. Then entries go
-//! into memory and the log, and committed entries are applied and answered. Messages that must wait
-//! for the disk stay in `unpersisted` until the log reports that everything before them is durable.
+//! The core pumps a group in each flush in which it is dirty. The pump proposes the queued writes
+//! (`propose`), starts a read round (`reading`), executes the Raft library's work (`persist`),
+//! applies committed entries (`apply`) and replies to coordinators (`notify`).
 //!
-//! The volatile state of a leader is in `LeaderState` and ends with the leadership. `reading`
-//! answers reads, `scripts` runs scripts, `snapshots` takes snapshots, and `snapshot_transfer`
-//! sends and receives them.
+//! `LeaderState` holds a leader's volatile state. `scripts` runs scripts, `snapshots` takes
+//! snapshots, and `snapshot_transfer` sends and receives them.
 
 pub mod applied_entry;
 pub mod leader_reads;
@@ -64,15 +61,15 @@ use proto::two_phase::TwoPhaseStep;
 use std::collections::VecDeque;
 use storage::log::HardState;
 
-/// The parts of the node that a group may touch during one call.
+/// The parts of the node that a group may use during one call.
 pub struct GroupContext<'a> {
-    /// Both clocks.
+    /// The monotonic clock and cluster time.
     pub now: Now,
-    /// This start of the node.
+    /// This node's incarnation.
     pub incarnation: Incarnation,
     /// The hybrid logical clock.
     pub clock: &'a mut Clock,
-    /// The log that all groups of this node share.
+    /// The WAL that all groups of this node share.
     pub log: &'a mut SharedLog,
     /// Messages to send, also to this node itself.
     pub outbox: &'a mut Outbox,
@@ -82,27 +79,27 @@ pub struct GroupContext<'a> {
     pub lease: LeaseTerms,
     /// If more keys than this expire together, they are removed a few at a time.
     pub expired_at_once: u32,
-    /// The effort that this drain has left for large reads.
+    /// The effort that this flush has left for large reads.
     pub effort: &'a mut usize,
     /// The memory of all groups, for the memory limit.
     pub memory: &'a mut Memory,
-    /// Whether the log has room for more than votes.
+    /// Whether the WAL has space for more than votes.
     pub takes_entries: bool,
-    /// Whether this node has the time on which a majority agrees. It proposes nothing before.
+    /// Whether cluster time is established. The node proposes nothing before that.
     pub knows_time: bool,
     /// The newest step by which that time was set forward.
     pub step: Step,
     /// Runs scripts; `None` if this node runs none.
     pub scripts: &'a mut Option<Box<dyn Interpreter>>,
-    /// The version of the protocol that the cluster uses.
+    /// The protocol version that the cluster uses.
     pub protocol: u8,
     /// The unresolved tentative writes of this node.
     pub tentative: &'a Tentative,
-    /// Which events about keys are told.
+    /// The cluster's keyspace notification setting.
     pub told: KeyEvents,
-    /// The keys that have changed, for clients that keep copies.
+    /// Changed keys, for client-side caching.
     pub changed: &'a mut ChangedKeys,
-    /// A planted bug, to prove that a judge finds it.
+    /// A planted bug, to prove that a checker finds it.
     pub planted: Planted,
     /// The monotonic clock at the last input. Only a planted bug uses it.
     pub stepped_at: Mono,
@@ -120,7 +117,7 @@ pub struct Group {
     pub safe_reads: SafeReads,
     /// Followers that need a snapshot, with the state for it. The core offers it to them.
     pub snapshots_wanted: Vec<WantedSnapshot>,
-    /// Hashes of the state at entries at which every replica hashes it.
+    /// State digests at the indexes at which every replica computes one.
     pub hashed: Vec<(LogIndex, u128)>,
     /// A received snapshot that was offered to the library.
     pub received: Option<Complete>,
@@ -132,16 +129,16 @@ pub struct Group {
     pub expired_keys: u64,
     /// Entries applied since the simulator last took them; `None` outside of it.
     pub recorded: Option<Vec<AppliedEntry>>,
-    /// The states that backups want, each as of its time.
+    /// The point-in-time snapshots that backups have requested.
     pub cuts: Vec<point_in_time::Cut>,
-    /// The clients that wait for an element, if this replica leads.
+    /// The blocked clients, if this replica is the leader.
     pub waiting_pops: WaitingPops,
-    /// Messages of transactions that have taken effect, if this replica leads.
+    /// Pub/Sub messages of applied transactions, if this replica is the leader.
     pub published: Vec<Publication>,
-    /// What the leaders of other groups have to be told of transactions over several shards.
+    /// Cross-shard transaction messages for the leaders of other groups.
     pub steps: Vec<(GroupId, TwoPhaseStep)>,
     growing: Growing,
-    /// Whether large reads wait for the next drain because this one has no effort left.
+    /// Whether large reads wait for the next flush because this one has no effort left.
     pub postponed: bool,
     replica: ReplicaBox,
     unpersisted: VecDeque<Unpersisted>,
@@ -152,7 +149,7 @@ pub struct Group {
     led: Option<Term>,
 }
 
-/// The most urgent work that a pump has queued for the log.
+/// The most urgent work that a pump has queued for the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Logged {
     /// Nothing.
@@ -173,7 +170,7 @@ impl std::fmt::Debug for ReplicaBox {
 }
 
 impl Group {
-    /// A group made from what is durable.
+    /// Creates a group from its durable state.
     pub fn new(
         id: GroupId,
         replica: Replica,
@@ -209,7 +206,7 @@ impl Group {
         }
     }
 
-    /// The group's id.
+    /// The group's ID.
     pub fn id(&self) -> GroupId {
         self.id
     }
@@ -234,7 +231,7 @@ impl Group {
         self.applied.0
     }
 
-    /// The point in the log for which a snapshot taken now would stand.
+    /// The log position of a snapshot taken now.
     pub fn point(&self) -> SnapshotPoint {
         SnapshotPoint {
             index: self.applied.0,
@@ -243,8 +240,8 @@ impl Group {
         }
     }
 
-    /// Takes in a consensus message of a peer. Returns true if it proves that this replica has lost
-    /// entries that it had acknowledged.
+    /// Steps a peer's Raft message. Returns true if it proves that this replica has lost entries
+    /// that it had acknowledged.
     pub fn step(&mut self, from: ReplicaId, message: ConsensusMessage, ctx: &mut GroupContext<'_>) -> bool {
         if ctx.planted.is(Planted::VoteCountedTwice) {
             self.count_vote_twice(from, &message);
@@ -256,7 +253,7 @@ impl Group {
             return false; // the leader sends it again when there is space
         }
         let Err(why) = self.replica.0.step(from, message) else { return false };
-        let sentence = format!("a consensus message of group {}: {why}", self.id);
+        let sentence = format!("a Raft message for group {}: {why}", self.id);
         ctx.events.push(Event::PeerRefused { node: from.node(), why: sentence });
         why == Inadmissible::Forgotten
     }
@@ -271,7 +268,7 @@ impl Group {
     }
 
     /// Does everything that can be done now. Returns the most urgent work that was queued for the
-    /// log.
+    /// WAL.
     pub fn pump(&mut self, ctx: &mut GroupContext<'_>) -> Logged {
         let mut logged = Logged::Nothing;
         loop {
@@ -322,7 +319,7 @@ impl Group {
         self.led = leads;
     }
 
-    /// Sends everything that waits here back to its coordinators, which will find the new leader.
+    /// Returns all waiting requests to their coordinators, which retry at the new leader.
     fn send_back(&mut self, leader: NodeId, ctx: &mut GroupContext<'_>) {
         let why = RejectReason::NotLeader { leader };
         for (coordinator, incarnation, what) in self.leader_state.give_up() {
@@ -330,13 +327,14 @@ impl Group {
         }
     }
 
-    /// Counts the group's memory from the beginning, as the node does once a tick.
+    /// Recounts the group's memory. Called once per tick.
     pub fn recount(&mut self, memory: &mut Memory) {
         self.growing.recount(self.machine.bytes(), memory);
     }
 
-    /// A panic in the library costs this group its replica, not the node (`docs/internals/consensus.md`, rule
-    /// 13). The replica is made anew once everything that was queued for the log is durable.
+    /// A panic in the library affects only this replica, not the node
+    /// (`docs/internals/consensus.md`, rule 13). The replica is restarted once everything queued
+    /// for the WAL is durable.
     fn notice_poison(&mut self, ctx: &mut GroupContext<'_>) {
         let Some(why) = self.replica.0.poisoned() else { return };
         if self.leader_state.note_poison() {

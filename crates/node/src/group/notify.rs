@@ -1,4 +1,4 @@
-//! Tells coordinators what has become of the entries that they wait for.
+//! Sends the results of applied entries to the coordinators that wait for them.
 
 use super::{Group, GroupContext, reading};
 use crate::state_machine::arbitration::Verdict;
@@ -9,7 +9,7 @@ use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::two_phase::TwoPhaseStep;
 
 impl Group {
-    /// An entry was applied.
+    /// Sends the result of an applied entry.
     pub(super) fn tell(&mut self, applied: Applied, ctx: &mut GroupContext<'_>) {
         let me = ctx.outbox.me();
         match applied {
@@ -58,7 +58,7 @@ impl Group {
     }
 }
 
-/// Fills in the node that answers. Replicated outcomes leave it out, so that replicas stay equal.
+/// Fills in the serving node. Replicated outcomes omit it, so that replicas stay identical.
 fn served_by(outcome: Outcome, me: NodeId) -> Outcome {
     match outcome {
         Outcome::Done { reply, certificate } => {

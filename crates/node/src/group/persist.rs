@@ -30,7 +30,7 @@ impl Group {
         let (needs_log, logged) = (work.needs_log(), self.urgency(&work));
         self.send_all(work.now, ctx);
         for (to, point) in work.snapshots {
-            assert_eq!(point.index, self.applied.0, "a snapshot stands for the applied state of this moment");
+            assert_eq!(point.index, self.applied.0, "a snapshot must match the applied index");
             let lacks_table = ctx.planted.is(Planted::DedupNotInSnapshot);
             let content =
                 if lacks_table { self.machine.freeze_without_dedup() } else { self.machine.freeze() };
@@ -96,9 +96,9 @@ impl Group {
         }
     }
 
-    /// Whether a message need not wait for work that is not yet durable. A heartbeat response
-    /// promises nothing but its term. If that term is durable, the response may leave, and reads
-    /// need not wait for a follower's disk.
+    /// Whether a message may be sent before earlier work is durable. A heartbeat response promises
+    /// only its term. If that term is durable, the response may be sent, so reads need not wait for
+    /// a follower's disk.
     fn may_overtake(&self, needs_log: bool, message: &ConsensusMessage) -> bool {
         !needs_log
             && message.kind == ConsensusKind::HeartbeatResponse
@@ -116,7 +116,7 @@ impl Group {
         }
     }
 
-    /// The log reports that everything of this group up to work `number` is durable.
+    /// Reports that this group's work up to `number` is durable.
     pub fn persisted(&mut self, number: u64, ctx: &mut GroupContext<'_>) {
         while let Some(work) = self.unpersisted.front() {
             if work.in_log && work.number > number {
@@ -150,7 +150,7 @@ impl Group {
         }
     }
 
-    /// The number of the newest work that was queued for the log.
+    /// The number of the newest work that was queued for the WAL.
     pub fn newest_in_log(&self) -> Option<u64> {
         self.unpersisted.iter().rev().find(|work| work.in_log).map(|work| work.number)
     }

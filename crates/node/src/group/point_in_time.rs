@@ -1,12 +1,11 @@
-//! The state of a group as of one time, kept for a backup.
+//! A point-in-time snapshot of a group, kept for a backup.
 //!
-//! Every replica applies the same entries. So each keeps the same state when it comes to the first
-//! entry that is later than the time, and any of them can give it away. The state is frozen, which
-//! costs a few hundred pointers; the memory of what changes afterwards counts double until the cut
-//! is let go.
+//! Every replica applies the same entries. So each captures the same state when it reaches the
+//! first entry after the requested time, and any of them can serve it. Freezing the state costs a
+//! few hundred pointers; data that changes afterwards uses memory twice until the snapshot is
+//! released.
 //!
-//! Not here: who reads it (`server::frontends::resp::commands::backup`), and for how long it is kept
-//! (`core::disk::point_in_time`).
+//! The server's backup commands read it, and `core/disk/point_in_time.rs` controls its lifetime.
 
 use super::{Group, GroupContext};
 use crate::planted::Planted;
@@ -17,12 +16,12 @@ use proto::ids::LogIndex;
 use proto::log_entry::LogEntry;
 use proto::peer::SnapshotPoint;
 
-/// How far a group is with a cut.
+/// The progress of a point-in-time snapshot.
 #[derive(Clone, Debug)]
 pub enum Cut {
-    /// The group waits for the first entry that is later.
+    /// The group waits for the first entry after the time.
     Wanted(Timestamp),
-    /// The group was later already, or a snapshot has carried it past.
+    /// The group was already past the time, or a received snapshot moved it past.
     Missed(Timestamp),
     /// The state as of the time.
     Kept(Box<KeptState>),
@@ -37,12 +36,12 @@ pub struct KeptState {
     pub point: SnapshotPoint,
     /// The state.
     pub content: Frozen,
-    /// So many tentative writes were taken by then and have been resolved since.
+    /// The number of tentative writes that were accepted by that time and resolved later.
     pub resolved_later: u64,
 }
 
 impl Cut {
-    /// The time of the cut.
+    /// The requested time.
     pub fn at(&self) -> Timestamp {
         match self {
             Cut::Wanted(at) | Cut::Missed(at) => *at,
@@ -52,14 +51,14 @@ impl Cut {
 }
 
 impl Group {
-    /// Wants the state as of this time, unless the group is later already.
+    /// Requests the state at this time. The request is missed if the group is already past it.
     pub(crate) fn want_cut(&mut self, at: Timestamp) {
         if self.cuts.iter().all(|cut| cut.at() != at) {
             self.cuts.push(if self.machine.last() > at { Cut::Missed(at) } else { Cut::Wanted(at) });
         }
     }
 
-    /// Keeps the state for each wanted cut that is earlier than the entry that comes next.
+    /// Captures the state for each request whose time is before the next entry.
     pub(super) fn keep_cut(&mut self, next: LogIndex, data: &[u8], ctx: &GroupContext<'_>) {
         for position in 0..self.cuts.len() {
             let Cut::Wanted(at) = self.cuts[position] else { continue };
@@ -67,7 +66,7 @@ impl Group {
                 true => Timestamp::from_wall_ms(ctx.now.wall_ms),
                 false => self.machine.time_of(data),
             };
-            // A part that waits belongs to the state if its transaction was committed by then.
+            // A prepared part belongs in the snapshot if its transaction committed by that time.
             if comes > at && !self.machine.awaits_outcome(data, at) {
                 let index = LogIndex(next.0 - 1);
                 let point = SnapshotPoint { index, ..self.point() };
@@ -78,8 +77,8 @@ impl Group {
         }
     }
 
-    /// Counts an entry that has resolved a tentative write, for each kept cut that is later than
-    /// the write.
+    /// Counts an entry that resolved a tentative write, in each captured snapshot that is later
+    /// than the write.
     pub(super) fn count_left_out(&mut self, data: &[u8], applied: &Applied) {
         for cut in &mut self.cuts {
             if let Cut::Kept(kept) = cut
@@ -92,7 +91,7 @@ impl Group {
         }
     }
 
-    /// A snapshot has replaced the state.
+    /// Marks pending requests as missed, because a received snapshot has replaced the state.
     pub(crate) fn miss_cut(&mut self) {
         for cut in &mut self.cuts {
             if let Cut::Wanted(at) = *cut {

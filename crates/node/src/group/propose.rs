@@ -13,8 +13,8 @@ use proto::log_entry::EntryAction;
 
 impl Group {
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
-    /// it. Further ones follow until no overdue item is left. It also comes by itself if clients
-    /// are told when a key expires, and when a field does.
+    /// it. Further ones follow until no overdue item is left. An `Expire` is also queued without
+    /// other proposals if expiry notifications are enabled, and when a hash field expires.
     fn spread_expiry(&mut self, ctx: &GroupContext<'_>) {
         let Some(ShardMachine { state, .. }) = self.machine.as_shard() else { return };
         let at_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
@@ -22,7 +22,7 @@ impl Group {
         let most = ctx.expired_at_once;
         let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
         let is_told = ctx.told.is_enabled() && ctx.told.contains(KeyEvents::EXPIRED);
-        // What waits removes them itself.
+        // A queued proposal removes them itself.
         let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };
         let has_due_fields = state.next_field_expiry_ms().is_some_and(|next| next <= at_ms);
         if state.overdue_len() > 0 || has_due_fields || comes() && is_due() {
@@ -85,9 +85,9 @@ impl Group {
                     if let (None, Some(copy)) = (&done, &mut copy) {
                         copy.follow(&forward.action);
                     }
-                    // Whether a numbered write is a repeat, which changes nothing, shows when it is
-                    // applied, and so does whether something watched has changed. No script runs
-                    // after it before that.
+                    // Whether an idempotent write is a duplicate, which changes nothing, is known
+                    // only when it is applied, and so is whether a watched key has changed. No
+                    // later script runs until then.
                     let is_certain = forward.client.is_none() && !forward.action.may_do_nothing();
                     sandbox = copy.filter(|_| room == Room::There && is_certain);
                     (room, done.filter(|_| room == Room::There))

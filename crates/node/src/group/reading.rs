@@ -1,11 +1,11 @@
-//! Answers of a group to reads: linearizable ones at its leader, sequential ones at any replica.
+//! Serves reads: linearizable ones at the leader, sequential ones at any replica.
 //!
-//! `leader_reads` and `replica_reads` decide which reads may be answered. Here the replica looks at
-//! the state. A read that meets an expiry which the log has not reached waits for an entry at its
-//! time, so that no clock decides about it. A read that its connection sent between two writes is
-//! an entry of the log, and is answered when that is applied.
+//! `leader_reads` and `replica_reads` decide which reads are ready; this module executes them. A
+//! read of a key that expires after the log's last entry, but before now, waits for an entry at the
+//! current time, so that no clock decides the expiry. A read that its connection sent between two
+//! writes is a log entry, and is served when that is applied.
 //!
-//! Not here: reads below sequential, which look at more than the state (`tentative`).
+//! `tentative` serves causal and eventual reads, which also see tentative writes.
 
 use super::{Group, GroupContext};
 use crate::clock::Clock;
@@ -23,13 +23,12 @@ use proto::peer::Message;
 use proto::tentative::Dots;
 use proto::time::Mono;
 
-/// A read that looks at no more elements than this is always answered at once.
+/// A read that visits at most this many elements is always served immediately.
 pub(crate) const SMALL_EFFORT: usize = 256;
-/// A read that looks at more elements than this may outlast a lease.
+/// A read that visits more elements than this may outlast a lease.
 const SLOW_EFFORT: usize = 65_536;
 
-/// Answers a read that stands in a coordinator's stream of writes, from the state as it is at that
-/// entry.
+/// Serves a read that was sent on a coordinator's write channel, from the state at its entry.
 pub(super) fn at_its_place(
     group: GroupId,
     shard: &ShardMachine,
@@ -55,7 +54,7 @@ pub(super) fn at_its_place(
 }
 
 impl Group {
-    /// Whether a lease proves that nothing is committed at this moment which the state here lacks.
+    /// Whether a lease proves that the local state includes everything committed at this moment.
     pub(crate) fn is_newest_at(&self, now: Mono) -> bool {
         let view = self.view();
         view.serves
@@ -84,7 +83,7 @@ impl Group {
         }
     }
 
-    /// Answers the proven linearizable reads whose other conditions are met.
+    /// Serves the proven linearizable reads whose other conditions are met.
     pub(super) fn answer_reads(&mut self, ctx: &mut GroupContext<'_>) {
         if self.leader_state.reads.is_empty() || !ctx.knows_time {
             return;
@@ -145,8 +144,8 @@ impl Group {
         }
     }
 
-    /// Sends the answers that were read under a lease, if a new reading of the clock finds that the
-    /// lease still held.
+    /// Sends the replies that were read under a lease, if a new clock reading shows that the lease
+    /// still held.
     pub fn judge_leased(&mut self, ctx: &mut GroupContext<'_>) {
         let is_judged = !ctx.planted.is(Planted::LeaseByAnEarlierClock);
         let now = if is_judged { ctx.now.mono } else { Mono(0) };
@@ -155,8 +154,8 @@ impl Group {
         }
     }
 
-    /// Answers the sequential reads for which this replica is new enough. For the others it asks
-    /// the leader for a later time.
+    /// Serves the sequential reads for which this replica is new enough. For the others it asks the
+    /// leader to advance the safe time.
     pub(super) fn answer_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
         if self.safe_reads.is_empty() || !ctx.knows_time {
             return;
@@ -211,9 +210,8 @@ impl Group {
 }
 
 impl Group {
-    /// A reader of some replica needs the safe time to reach `at`. A leader queues an empty entry
-    /// for it and returns `true`. A replica that does not lead ignores it, and the reader's replica
-    /// asks again.
+    /// Advances the safe time to `at` for a reader on any replica. A leader queues an empty entry
+    /// and returns `true`. A follower ignores the request, and the reader's replica repeats it.
     pub(crate) fn want_time(&mut self, at: Timestamp, wall_ms: u64, clock: &mut Clock) -> bool {
         if !self.view().serves || at <= self.machine.last() {
             return false;
@@ -229,8 +227,8 @@ impl Group {
     }
 }
 
-/// Whether a read may be answered in this drain. A small one always may, and a large one while the
-/// drain has effort left. So other work comes between two large reads.
+/// Whether a read may be served in this flush. A small one always may, and a large one while the
+/// flush has effort left. So other work runs between two large reads.
 fn may_answer(shard: &ShardMachine, read: &Read, left: &mut usize) -> bool {
     let effort = effort(&shard.state, read);
     if effort <= SMALL_EFFORT {

@@ -1,18 +1,18 @@
-//! Rebuilding a replica that has lost what it had promised, from its peers (`docs/internals/decisions/0034`).
+//! Rebuilds a replica that has lost acknowledged state, from its peers
+//! (`docs/internals/decisions/0034`).
 //!
-//! While it is being rebuilt, the replica has no Raft library: it gives no vote and acknowledges
-//! nothing. Its group is not among the core's groups. So to everything else on this node it does
-//! not replicate the group.
+//! During the rebuild the replica has no Raft instance: it neither votes nor acknowledges entries.
+//! Its group is not among the core's groups, so the rest of the node treats the group as remote.
 //!
-//! The replica draws a number and asks its peers to be taken in again under it. The leader proposes
-//! an entry with that number. Once the leader has applied the entry, it offers a snapshot by an
-//! ordinary transfer. The replica accepts only a snapshot that names its number. So whatever it had
-//! promised before was settled without it.
+//! The replica picks a nonce and asks its peers to readmit it under that nonce. The leader proposes
+//! an entry with the nonce and, once that is applied, offers a snapshot through an ordinary
+//! transfer. The replica accepts only a snapshot that contains its nonce. So everything that it had
+//! promised earlier was settled without it.
 //!
 //! Invariants:
-//! * Until the replica is rebuilt, it sends nothing but its request.
+//! * Until the replica is rebuilt, it sends only its request.
 //! * Before it sends anything else, its new hard state is durable: the term of the leader that sent
-//!   the snapshot, and its vote in that term for that leader.
+//!   the snapshot, and a vote for that leader in that term.
 
 use crate::config::Config;
 use crate::consensus::{Birth, Replica};
@@ -40,11 +40,11 @@ use storage::log::{HardState, Record};
 /// A replica repeats its request after this long.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
-/// The parts of the node that rebuilding may touch during one call.
+/// The parts of the node that rebuilding may use during one call.
 pub(crate) struct RebuildContext<'a> {
     /// The monotonic clock.
     pub(crate) now: Mono,
-    /// The number of this node's data folder.
+    /// The number of this node's data directory.
     pub(crate) folder: u32,
     /// Which nodes replicate a group.
     pub(crate) routing: &'a Routing,
@@ -52,11 +52,11 @@ pub(crate) struct RebuildContext<'a> {
     pub(crate) tentative: &'a Tentative,
     /// A planted bug, to prove that a test finds it.
     pub(crate) planted: Planted,
-    /// The log that all groups of this node share.
+    /// The WAL that all groups of this node share.
     pub(crate) log: &'a mut SharedLog,
     /// Messages to send.
     pub(crate) outbox: &'a mut Outbox,
-    /// Snapshots on their way to and from other nodes.
+    /// Incoming and outgoing snapshot transfers.
     pub(crate) transfers: &'a mut SnapshotTransfers,
     /// The durable snapshots of this node.
     pub(crate) snapshots: &'a mut Snapshots,
@@ -68,11 +68,11 @@ struct Rebuilding {
     replica: ReplicaId,
     /// The state machine, empty until the snapshot is here.
     machine: StateMachine,
-    /// The number that the replica drew.
+    /// The nonce of this rebuild.
     nonce: u64,
     /// When the replica last sent its request.
     asked: Option<Mono>,
-    /// Everything for the new replica. The replica begins once this is durable in the log.
+    /// The received state. The replica starts once this is durable in the WAL.
     received: Option<ReceivedState>,
 }
 
@@ -86,7 +86,7 @@ struct ReceivedState {
     kept_slots: usize,
 }
 
-/// A replica that is rebuilt and takes part from now on.
+/// A replica whose rebuild is complete.
 pub(crate) struct Reborn {
     /// The group, for the core.
     pub(crate) group: Group,
@@ -104,25 +104,25 @@ pub(crate) struct Reborn {
 #[derive(Debug, Default)]
 pub(crate) struct RebuildingReplicas {
     replicas: BTreeMap<GroupId, Rebuilding>,
-    /// Replicas whose new state is queued for the log.
+    /// Replicas whose new state is queued for the WAL.
     persisted: Vec<GroupId>,
-    /// Replicas that were quarantined since the start of the node.
+    /// Replicas that were quarantined since the node started.
     forgotten: u64,
 }
 
 impl RebuildingReplicas {
-    /// Begins to rebuild a replica, with the number that it drew.
+    /// Starts rebuilding a replica under this nonce.
     pub(crate) fn add(&mut self, id: GroupId, replica: ReplicaId, machine: StateMachine, nonce: u64) {
         self.replicas.insert(id, Rebuilding { replica, machine, nonce, asked: None, received: None });
     }
 
-    /// The replicas of which nothing is here yet, and nothing on its way to the log.
+    /// The replicas that have not yet received a snapshot.
     pub(crate) fn unborn(&self) -> impl Iterator<Item = (GroupId, ReplicaId)> + '_ {
         let unborn = self.replicas.iter().filter(|(_, rebuilding)| rebuilding.received.is_none());
         unborn.map(|(id, rebuilding)| (*id, rebuilding.replica))
     }
 
-    /// Gives up a replica that is not wanted any more.
+    /// Cancels the rebuild of a replica that is no longer assigned.
     pub(crate) fn remove(&mut self, id: GroupId) {
         self.replicas.remove(&id);
     }
@@ -154,7 +154,7 @@ impl RebuildingReplicas {
         (!self.is_empty()).then_some(Event::RebuildBegun { groups: self.len(), alone })
     }
 
-    /// Sends the requests that are due. Called once a tick.
+    /// Sends the requests that are due. Called once per tick.
     pub(crate) fn ask(&mut self, ctx: &mut RebuildContext<'_>) {
         let me = ctx.outbox.me();
         for (id, rebuilding) in &mut self.replicas {
@@ -174,8 +174,8 @@ impl RebuildingReplicas {
         }
     }
 
-    /// A leader offers a snapshot. The replica accepts it only if its `rebuilds` name the replica's
-    /// number.
+    /// Handles a leader's snapshot offer. The replica accepts it only if `rebuilds` contains its
+    /// nonce.
     pub(crate) fn offered(&self, ctx: &mut RebuildContext<'_>, id: GroupId, offer: Offer, rebuilds: &Bytes) {
         let Some(rebuilding) = self.replicas.get(&id).filter(|rebuilding| rebuilding.received.is_none())
         else {
@@ -187,7 +187,7 @@ impl RebuildingReplicas {
             let step = SnapshotStep::Finished { transfer: offer.transfer, installed: false };
             return ctx.outbox.send(offer.from, Message::Snapshot { group: id, step });
         }
-        // Slots that are empty there need not travel.
+        // Slots that are empty at the leader need not be sent.
         ctx.transfers.offered(id, offer, rebuilding.machine.freeze(), ctx.now, ctx.outbox);
     }
 
@@ -217,7 +217,7 @@ impl RebuildingReplicas {
         self.persisted.push(id);
     }
 
-    /// The groups whose new state is in the log batch that is closed now.
+    /// The groups whose new state is in the WAL batch that is closed now.
     pub(crate) fn take_persisted(&mut self) -> Vec<GroupId> {
         std::mem::take(&mut self.persisted)
     }
@@ -239,16 +239,15 @@ impl RebuildingReplicas {
             pace: config.pace,
         };
         let mut group = Group::new(id, Replica::new(birth), machine, hard_state, index, (index, term));
-        // To the simulator's judges a snapshot has replaced this replica's past.
+        // For the simulator's checkers, a snapshot has replaced this replica's history.
         group.recorded = config
             .record_applied
             .then(|| vec![AppliedEntry { group: id, index, term, data: None, fresh: false, decision: None }]);
         Some(Reborn { group, from, transfer, fetched_slots, kept_slots })
     }
 
-    /// Begins to rebuild a replica that was quarantined, with an empty state machine. If the node
-    /// ends before that is done, the replica starts again from what its folder has, promises
-    /// included.
+    /// Starts rebuilding a quarantined replica from an empty state machine. If the node stops
+    /// before that is done, the replica restarts from its data directory, including its hard state.
     pub(crate) fn forget(
         &mut self,
         (id, replica): (GroupId, ReplicaId),
@@ -257,8 +256,7 @@ impl RebuildingReplicas {
         folder: &Folder,
     ) {
         self.forgotten += 1;
-        // This number was never drawn before: the hash covers the start of the node, the group, and
-        // a counter.
+        // This nonce is unique: the hash covers the incarnation, the group and a counter.
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
         let start = config.identity.incarnation.0;
         for number in [config.seed, folder.nonce, start, u64::from(id.0), self.forgotten] {
@@ -271,17 +269,17 @@ impl RebuildingReplicas {
 /// The response of a group to a replica's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TakenIn {
-    /// This replica does nothing.
+    /// The request is ignored.
     No,
-    /// The leader proposes the entry with the replica's number.
+    /// The leader has proposed the entry with the replica's nonce.
     Proposed,
     /// The leader has applied that entry, so a snapshot contains it.
     Applied,
 }
 
 impl Group {
-    /// A replica asks to be taken in again. Its origin has nothing unresolved here up to `base`.
-    /// Only the leader acts on it.
+    /// Handles a replica's request for readmission. Its origin has no unresolved writes in this
+    /// shard up to `base`. Only the leader acts on it.
     pub(crate) fn take_in(
         &mut self,
         replica: ReplicaId,
@@ -289,7 +287,7 @@ impl Group {
         base: u64,
         ctx: &mut GroupContext<'_>,
     ) -> TakenIn {
-        // A new replica is a learner before it is filled.
+        // A new replica becomes a learner before it receives a snapshot.
         if !self.view().serves || !self.replica_ref().configuration().has(replica) {
             return TakenIn::No;
         }

@@ -1,21 +1,21 @@
-//! Sequential reads of one group at any of its replicas. They need committed state that is new
-//! enough, and no round to other replicas.
+//! Sequential reads at any replica of a group. They need sufficiently new committed state, and no
+//! quorum round.
 //!
-//! A replica's *safe time* is the timestamp of its last applied entry, or just before a part that
-//! waits for the outcome of its transaction. Nothing will ever be committed at or below it, because
-//! the order of the log is the order of timestamps. So a read
-//! that needs every write up to some time waits until the safe time has reached it. Then the
-//! replica answers from its own state. The read stands in the cluster's one order at the later of
-//! two times: its session's, and that of what it saw (`docs/internals/protocol.md`, *Sessions*, rule 2).
+//! A replica's *safe time* is the timestamp of its last applied entry, or just before a prepared
+//! part that waits for its transaction's outcome. Nothing will ever be committed at or below it,
+//! because log order is timestamp order. So a read that needs every write up to some time waits
+//! until the safe time has reached it, and is then served from the local state. Its position in the
+//! cluster's total order is the later of its session's time and the version that it read
+//! (`docs/internals/protocol.md`, *Sessions*, rule 2).
 //!
-//! A shard at rest writes nothing, so its safe time stands still. The replica then asks the leader
-//! for an empty entry (`Message::TimeWanted`). It asks again until the entry comes, because leaders
-//! change and messages get lost.
+//! An idle shard writes nothing, so its safe time does not advance. The replica then asks the
+//! leader for an empty entry (`Message::TimeWanted`). It repeats the request until the entry
+//! arrives, because leaders change and messages get lost.
 //!
-//! If a key expires between the safe time and now, the replica asks for an entry too, but the read
-//! does not wait for long. If no leader can be reached, it is answered from the state as it is.
+//! If a key expires between the safe time and now, the replica also requests an entry, but the read
+//! waits only briefly. If no leader is reachable, it is served from the current state.
 //!
-//! Invariant: no answer comes from a state older than the read demands.
+//! Invariant: no read is served from a state older than it requires.
 
 use crate::group::leader_reads::PendingRead;
 use proto::hlc::Timestamp;
@@ -52,7 +52,7 @@ pub struct SafeReads {
 }
 
 impl WaitingRead {
-    /// Whether a state of this safe time may answer the read.
+    /// Whether a state with this safe time may serve the read.
     pub fn may_be_answered(&self, safe: Timestamp, now: Mono) -> bool {
         self.at <= safe && self.expiry.is_none_or(|(at, until)| at <= safe || now >= until)
     }
@@ -66,8 +66,8 @@ impl WaitingRead {
 }
 
 impl SafeReads {
-    /// Takes in a read. Returns `false` if it would have to wait and there is no room. If the
-    /// coordinator sends a read again, only its demands change.
+    /// Queues a read. Returns `false` if it would have to wait and the queue is full. If the
+    /// coordinator resends a read, only its requirements change.
     pub fn add(&mut self, read: PendingRead, at: Timestamp, ask_for: Timestamp, safe: Timestamp) -> bool {
         let of = |read: &PendingRead| (read.coordinator, read.incarnation, read.id);
         let known = self.waiting.iter_mut().find(|waiting| of(&waiting.read) == of(&read));
@@ -99,7 +99,7 @@ impl SafeReads {
         self.waiting.len()
     }
 
-    /// Takes the reads that a state of this safe time may answer. `is_settled` checks whether the
+    /// Takes the reads that a state with this safe time may serve. `is_settled` checks whether the
     /// writes that a session's dots cover are resolved and applied.
     pub fn take_answerable(
         &mut self,
@@ -131,7 +131,8 @@ impl SafeReads {
         Some(at)
     }
 
-    /// Drops reads whose deadline has passed, because their coordinator has answered the client.
+    /// Drops reads past their deadline, because their coordinator has already replied to the
+    /// client.
     pub fn drop_overdue(&mut self, now: Mono) {
         self.waiting.retain(|waiting| now < waiting.read.deadline);
     }
@@ -208,7 +209,7 @@ mod tests {
         assert!(waiting.may_be_answered(Timestamp(5), Mono(100 * MS)));
         assert!(
             !waiting.may_be_answered(Timestamp(4), Mono(100 * MS)),
-            "what the session needs it waits for"
+            "the read still waits for its session's time"
         );
         waiting.await_expiry(Timestamp(12), Mono(200 * MS));
         assert_eq!(waiting.expiry, Some((Timestamp(9), Mono(100 * MS))));

@@ -54,7 +54,7 @@ enum Later {
 enum Wanted {
     /// The reply is a position, or negative or nil if there is none.
     Position,
-    /// The reply is a count. Zero stands for all.
+    /// The reply is a count. Zero means all.
     Count(u64),
 }
 

@@ -1,17 +1,16 @@
-//! Runs scripts at the leader: once each, on the state as it will be when its entry is applied.
+//! Runs each script once, at the leader, on the state that its entry will be applied to.
 //!
-//! A script begins only when everything before it is applied and nothing is under way. Scripts that
-//! wait run one after the other, each on what those before it have written, and enter the log as
-//! one batch. The log gets the writes and the answer, so no replica runs a script.
+//! A script starts only when all earlier entries are applied and none is in flight. Queued scripts
+//! run in order, each seeing the writes of those before it, and enter the log as one batch. The log
+//! contains their writes and replies, so no replica runs a script.
 //!
-//! A script that meets a key of another shard has no effect here. The client's node then runs it in
-//! a sandbox of its own, on copies of the keys (`coordinator::transactions::optimistic`).
+//! A script that accesses a key of another shard has no effect here. The client's node then runs it
+//! optimistically in its own sandbox, on copies of the keys.
 //!
-//! The scripts of one program share one budget, and its limits keep the entry within a peer frame.
-//! A program that exceeds one has no effect.
+//! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
+//! program that exceeds a limit has no effect.
 //!
-//! Not here: the language (`proto::script::Interpreter`), the cost of commands (`script_costs`),
-//! and the entry (`state_machine::together`).
+//! See `proto::script::Interpreter` for the language, and `script_costs` for the cost of commands.
 
 use super::{script_costs, script_replies};
 use crate::coordinator::plan::TOO_EARLY;
@@ -37,13 +36,13 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::{Item, ShardState};
 
-/// The answer of a program that has met a key of another shard. Only a client that numbers its
-/// writes gets to see it.
+/// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
+/// writes. Coordinators of all releases compare the whole text, so it must not change.
 pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
-/// The refusal of a command that does not name its keys, where a sandbox lacks some.
-const KEY_SPACE: &str = "this command looks at all shards, which a script cannot; send it on its own, or use a numbered database (SELECT 1)";
+/// The error for a command that does not name its keys, in a sandbox that lacks some shards.
+const KEY_SPACE: &str = "this command reads all shards and cannot run in a script; send it outside the script, or use a numbered database (SELECT 1)";
 
-/// The reply to a script that has met a bug in this program.
+/// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
 
 /// A batch takes no further program once its programs have used this many work units, or made
@@ -57,7 +56,7 @@ pub(crate) type Originals<'a> = &'a mut dyn FnMut(&Bytes) -> Option<Item>;
 /// A copy of the shard, on which the scripts of one batch run.
 #[derive(Debug)]
 pub(crate) struct Sandbox {
-    /// The version of the protocol that the cluster uses.
+    /// The protocol version that the cluster uses.
     protocol: u8,
     state: ShardState,
     at: Timestamp,
@@ -70,7 +69,8 @@ pub(crate) struct Sandbox {
 }
 
 impl Sandbox {
-    /// The state as it is, with nothing under way. `at`: the time of the next entry.
+    /// A sandbox on the applied state, with no entries in flight. `at` is the time of the next
+    /// entry.
     pub(super) fn new(state: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
         Sandbox {
             protocol,
@@ -82,7 +82,7 @@ impl Sandbox {
         }
     }
 
-    /// One for keys of any shard, which has none yet.
+    /// An empty sandbox for keys of any shard.
     pub(crate) fn empty(at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::new(Slot(0), SLOT_COUNT);
         state.advance(at);
@@ -94,12 +94,12 @@ impl Sandbox {
         &self.state
     }
 
-    /// Whether it is the state after so many entries of the batch, and can take another program.
+    /// Whether it is the state after this many entries of the batch, and can take another program.
     pub(super) fn is_after(&self, entries: usize) -> bool {
         self.entries == entries && self.units < BATCH_UNITS && self.bytes < BATCH_BYTES
     }
 
-    /// An entry without a script stands between those with one.
+    /// Applies a batch entry without a script, so that later scripts see its writes.
     pub(super) fn follow(&mut self, action: &EntryAction) {
         self.entries += 1;
         match action {
@@ -123,8 +123,8 @@ impl Sandbox {
         apply::apply(&mut self.state, self.at, write).reply
     }
 
-    /// Carries a program out. The entry has what it returns. With `originals`, each write in that
-    /// is of one key.
+    /// Runs a program and returns the transaction for its log entry. With `originals`, each write
+    /// in it affects a single key.
     pub(crate) fn run<'a>(
         &'a mut self,
         program: &Program,
@@ -163,7 +163,7 @@ impl Sandbox {
                         run.work = work;
                         script_replies::for_protocol(reply, run.sandbox.protocol)
                     }
-                    (Part::Script(_), None) => return Err(Reply::error("ERR this node runs no scripts")),
+                    (Part::Script(_), None) => return Err(Reply::error("ERR scripting is not enabled on this node")),
                 };
                 if has_script { run.admit(reply) } else { Ok(reply) }
             })
@@ -179,7 +179,8 @@ impl Sandbox {
                 (steps, ScriptResult { reply, looked_at })
             }
             Err(refusal) => {
-                // The copy has what is not to take effect. The next program needs another one.
+                // The copy contains writes that will not take effect, so the next program needs a
+                // new one.
                 run.sandbox.entries = usize::MAX;
                 (Vec::new(), ScriptResult { reply: refusal, looked_at: Vec::new() })
             }
@@ -188,11 +189,11 @@ impl Sandbox {
     }
 }
 
-/// One program at work.
+/// A running program.
 struct Run<'a> {
     sandbox: &'a mut Sandbox,
     originals: Option<Originals<'a>>,
-    /// Whether it has met a key of another shard.
+    /// Whether it has accessed a key of another shard.
     is_elsewhere: bool,
     steps: Vec<Step>,
     budget: Budget,
@@ -331,7 +332,7 @@ fn names_its_keys(step: &Step) -> bool {
     }
 }
 
-/// The script knows the id of an entry by now, so the entry must get that one.
+/// Fixes the ID of a stream entry to the one that the script has already seen.
 fn as_answered(mut write: Write, reply: &Reply) -> Write {
     if let (Write::Stream(StreamWrite::Add { id, .. }), Reply::Bulk(text)) = (&mut write, reply)
         && let Some(answered) = StreamId::parse(text, 0)
@@ -351,7 +352,7 @@ struct OfScript<'a, 'b> {
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 
 impl OfScript<'_, '_> {
-    /// The answer to a command that is not about keys; `None` if it is.
+    /// Executes a command that has no keys. Returns `None` for a data command.
     fn own(&mut self, argv: &[Bytes]) -> Option<Reply> {
         let Some(row) = lookup(&argv[0]) else {
             return Some(Reply::error("ERR Unknown Redis command called from script"));
@@ -388,7 +389,7 @@ fn blocks(words: &[Bytes]) -> bool {
     options.into_iter().any(|word| word.eq_ignore_ascii_case(b"block"))
 }
 
-/// Scripts compare the texts of some refusals.
+/// Converts errors to the texts that Redis returns to scripts, because scripts compare them.
 fn as_scripts_know_it(refusal: Reply) -> Reply {
     match &refusal {
         Reply::Error(text) if text.starts_with("ERR wrong number of arguments") => {
@@ -442,7 +443,7 @@ mod tests {
     use super::*;
     use proto::database::Database;
 
-    /// Uses so many work units, and returns so many bytes.
+    /// Uses this many work units, and returns this many bytes.
     struct Costly(u64, usize);
 
     impl Interpreter for Costly {

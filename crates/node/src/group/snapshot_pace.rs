@@ -1,19 +1,21 @@
-//! How much of the processor and the disk a core gives to its own snapshots.
+//! Limits the CPU time and disk bandwidth that a worker spends on its own snapshots.
 //!
-//! No client waits for a snapshot, so the core writes a few pieces a tick. It writes as fast as it
-//! can only when the log outgrows its limit all the same, or the disk runs short
+//! No client waits for a snapshot, so the core writes a few pieces per tick. It writes at full
+//! speed only when the WAL still outgrows its limit, or disk space is short
 //! (`docs/internals/decisions/0063`).
 //!
-//! Not here: which group is next, and its file (`snapshots`).
+//! `snapshots` chooses the next group and writes its file.
 
 /// About 20 MB a second.
 pub(super) const PIECES_PER_TICK: u64 = 4;
-/// The log may always have so much.
+/// The WAL may always grow to this size.
 const LEAST_LOG_LIMIT_BYTES: u64 = 128 * 1024 * 1024;
-/// To release the log, all data is written again. So the limit grows with the data, and a write
-/// costs the same however much there is. A start reads the whole log, so it stays a fraction.
+/// Truncating the WAL requires rewriting all data. So the limit grows with the data, and the cost
+/// per write stays constant. Startup reads the whole WAL, so the limit is only a fraction of the
+/// data.
 const DATA_PER_LOG: u64 = 4;
-/// The log releases whole segments, and keeps some ready. So much above its limit is usual.
+/// The WAL releases whole segments and keeps spares, so it normally exceeds its limit by up to this
+/// much.
 const SLACK_BYTES: u64 = 384 * 1024 * 1024;
 /// With this much more log than data, rewriting all data is cheap compared to the space it frees.
 const BLOATED_LOG_PER_DATA: u64 = 16;
@@ -29,15 +31,15 @@ pub(crate) enum LogPressure {
     /// It is within its limit.
     #[default]
     None,
-    /// The groups that keep its oldest segment need one.
+    /// The groups that pin its oldest segment need a snapshot.
     Some,
     /// They need it as soon as possible.
     High,
 }
 
 impl LogPressure {
-    /// That of a node with so much log and data. `has_room` tells whether its disk has room for so
-    /// many more bytes.
+    /// The pressure for these WAL and data sizes. `has_room` returns whether the disk has space for
+    /// that many more bytes.
     pub(crate) fn of(log_bytes: u64, data_bytes: u64, has_room: impl Fn(u64) -> bool) -> LogPressure {
         let limit_bytes = LEAST_LOG_LIMIT_BYTES.max(data_bytes / DATA_PER_LOG);
         let is_short = log_bytes > LEAST_LOG_LIMIT_BYTES && !has_room(limit_bytes + SLACK_BYTES);

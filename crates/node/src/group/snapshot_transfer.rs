@@ -1,18 +1,17 @@
-//! Sends and receives snapshots: a follower that needs entries which the leader no longer has gets
-//! the state instead.
+//! Sends and receives snapshots, for followers that need entries which the leader has compacted.
 //!
-//! The leader offers a table of contents: each slot with its digest. The follower answers which
-//! slots it lacks. It need not fetch those that it has itself, nor those that an earlier, broken
-//! transfer left behind. The leader then sends the tables and the slots in pieces, with a window
-//! for each transfer and a budget for each tick.
+//! The leader offers a manifest: each slot with its digest. The follower replies with the slots
+//! that it lacks. It skips those that it already has, including those left by an interrupted
+//! transfer. The leader then sends the tables and slots in pieces, with a window per transfer and a
+//! budget per tick.
 //!
 //! The follower appends each piece to a partial file, so a `kill -9` of either side loses nothing
-//! that still matches. When all slots are here, the follower writes an ordinary snapshot file. Only
-//! when that is durable does it hand the snapshot to the Raft library (`docs/internals/consensus.md`, rule
-//! 1).
+//! that still matches. When it has all slots, the follower writes an ordinary snapshot file. It
+//! passes the snapshot to the Raft library only when that file is durable
+//! (`docs/internals/consensus.md`, rule 1).
 //!
-//! Invariant: every offer ends in a report to the leader's library (`docs/internals/consensus.md`, rule 11):
-//! after an answer, a broken link, or silence.
+//! Invariant: every offer ends in a report to the leader's library (`docs/internals/consensus.md`,
+//! rule 11), after a reply, a broken link or a timeout.
 
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
@@ -30,11 +29,11 @@ use storage::disk::DiskOp;
 use storage::snapshot::{Partial, SlotAssembler, SlotPiece, SlotPieces, SnapshotWriter};
 use storage::state::{Remains, SlotState};
 
-/// The most snapshots that are sent at once.
+/// The maximum number of concurrent outgoing snapshots.
 const MAX_OUTGOING: usize = 2;
-/// The most bytes that a transfer may have sent without an acknowledgement.
+/// The maximum unacknowledged bytes per transfer.
 const WINDOW_BYTES: u64 = 4 * SNAPSHOT_CHUNK_BYTES as u64;
-/// The most bytes that all transfers together send in one tick.
+/// The maximum bytes that all transfers together send per tick.
 const TICK_BUDGET_BYTES: usize = 4 * 1024 * 1024;
 /// A transfer without progress for this long has failed.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -42,20 +41,20 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// node can hold.
 const MAX_SLOT_BYTES: u64 = u64::MAX;
 
-/// A snapshot that the library wants to send.
+/// A snapshot that the Raft library has requested for a follower.
 #[derive(Debug)]
 pub struct WantedSnapshot {
     /// The follower.
     pub to: ReplicaId,
     /// The leader's term.
     pub term: Term,
-    /// The point in the log for which it stands.
+    /// Its position in the log.
     pub point: SnapshotPoint,
     /// The state at that point.
     pub content: Frozen,
 }
 
-/// The offer of a snapshot, as it travels.
+/// A snapshot offer from a leader.
 pub struct Offer {
     /// The leader.
     pub from: NodeId,
@@ -63,7 +62,7 @@ pub struct Offer {
     pub transfer: u64,
     /// The leader's term.
     pub term: Term,
-    /// The point in the log for which it stands.
+    /// Its position in the log.
     pub point: SnapshotPoint,
     /// Each slot with its digest.
     pub slots: Vec<(Slot, u128)>,
@@ -71,7 +70,7 @@ pub struct Offer {
     pub tables_bytes: u64,
 }
 
-/// A piece of a slot, as it travels.
+/// A received piece of a slot.
 pub struct Piece {
     /// The leader.
     pub from: NodeId,
@@ -87,7 +86,7 @@ pub struct Piece {
     pub data: Bytes,
 }
 
-/// A snapshot on its way to a follower.
+/// A snapshot that is being sent.
 struct Outgoing {
     transfer: u64,
     content: BTreeMap<Slot, Arc<SlotState>>,
@@ -104,7 +103,7 @@ struct Outgoing {
     answered: bool,
 }
 
-/// A snapshot on its way here.
+/// A snapshot that is being received.
 struct Incoming {
     from: NodeId,
     transfer: u64,
@@ -127,8 +126,7 @@ struct Incoming {
 }
 
 impl Incoming {
-    /// Counts the bytes that have arrived, and acknowledges them now and then, so that the leader
-    /// sends more.
+    /// Counts received bytes and acknowledges them periodically, so that the leader sends more.
     fn acknowledge(&mut self, group: GroupId, bytes: usize, is_last: bool, now: Mono, outbox: &mut Outbox) {
         self.last_progress = now;
         self.received_bytes += bytes as u64 + 1;
@@ -149,7 +147,7 @@ pub struct Complete {
     pub transfer: u64,
     /// The leader's term.
     pub term: Term,
-    /// The point in the log for which it stands.
+    /// Its position in the log.
     pub point: SnapshotPoint,
     /// All slots.
     pub slots: BTreeMap<Slot, Arc<SlotState>>,
@@ -160,8 +158,8 @@ pub struct Complete {
 }
 
 impl Complete {
-    /// The replica of the leader that offered it. If the leader's own configuration does not name
-    /// it, that leader is on its way out, and its number tells nobody anything.
+    /// The replica ID of the leader that offered it. If the leader's own configuration omits it,
+    /// the leader is being removed and its replica number is irrelevant.
     pub fn leader(&self) -> ReplicaId {
         let named = self.point.configuration.replica_on(self.from);
         named.unwrap_or_else(|| ReplicaId::of(ReplicaNumber::INITIAL, self.from))
@@ -177,7 +175,7 @@ pub struct SnapshotTransfers {
     kept: BTreeMap<GroupId, BTreeMap<Slot, Arc<SlotState>>>,
     partials: BTreeMap<GroupId, Partial>,
     next_transfer: u64,
-    /// Bytes of slots that have come since the start of the node.
+    /// Bytes of slots received since the node started.
     pub(crate) received_bytes: u64,
     budget_bytes: usize,
     /// Slots that are no longer needed here, to be freed.
@@ -185,8 +183,8 @@ pub struct SnapshotTransfers {
 }
 
 impl SnapshotTransfers {
-    /// Begins with the slots that were found in partial files. `start` makes the transfer numbers
-    /// of this start of the node differ from those of others.
+    /// Starts with the slots recovered from partial files. `start` keeps transfer numbers distinct
+    /// between incarnations.
     pub fn new(
         start: u64,
         recovered: BTreeMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
@@ -216,17 +214,17 @@ impl SnapshotTransfers {
         self.outgoing.len() < MAX_OUTGOING
     }
 
-    /// Whether a snapshot is on its way to this replica.
+    /// Whether a snapshot is being sent to this replica.
     pub fn sends(&self, group: GroupId, to: ReplicaId) -> bool {
         self.outgoing.contains_key(&(group, to))
     }
 
-    /// Whether a snapshot of this group is on its way here.
+    /// Whether a snapshot of this group is being received.
     pub fn receives(&self, group: GroupId) -> bool {
         self.incoming.contains_key(&group)
     }
 
-    /// Transfers under way, for the status.
+    /// The transfers in progress, for the status.
     pub fn under_way(&self, now: Mono) -> Vec<TransferStatus> {
         let ms = |begun: Mono| u64::try_from((now - begun).as_millis()).unwrap_or(u64::MAX);
         let outgoing = self.outgoing.iter().map(|((group, to), out)| TransferStatus {
@@ -275,7 +273,7 @@ impl SnapshotTransfers {
         self.outgoing.insert((group, to), outgoing);
     }
 
-    /// A follower lists the slots that it lacks, or acknowledges bytes.
+    /// Handles a follower's list of missing slots, or its acknowledgement.
     pub fn follower_says(&mut self, group: GroupId, from: NodeId, step: &SnapshotStep, now: Mono) {
         let (SnapshotStep::Want { transfer, .. } | SnapshotStep::Received { transfer, .. }) = step else {
             return;
@@ -387,7 +385,7 @@ impl SnapshotTransfers {
                 if outgoing.current.is_none() {
                     let Some(slot) = outgoing.wanted.pop_front() else { break };
                     let content =
-                        outgoing.content.remove(&slot).expect("only slots that are here are wanted");
+                        outgoing.content.remove(&slot).expect("only offered slots are requested");
                     outgoing.current = Some((slot, SlotPieces::new(content)));
                 }
                 let Some((slot, pieces)) = &mut outgoing.current else { break };
@@ -410,8 +408,8 @@ impl SnapshotTransfers {
         }
     }
 
-    /// Accepts the offer of a snapshot. `own` is this replica's present content: matching slots
-    /// need not travel.
+    /// Accepts a snapshot offer. `own` is this replica's current content: matching slots are not
+    /// transferred.
     pub fn offered(&mut self, group: GroupId, offer: Offer, own: Frozen, now: Mono, outbox: &mut Outbox) {
         let Offer { from, transfer, term, point, slots, tables_bytes } = offer;
         match self.incoming.get(&group) {
@@ -462,7 +460,7 @@ impl SnapshotTransfers {
         self.incoming.insert(group, incoming);
     }
 
-    /// A piece of the tables arrives.
+    /// Handles a piece of the tables.
     pub fn tables(
         &mut self,
         group: GroupId,
@@ -488,7 +486,7 @@ impl SnapshotTransfers {
         incoming.acknowledge(group, data.len(), is_last, now, outbox);
     }
 
-    /// A piece of a slot arrives. Returns the operations that append it to the partial file.
+    /// Handles a piece of a slot. Returns the operations that append it to the partial file.
     pub fn piece(&mut self, group: GroupId, piece: Piece, now: Mono, outbox: &mut Outbox) -> Vec<DiskOp> {
         let Piece { from, transfer, slot, number, last, data } = piece;
         let Some(incoming) = self.incoming.get_mut(&group) else { return Vec::new() };
@@ -522,8 +520,7 @@ impl SnapshotTransfers {
             ops.extend(begin);
             partial
         });
-        // The partial file gets the bytes as they came. Encoding the slot here would make the same
-        // ones.
+        // Append the bytes as received. Encoding the slot here would produce the same bytes.
         ops.extend(partial.append(slot, SlotPiece { number, last, data }));
         ops
     }
@@ -556,7 +553,7 @@ impl SnapshotTransfers {
         self.incoming.get_mut(&group)?.writer.as_mut()?.next(SNAPSHOT_CHUNK_BYTES)
     }
 
-    /// A sign of life for the leader while its snapshot is being written here.
+    /// A keepalive for the leader while its snapshot is being written here.
     pub fn still_alive(&self, group: GroupId) -> Option<(NodeId, SnapshotStep)> {
         let incoming = self.incoming.get(&group)?;
         let step = SnapshotStep::Received { transfer: incoming.transfer, bytes: incoming.received_bytes };
@@ -577,15 +574,15 @@ impl SnapshotTransfers {
         })
     }
 
-    /// Gives up a transfer, because there is no room for the file. The slots that have arrived stay
-    /// in memory. Returns the operations that remove the incomplete file.
+    /// Gives up a transfer, because there is no space for the file. The slots that have arrived
+    /// stay in memory. Returns the operations that remove the incomplete file.
     pub fn abandon_writing(&mut self, group: GroupId) -> Vec<DiskOp> {
         let writer = self.incoming.get_mut(&group).and_then(|incoming| incoming.writer.take());
         self.abandon_incoming(group);
         writer.map(|mut writer| writer.abandon()).unwrap_or_default()
     }
 
-    /// The snapshot is installed, so the slots of earlier transfers may go. Returns the operations
+    /// Drops the slots of earlier transfers after a snapshot is installed. Returns the operations
     /// that remove the partial file.
     pub fn forget_partial(&mut self, group: GroupId) -> Vec<DiskOp> {
         let kept = self.kept.remove(&group).unwrap_or_default();

@@ -1,17 +1,16 @@
-//! Takes snapshots of this node's own groups, so that the log can be truncated and a start stays
-//! short.
+//! Takes snapshots of local groups, so that the WAL can be truncated and startup stays short.
 //!
-//! The node takes one at a time. It freezes the state, which costs a few hundred pointers. Jobs of
-//! the bulk lane write it in pieces while clients are served. Then the node records the snapshot in
-//! the log, and once that is durable it removes the file before.
+//! Snapshots are taken one at a time. Freezing the state costs a few hundred pointers. Jobs on the
+//! bulk lane write it in pieces while clients are served. The node then records the snapshot in the
+//! WAL, and removes the previous file once that record is durable.
 //!
-//! A snapshot is due when the log since the last one outweighs the state. So no more is written
-//! again than was written to the log. It is also due when a group keeps the log's oldest segment.
+//! A snapshot is due when the log since the last one is larger than the state, so snapshots write
+//! no more than the log did. It is also due when a group pins the oldest WAL segment.
 //!
 //! Deletions add little to the log, so neither rule frees their disk space on an idle node. A
-//! periodic check does: it replaces snapshots that have more than twice the group's present data.
+//! periodic check does: it replaces snapshots that hold more than twice the group's current data.
 //!
-//! Not here: their pace (`snapshot_pace`), and sending and receiving (`snapshot_transfer`).
+//! See `snapshot_pace` for rate limiting, and `snapshot_transfer` for transfers between nodes.
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
@@ -29,8 +28,8 @@ use storage::log::Record;
 use storage::snapshot::{self, SnapshotWriter};
 use storage::state::Remains;
 
-/// Each file costs syncs, however small it is. So for this many ticks after one, the next needs
-/// more log: as many times the least amount as ticks are left.
+/// Each file costs fsyncs, however small it is. So for this many ticks after a snapshot, the
+/// minimum log size for the next is multiplied by the number of ticks left.
 const REST_TICKS: u64 = 8;
 /// The time between two checks for disk space that new snapshots would free.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(30);
@@ -45,17 +44,17 @@ struct Taking {
     paced_pieces: u64,
 }
 
-/// Groups that need a snapshot for the sake of the log.
+/// Groups that need a snapshot so that the WAL can be truncated.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pressing {
-    /// The tentative journal has outgrown the data. Its oldest entry may go once this group has a
-    /// snapshot.
+    /// The tentative journal has outgrown the data. Its oldest entry can be dropped once this group
+    /// has a snapshot.
     pub outbox: Option<GroupId>,
-    /// This group keeps the oldest segment of a log that is above its limit.
+    /// This group pins the oldest segment of a WAL that is above its limit.
     pub oldest_segment: Option<GroupId>,
 }
 
-/// The snapshots that this node has, and the one that it takes.
+/// This node's durable snapshots, and the one in progress.
 #[derive(Default)]
 pub struct Snapshots {
     taking: Option<Taking>,
@@ -67,7 +66,7 @@ pub struct Snapshots {
     /// Groups whose next snapshot frees disk space, and when they were chosen.
     reclaiming: Vec<GroupId>,
     reclaimed_at: Mono,
-    /// Files that may go once the log batch that records their successors is durable.
+    /// Files to remove once the WAL batch that records their successors is durable.
     retiring: Vec<(GroupId, LogIndex)>,
     /// Slots that were held for a snapshot, to be freed.
     remains: Remains,
@@ -80,7 +79,7 @@ impl Snapshots {
         Snapshots { durable, data_bytes, reclaimed_at: now, ..Snapshots::default() }
     }
 
-    /// A group has just taken the state of a snapshot that it received.
+    /// Records the data size of a snapshot that a group has just installed.
     pub fn installed(&mut self, group: GroupId, data_bytes: u64) {
         self.data_bytes.insert(group, data_bytes);
     }
@@ -176,7 +175,7 @@ impl Snapshots {
         &mut self.remains
     }
 
-    /// Gives up the snapshot, because there is no room for the file. Returns the operations that
+    /// Gives up the snapshot, because there is no space for the file. Returns the operations that
     /// remove the incomplete file.
     pub fn abandon(&mut self) -> Vec<DiskOp> {
         let Some(mut taking) = self.taking.take() else { return Vec::new() };
@@ -206,14 +205,14 @@ impl Snapshots {
         Some((group, index))
     }
 
-    /// A group has a new durable snapshot file, which the present log batch records.
+    /// A group has a new durable snapshot file, which the current WAL batch records.
     pub fn supersede(&mut self, group: GroupId, index: LogIndex) {
         if let Some(old) = self.durable.insert(group, index).filter(|old| *old != index) {
             self.retiring.push((group, old));
         }
     }
 
-    /// The group's replica here is gone, and so says the present log batch.
+    /// Retires the snapshot of a replica whose deletion is recorded in the current WAL batch.
     pub fn forget(&mut self, group: GroupId) {
         self.data_bytes.remove(&group);
         if let Some(old) = self.durable.remove(&group) {
@@ -221,7 +220,7 @@ impl Snapshots {
         }
     }
 
-    /// The operations that remove old files, for when the log batch that is closed now is durable.
+    /// The operations that remove old files, for when the WAL batch that is closed now is durable.
     pub fn take_retiring(&mut self) -> Vec<DiskOp> {
         let retiring = std::mem::take(&mut self.retiring);
         retiring.into_iter().flat_map(|(group, index)| snapshot::remove_ops(group, index)).collect()

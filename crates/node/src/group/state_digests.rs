@@ -1,20 +1,21 @@
-//! Replicas compare hashes of their whole state, and one that differs from a majority is
+//! Replicas compare digests of their whole state, and one that differs from a majority is
 //! quarantined.
 //!
-//! Equal logs make equal states, unless memory was damaged or one machine computed something
-//! differently. Raft would not notice, because it agrees on entries and not on their effects. So
-//! each replica hashes its state at every [`EVERY_ENTRIES`]th entry, and where the log has come to
-//! rest, and sends the hashes to the others.
+//! Equal logs produce equal states, unless memory is corrupted or a machine computes something
+//! differently. Raft cannot detect that, because it agrees on entries and not on their effects. So
+//! each replica hashes its state at every [`EVERY_ENTRIES`]th entry and whenever the log is idle,
+//! and sends the digests to the others.
 //!
 //! Each difference is reported as an event. A replica that differs from an agreeing majority drops
-//! its state and is rebuilt, like one that has lost its disk (`rebuild`, `docs/internals/decisions/0040`).
-//! Without such a majority it is open which state is right, and nothing more happens.
+//! its state and is rebuilt, like one that has lost its disk (`rebuild`,
+//! `docs/internals/decisions/0040`). Without such a majority the correct state is unknown, and
+//! nothing else happens.
 //!
-//! Invariants: a replica judges only itself. Only hashes of the same entry are compared. At most
-//! [`KEPT`] hashes are kept for each replica of a group.
+//! Invariants: a replica quarantines only itself. Only digests at the same index are compared. At
+//! most [`MAX_DIGESTS`] digests are kept for each replica of a group.
 //!
-//! This does not find damage in values that no write touches. The hash of a slot is updated with
-//! each change, and not computed again from its values.
+//! This does not detect corruption of values that no write touches. A slot's digest is updated
+//! incrementally, and never recomputed from its values.
 
 use crate::by_group::GroupMap;
 use crate::event::Event;
@@ -31,7 +32,7 @@ use std::time::Duration;
 pub(crate) const EVERY_ENTRIES: u64 = 1_024;
 /// The number of newest hashes that are kept of each replica.
 const KEPT: usize = 4;
-/// How often a node sends its hashes, and hashes groups that have come to rest.
+/// How often a node sends its digests, and hashes idle groups.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The newest hash is sent again once in this many rounds, because messages get lost.
 const AGAIN_EVERY_ROUNDS: u64 = 8;
@@ -56,11 +57,11 @@ struct Known {
 pub(crate) enum Finding {
     /// Another node's state differs from this node's.
     Differs { index: LogIndex, node: NodeId },
-    /// A majority of the replicas agrees on another state than this node's.
+    /// A majority of the replicas agrees on a state that differs from this node's.
     Minority { index: LogIndex },
 }
 
-/// The parts of the node that the comparison may touch during one call.
+/// The parts of the node that the comparison may use during one call.
 pub(crate) struct DigestContext<'a> {
     /// The monotonic clock.
     pub(crate) now: Mono,
@@ -80,7 +81,7 @@ pub(crate) struct Digests {
     groups: BTreeMap<GroupId, Known>,
     next: Mono,
     rounds: u64,
-    /// Replicas of this node that are to be quarantined as soon as nothing is under way with them.
+    /// Local replicas to quarantine as soon as no operation in flight needs them.
     condemned: BTreeMap<GroupId, LogIndex>,
 }
 
@@ -123,7 +124,7 @@ impl Known {
 }
 
 impl Digests {
-    /// Takes in the hash of this node's state at an entry.
+    /// Records the digest of the local state at an entry.
     pub(crate) fn own(
         &mut self,
         group: GroupId,
@@ -136,7 +137,7 @@ impl Digests {
         known.compare(index, replicas)
     }
 
-    /// Takes in the hash that another replica has sent.
+    /// Records a digest from another replica.
     pub(crate) fn heard(
         &mut self,
         group: GroupId,
@@ -150,7 +151,7 @@ impl Digests {
         known.compare(index, replicas)
     }
 
-    /// Drops all hashes of a group, because its replica here begins anew.
+    /// Drops all digests of a group whose local replica is removed or rebuilt.
     pub(crate) fn forget(&mut self, group: GroupId) {
         self.groups.remove(&group);
         self.condemned.remove(&group);
@@ -158,8 +159,8 @@ impl Digests {
 }
 
 impl Digests {
-    /// Hashes groups that have come to rest, and sends the hashes to the other replicas. Called
-    /// once a tick, and works once in each `INTERVAL`.
+    /// Hashes idle groups and sends the digests to the other replicas. Called once per tick, and
+    /// runs once per `INTERVAL`.
     pub(crate) fn compare(&mut self, ctx: &mut DigestContext<'_>) {
         if ctx.now < self.next {
             return;
@@ -184,7 +185,7 @@ impl Digests {
         self.tell(ctx);
     }
 
-    /// Sends new hashes to the other replicas, and now and then the newest again.
+    /// Sends new digests to the other replicas, and periodically resends the newest.
     fn tell(&mut self, ctx: &mut DigestContext<'_>) {
         let (again, me) = (self.rounds.is_multiple_of(AGAIN_EVERY_ROUNDS), ctx.outbox.me());
         let mut told: BTreeMap<NodeId, Vec<StateDigest>> = BTreeMap::new();
@@ -233,8 +234,8 @@ impl Digests {
         }
     }
 
-    /// The replicas of this node that differ from a majority, with the entry at which they did. The
-    /// core quarantines them as soon as nothing is under way with them.
+    /// The local replicas that differ from a majority, with the index at which they did. The core
+    /// quarantines them as soon as no operation in flight needs them.
     pub(crate) fn condemned(&self) -> Vec<(GroupId, LogIndex)> {
         self.condemned.iter().map(|(id, index)| (*id, *index)).collect()
     }
@@ -262,7 +263,7 @@ mod tests {
         assert_eq!(even.heard(GROUP, NodeId(1), LogIndex(8), 1, 3), []);
         assert_eq!(even.heard(GROUP, NodeId(3), LogIndex(8), 7, 3), []);
         assert_eq!(even.own(GROUP, LogIndex(8), 7, 3), [differs(8, 1)]);
-        assert_eq!(even.own(GROUP, LogIndex(8), 7, 3), [], "it is named once");
+        assert_eq!(even.own(GROUP, LogIndex(8), 7, 3), [], "a difference is reported once");
     }
 
     #[test]

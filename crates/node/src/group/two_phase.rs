@@ -1,12 +1,11 @@
-//! The leader's part in transactions over several shards (`docs/internals/decisions/0056`).
+//! The leader's role in cross-shard transactions (`docs/internals/decisions/0056`).
 //!
-//! From the entry that prepares a part up to the one with its outcome, the leader proposes nothing
-//! else. Writes wait in their order, and linearizable reads wait too. If the outcome does not come,
-//! the leader asks the shard that decides. The leader of that one sees to it that every participant
+//! Between the entry that prepares a part and the entry with its outcome, the leader proposes
+//! nothing else. Writes wait in order, and so do linearizable reads. If the outcome does not
+//! arrive, the leader asks the deciding shard. That shard's leader ensures that every participant
 //! has the outcome, and then lets its shard forget it.
 //!
-//! Not here: what the entries do (`state_machine::two_phase`), and who begins a transaction
-//! (`coordinator::transactions::two_phase`).
+//! The state machine applies the entries, and the coordinator starts the transaction.
 
 use super::{Group, GroupContext};
 use crate::marks::{Mark, reached};
@@ -22,19 +21,19 @@ use proto::two_phase::{TransactionId, TwoPhaseStep};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// After so long without the outcome a participant asks for it.
+/// After this long without the outcome a participant asks for it.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// After so long participants are told the outcome again.
+/// After this long participants are told the outcome again.
 const TOLD_AGAIN: Duration = Duration::from_secs(1);
-/// So many of them at a time.
+/// This many of them at a time.
 const TOLD_TOGETHER: usize = 256;
 
-/// What a leader remembers of transactions over several shards, until its leadership ends.
+/// What a leader remembers of transactions across shards, until its leadership ends.
 #[derive(Debug, Default)]
 pub(crate) struct TwoPhaseLeader {
     /// Outcomes that go into the log next, before everything that waits.
     outcomes: BTreeMap<TransactionId, Option<Timestamp>>,
-    /// The newest entry that prepares a part. Until it is applied nobody knows whether it has.
+    /// The newest entry that prepares a part. Whether it succeeded is unknown until it is applied.
     preparing: LogIndex,
     /// The part that waits, and since when.
     waits: Option<(TransactionId, Mono)>,
@@ -70,7 +69,7 @@ impl Group {
         }
     }
 
-    /// Takes a step that has come to this leader. Returns the answer, for the leader of a
+    /// Takes a step that has come to this leader. Returns the reply, for the leader of a
     /// participant.
     pub(crate) fn two_phase_step(&mut self, from: NodeId, step: TwoPhaseStep) -> Option<(NodeId, Message)> {
         let leader = &mut self.leader_state.two_phase;
@@ -86,7 +85,7 @@ impl Group {
                 let committed = match shard.two_phase.fate(&id) {
                     Fate::Committed(at) => Some(at),
                     Fate::Refused => None,
-                    // It would be refused.
+                    // It would be rejected.
                     Fate::Open if shard.state.last() > id.latest => None,
                     Fate::Open if shard.arbitration.planted.is(Planted::RefusalNotWritten) => None,
                     Fate::Open => {
@@ -102,7 +101,7 @@ impl Group {
         None
     }
 
-    /// Looks for transactions that are not at their end. Called once a tick.
+    /// Looks for transactions that are not at their end. Called once per tick.
     pub(crate) fn look_at_transactions(&mut self, now: Mono, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard().filter(|shard| !shard.two_phase.is_empty()) else { return };
         let leader = &mut self.leader_state.two_phase;
@@ -151,7 +150,7 @@ impl Group {
 }
 
 impl GroupContext<'_> {
-    /// Whether this is so long ago that whoever should know of it does.
+    /// Whether this is so long ago that every participant should have received the outcome.
     fn is_old(&self, at: Timestamp) -> bool {
         self.now.wall_ms.saturating_sub(at.wall_ms()) >= TOLD_AGAIN.as_millis() as u64
     }

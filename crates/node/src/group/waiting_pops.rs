@@ -1,18 +1,17 @@
-//! The clients that wait for an element in a shard, as its leader knows them.
+//! The leader's queues of clients blocked on a shard's keys.
 //!
-//! The leader looks into the values, never at commands: after every entry that has touched a key
-//! for which somebody waits, and whenever somebody says that he waits. So a move, a script or a
-//! resolved weak write wakes as a push does. It wakes as many clients as there are elements, those
-//! that came first before the others. An entry of a stream wakes everybody who reads it without a
-//! group.
+//! The leader inspects values, never commands: after every entry that touches an awaited key, and
+//! whenever a client registers. So a move, a script or a resolved weak write wakes clients just as
+//! a push does. It wakes as many clients as there are elements, in FIFO order. A stream entry wakes
+//! every client that reads the stream without a consumer group.
 //!
 //! A woken client keeps its turn until its coordinator responds, however far away that node is. The
-//! leader wakes the next client as well only if the node is unreachable or silent, or after
-//! `LONGEST_TURN`. The first client keeps its place even then, so at worst one of the two finds
+//! leader also wakes the next client only if the node is unreachable or silent, or after
+//! `MAX_TURN`. The first client keeps its position even then, so at worst one of the two finds
 //! nothing.
 //!
-//! Not here: the clients themselves, which their own nodes remember (`coordinator::blocking`). So a
-//! leader may forget all this with its leadership.
+//! The clients' own nodes track them (`coordinator::blocking`), so a leader can drop this state
+//! when it loses leadership.
 
 use crate::resources::outbox::Outbox;
 use bytes::Bytes;
@@ -33,9 +32,9 @@ const WAKE_AGAIN: Duration = Duration::from_millis(500);
 /// The interval at which the leader checks the open turns.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
-/// A client: its coordinator, that node's start, and its number there.
+/// A client: its coordinator, that node's incarnation, and its wait ID there.
 type Client = (CoordinatorId, Incarnation, u64);
-/// A place in a line, ordered by the time at which the client began to wait.
+/// A position in a queue, ordered by the time at which the client blocked.
 type Place = (u64, Client);
 
 #[derive(Debug)]
@@ -53,11 +52,11 @@ struct Turn {
     reserves: bool,
 }
 
-/// See the module's description.
+/// The blocked clients of one shard.
 #[derive(Debug, Default)]
 pub struct WaitingPops {
     waits: BTreeMap<Client, Wait>,
-    /// For each key, one line for each thing that clients wait for.
+    /// For each key, one queue for each kind of awaited value.
     lines: BTreeMap<Bytes, BTreeMap<Awaited, BTreeSet<Place>>>,
     turns: BTreeMap<Client, Turn>,
     next_check: Mono,
@@ -65,12 +64,12 @@ pub struct WaitingPops {
 }
 
 impl WaitingPops {
-    /// Whether nobody waits.
+    /// Whether no client is blocked.
     pub fn is_empty(&self) -> bool {
         self.waits.is_empty()
     }
 
-    /// Forgets everybody, with the leadership.
+    /// Drops all clients, when leadership changes.
     pub fn clear(&mut self) {
         *self = WaitingPops::default();
     }
@@ -81,13 +80,13 @@ impl WaitingPops {
         self.touched.extend(keys.into_iter().filter(|key| lines.contains_key(key)));
     }
 
-    /// A node says that a client waits, or does not any more.
+    /// Registers or unregisters a blocked client.
     pub fn step(&mut self, coordinator: CoordinatorId, step: WaitingStep) -> Option<WaitingStep> {
         match step {
             WaitingStep::Wanted { incarnation, wait, since_ms, keys } => {
                 let client = (coordinator, incarnation, wait);
                 self.remove(client);
-                // Of an earlier start nobody waits any more.
+                // Clients of an earlier incarnation are gone.
                 let all = (0..MAX_CORES).map(|core| CoordinatorId::of(coordinator.node(), CoreId(core)));
                 let stale =
                     all.flat_map(|one| self.waits.range((one, Incarnation(0), 0)..(one, incarnation, 0)));
@@ -112,7 +111,7 @@ impl WaitingPops {
     fn remove(&mut self, client: Client) {
         let Some(wait) = self.waits.remove(&client) else { return };
         if self.turns.remove(&client).is_some() {
-            // What it did not take may be the next one's.
+            // An element that it did not take may be available to the next client.
             self.touched.extend(wait.keys.iter().map(|(key, _)| key.clone()));
         }
         let place = (wait.since_ms, client);
@@ -151,7 +150,7 @@ impl WaitingPops {
         });
     }
 
-    /// Wakes those for whom there is something.
+    /// Wakes the clients for which an element is available.
     pub fn wake(&mut self, group: GroupId, state: &ShardState, now: Mono, outbox: &mut Outbox) {
         if now >= self.next_check {
             self.next_check = now + CHECK_INTERVAL;
@@ -179,7 +178,7 @@ fn send_ready(group: GroupId, (coordinator, incarnation, wait): Client, outbox: 
     outbox.answer(coordinator, Message::Waiting { group, step: WaitingStep::Ready { incarnation, wait } });
 }
 
-/// For how many clients that wait for this there is something in the key.
+/// How many clients that wait for `what` the key can serve.
 fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
     match (what, state.get(key).map(|item| &item.value)) {
         (Awaited::Element, Some(Value::List(list))) => list.len(),
@@ -189,7 +188,7 @@ fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
         {
             usize::MAX
         }
-        // A client whose group is gone has to be told.
+        // A client whose consumer group was deleted must be woken.
         (Awaited::EntryFor(group), Some(Value::Stream(stream))) => {
             stream.group(group).map_or(usize::MAX, |group| {
                 group.last.next().map_or(0, |next| stream.len() - stream.place(next))

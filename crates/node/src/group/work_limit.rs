@@ -11,8 +11,9 @@ use proto::log_entry::EntryAction;
 use proto::ops::{ScriptResult, Step, Transaction};
 use storage::state::ShardState;
 
-/// A write with more work than this waits until all entries before it are applied. So its estimate
-/// is made on the state that it will meet, and replicas do not apply many of them in one turn.
+/// A write with more work than this waits until all earlier entries are applied. So its estimate
+/// uses the state that it will be applied to, and replicas do not apply many such writes in one
+/// turn.
 const HEAVY: u64 = MAX_COMMAND_WORK / 20;
 
 /// What the leader does with a write.

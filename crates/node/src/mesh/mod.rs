@@ -1,27 +1,28 @@
-//! The mesh: which nodes receive frames from which, and by which way a frame reaches a node without
-//! a direct link.
+//! Link-state routing: tracks which nodes receive frames from which, and routes frames around
+//! broken links.
 //!
-//! Consensus survives dead nodes, not broken links. Three shapes of broken links stop it
-//! (Omni-Paxos, Ng et al. 2023, section 2), as in Cloudflare's outage of 2020. So the mesh repairs
-//! links underneath consensus.
+//! Consensus tolerates failed nodes, but not all partial partitions. Three patterns of broken links
+//! stop it (Omni-Paxos, Ng et al. 2023, section 2), as in Cloudflare's outage of 2020. So the mesh
+//! repairs connectivity below consensus.
 //!
-//! Ten times a second every node sends its *link state*: from which nodes it receives frames. Each
-//! node passes on to a peer the link states of the nodes from which that peer does not receive
-//! itself, and news at once. So all nodes of a connected cluster have the same directed graph,
-//! whatever links are cut. If a node does not receive from this one, frames for it go to the first
-//! relay of a shortest way. With this, each connected part of the cluster looks whole to everything
-//! above.
+//! Ten times a second every node sends its *link state*: the nodes from which it receives frames.
+//! Each node forwards to a peer the link states of nodes that the peer does not receive from
+//! directly, and forwards changes immediately. So all nodes of a connected cluster have the same
+//! directed graph, whichever links are broken. Frames for a node that does not receive from this
+//! one are sent to the first relay on a shortest path. Each connected component therefore appears
+//! fully connected to the layers above.
 //!
 //! Invariants:
 //!
-//! * A link state counts only while it is fresh by the rhythm of its own node (`pulse`), and the
-//!   newest one replaces the others.
+//! * A link state is valid only while it is fresh, measured against its node's usual interval
+//!   (`pulse`). The newest one replaces the others.
 //! * There is at most one link state for each member, so `MAX_NODES` bounds the table.
-//! * A relayed frame has a hop limit and never goes back to where it came from.
-//! * Safety does not depend on the mesh: a wrong view loses frames, or sends them in a circle of
+//! * A relayed frame has a hop limit and is never sent back to the previous hop.
+//! * Safety does not depend on the mesh: a wrong view loses frames, or sends them in a loop of
 //!   bounded length.
 //!
-//! Not here: the frames (`core::network::peer_messages`) and their queue (`resources::outbox`).
+//! The core handles the frames (`core/network/peer_messages.rs`), and `resources::outbox` queues
+//! them.
 
 mod pulse;
 mod routes;
@@ -53,18 +54,18 @@ pub(crate) struct Mesh {
     linked: BTreeSet<NodeId>,
     /// Links from peers on which a frame has arrived.
     hearings: BTreeMap<NodeId, Hearing>,
-    /// The peers from which this node received frames at the last look.
+    /// The peers from which this node was receiving frames at the last update.
     hears: BTreeSet<NodeId>,
     states: BTreeMap<NodeId, Known>,
     fresh: BTreeSet<NodeId>,
     /// The first hop to each node that can be reached.
     hops: BTreeMap<NodeId, NodeId>,
     stale: bool,
-    /// Messages from other nodes since the start.
+    /// Messages from other nodes since the node started.
     pub(crate) received: u64,
 }
 
-/// The changes that a look at the mesh has found.
+/// The route changes found by an update.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
     /// Nodes that can be reached from now on.
@@ -76,8 +77,8 @@ pub(crate) struct Changes {
 }
 
 impl Mesh {
-    /// The mesh of a node that has received nothing yet. Nodes send link states every `interval`.
-    /// No link state counts for longer than `silence`.
+    /// An empty mesh. Nodes send link states every `interval`, and none is valid for longer than
+    /// `silence`.
     pub(crate) fn new(me: NodeId, incarnation: Incarnation, interval: Duration, silence: Duration) -> Mesh {
         Mesh {
             me,
@@ -105,7 +106,7 @@ impl Mesh {
         self.stale |= changed;
     }
 
-    /// A frame has arrived on the link from this peer, which made it or relayed it.
+    /// Records a frame on the link from this peer, which created or relayed it.
     pub(crate) fn heard(&mut self, peer: NodeId, now: Mono) {
         match self.hearings.get_mut(&peer) {
             Some(hearing) => hearing.frame(now),
@@ -113,14 +114,13 @@ impl Mesh {
         }
     }
 
-    /// This node was too busy to read for so long. That time is no silence of its links.
+    /// Excludes a span in which this node was too busy to read from the silence of its links.
     pub(crate) fn excuse(&mut self, span: Duration, now: Mono) {
         self.hearings.values_mut().for_each(|hearing| hearing.last = now.min(hearing.last + span));
     }
 
-    /// Takes in link states from a peer. Returns the nodes whose link states are news: they receive
-    /// from other nodes than before. This node passes these states on at once. `is_member` is true
-    /// for the nodes that may have one.
+    /// Records link states from a peer. Returns the nodes whose link states have changed, which
+    /// this node forwards immediately. `is_member` selects the nodes that may have a link state.
     pub(crate) fn learn(
         &mut self,
         states: Vec<LinkState>,
@@ -154,9 +154,9 @@ impl Mesh {
         news
     }
 
-    /// Updates what is fresh, and computes the ways anew if anything has changed. The second value
-    /// returned is whether this node receives from other nodes than at the last look. It then sends
-    /// its link state at once.
+    /// Updates freshness and recomputes the routes if anything has changed. The second result is
+    /// whether the set of peers that this node receives from has changed. If so, it sends its link
+    /// state immediately.
     pub(crate) fn look(&mut self, now: Mono) -> (Changes, bool) {
         for (peer, hearing) in &mut self.hearings {
             let patience = match self.states.get(peer) {
@@ -183,8 +183,8 @@ impl Mesh {
     }
 
     fn route(&mut self) -> Changes {
-        // For each node, the nodes that receive from it, by their own fresh link states. A peer
-        // without a fresh link state is tried directly, if no way to it is sure.
+        // For each node, the nodes that receive from it, according to their fresh link states. A
+        // peer without a fresh link state is tried directly, if no route to it is known.
         let mut heard_by: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
         for node in self.fresh.iter().filter(|node| !self.is_gone(**node)) {
             for (peer, _) in &self.states[node].state.hears {
@@ -210,8 +210,9 @@ impl Mesh {
         changes
     }
 
-    /// Whether the link to this node broke and nobody receives from it, as when its process has
-    /// ended. Its last link state is still fresh then, and would show ways to it through others.
+    /// Whether the link to this node is broken and no node receives from it, as when its process
+    /// has exited. Its last link state is still fresh then, and would suggest routes through other
+    /// nodes.
     fn is_gone(&self, node: NodeId) -> bool {
         let hears_it = |other: &NodeId| self.states[other].state.hears.iter().any(|(peer, _)| *peer == node);
         !self.linked.contains(&node) && !self.hears.contains(&node) && !self.fresh.iter().any(hears_it)
@@ -279,7 +280,8 @@ impl Mesh {
         self.hears.iter().map(|peer| (*peer, ago(peer))).collect()
     }
 
-    /// The same for another node, by its newest link state. Empty if there is none.
+    /// Like `receives_from`, for another node, according to its newest link state. Empty if there
+    /// is none.
     pub(crate) fn heard_by(&self, node: NodeId) -> Vec<(NodeId, u64)> {
         self.states.get(&node).map(|known| known.state.hears.clone()).unwrap_or_default()
     }

@@ -1,27 +1,25 @@
-//! How regularly a node's link states arrive, and from that how long it may be silent.
+//! Adaptive failure detection, based on how regularly a node's link states arrive.
 //!
-//! The timeout adapts as that of TCP does (Jacobson 1988). It follows the mean and the mean
-//! deviation of the gaps, each with its usual weight. So a quiet machine notices a broken link
-//! after three missing link states, and a busy or lossy one does not take every pause for a cut.
+//! The timeout adapts like TCP's (Jacobson 1988), following the mean and mean deviation of the gaps
+//! with the usual weights. So an idle machine detects a broken link after three missed link states,
+//! and a busy or lossy one does not mistake every pause for a partition.
 //!
-//! Flapping is damped. Each time a link falls silent, frames must afterwards arrive for twice as
-//! long before it counts again. Each ten seconds without a silence take one doubling back.
-//!
-//! Not here: which links there are, and what follows when one falls silent (`mesh`).
+//! Flapping is damped. Each time a link falls silent, it must work for twice as long before it is
+//! used again. Every ten seconds without a silence undo one doubling.
 
 use proto::time::Mono;
 use std::time::Duration;
 
-/// At least so many link states must be missing before a silence counts.
+/// The minimum number of missed link states before a link counts as silent.
 const MISSED_WORDS: u32 = 3;
 const DEVIATIONS: u32 = 4;
-/// After its first silence, a link must work for so long before it counts again. Each further
+/// After its first silence, a link must work for this long before it counts again. Each further
 /// silence doubles this.
 const FIRST_PROBATION: Duration = Duration::from_millis(100);
 const MOST_DOUBLINGS: u32 = 6;
 const PEACE: Duration = Duration::from_secs(10);
 
-/// The rhythm of one node's link states.
+/// Arrival statistics of one node's link states.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pulse {
     last: Mono,
@@ -35,8 +33,7 @@ impl Pulse {
         Pulse { last: now, mean: interval, deviation: interval / 8 }
     }
 
-    /// A link state has arrived. A gap counts as `longest` at most, because an outage does not show
-    /// the rhythm.
+    /// Records a link state. A gap is capped at `longest`, because an outage is not representative.
     pub(super) fn beat(&mut self, now: Mono, longest: Duration) {
         let gap = (now - self.last).min(longest);
         let error = gap.abs_diff(self.mean);
@@ -50,7 +47,7 @@ impl Pulse {
         self.last
     }
 
-    /// A silence for longer than this means that something is broken.
+    /// How long a silence may last before it counts as a failure.
     pub(super) fn patience(&self, interval: Duration, longest: Duration) -> Duration {
         let expected = self.mean + self.deviation * DEVIATIONS;
         expected.max(interval * MISSED_WORDS + interval / 2).min(longest)
@@ -80,7 +77,7 @@ impl Hearing {
         self.since.get_or_insert(now);
     }
 
-    /// Marks the link as fallen after a silence of more than `patience`.
+    /// Marks the link as down after a silence longer than `timeout`.
     pub(super) fn look(&mut self, now: Mono, patience: Duration) {
         if self.since.is_some() && now - self.last > patience {
             self.fall(now);
@@ -163,6 +160,6 @@ mod tests {
         }
         hearing.look(ms(at + 400), patience);
         hearing.frame(ms(at + 400));
-        assert!(hearing.counts(ms(at + 600)), "forty seconds of peace have taken the doublings back");
+        assert!(hearing.counts(ms(at + 600)), "forty stable seconds have undone the doublings");
     }
 }

@@ -1,9 +1,9 @@
-//! The shortest ways through the graph of link states.
+//! Shortest paths through the graph of link states.
 //!
-//! This is a plain breadth-first search over directed edges: a frame passes from `a` to `b` if `b`
-//! receives from `a`. Of several shortest ways it takes the one whose first relay has the lowest
-//! id, so that the same inputs give the same ways. Each relay searches for itself, in the same link
-//! states. While these still differ, a frame may take a detour, and its hop limit ends it.
+//! This is a breadth-first search over directed edges: a frame passes from `a` to `b` if `b`
+//! receives from `a`. Among equally short paths it picks the one whose first relay has the lowest
+//! ID, so routing is deterministic. Each relay runs its own search on the same link states. While
+//! these still differ, a frame may take a detour, which its hop limit bounds.
 
 use proto::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,4 +1,4 @@
-//! Small clusters of meshes that pass on each other's link states, without the rest of a node.
+//! Tests with small clusters of meshes that exchange link states, without the rest of a node.
 
 use super::*;
 
@@ -67,8 +67,7 @@ impl World {
         }
     }
 
-    /// The way of a frame, as each node on it relays the frame. It ends where a node has no next
-    /// hop.
+    /// The path of a frame as each node relays it. It ends where a node has no next hop.
     fn way(&self, from: u64, to: u64) -> Vec<u64> {
         let (mut at, mut came_from) = (NodeId(from), NodeId(from));
         let mut way = vec![from];
@@ -100,7 +99,7 @@ fn in_a_whole_mesh_every_frame_goes_straight_and_nobody_passes_anything_on() {
     assert!((1..=5).all(|from| (1..=5).all(|to| world.way(from, to).len() <= 2)));
     world.words = 0;
     world.run(1_000);
-    assert_eq!(world.words, 5 * 4 * 10, "own words only, ten a second to each peer");
+    assert_eq!(world.words, 5 * 4 * 10, "only each node's own link state, ten a second to each peer");
 }
 
 #[test]

@@ -1,16 +1,15 @@
-//! Which keys change, for clients of this node that keep copies of what they read (`CLIENT
-//! TRACKING`).
+//! Tracks changed keys for client-side caching (`CLIENT TRACKING`).
 //!
-//! While such a client is there, the replicas here note every key that an entry touches. For shards
-//! without a replica here, this node asks one elsewhere about ten times a second. That replica
-//! remembers the newest changes of its shard for as long as somebody asks.
+//! While a tracking client is connected, local replicas record every key that an entry touches. For
+//! shards without a local replica, this node polls a remote one about ten times a second. That
+//! replica keeps its shard's most recent changes for as long as it is being polled.
 //!
-//! A change without a key stands for any number of keys: the shard was emptied, its state came with
-//! a snapshot, or nobody remembers what has changed.
+//! A change without a key invalidates all keys: the shard was flushed, its state was replaced by a
+//! snapshot, or the change history is gone.
 //!
 //! Invariant: after a client's read as of some time, this node learns of every later change.
 //!
-//! Not here: who has read what (the Redis front of `server`).
+//! The Redis frontend in `server` tracks which client has read which key.
 
 use crate::state_machine::Touched;
 use proto::changed_keys::{Change, ChangedKeysStep};
@@ -29,7 +28,7 @@ pub(crate) struct Remembered {
     pub(crate) asked: Mono,
 }
 
-/// What this node knows of a shard that it does not replicate.
+/// The polling state of a shard without a local replica.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Known {
     pub(crate) up_to: Timestamp,
@@ -38,17 +37,17 @@ pub(crate) struct Known {
     pub(crate) asked: Mono,
 }
 
-/// See the module's description.
+/// The key changes that one worker has collected.
 #[derive(Debug, Default)]
 pub struct ChangedKeys {
-    /// The cores with such clients. Each core tells them of its own shards.
+    /// The workers with tracking clients. Each worker reports its own shards to them.
     pub(crate) followers: BTreeSet<CoreId>,
     pub(crate) news: Vec<(GroupId, Change)>,
-    /// The times up to which the changes of these shards are complete, once `news` is handed out.
+    /// The times up to which the changes of these shards are complete, once `pending` is reported.
     pub(crate) news_up_to: BTreeMap<GroupId, Timestamp>,
-    /// The times up to which this core has handed out all changes.
+    /// The times up to which this worker has reported all changes.
     pub(crate) reported_up_to: BTreeMap<GroupId, Timestamp>,
-    /// The newest changes that siblings have told, with the time after which none is missing.
+    /// The newest changes reported by siblings, with the time after which none is missing.
     pub(crate) at_siblings: BTreeMap<GroupId, (Timestamp, VecDeque<Change>)>,
     pub(crate) remembered: BTreeMap<GroupId, Remembered>,
     pub(crate) elsewhere: BTreeMap<GroupId, Known>,
@@ -59,7 +58,7 @@ impl ChangedKeys {
         !self.followers.is_empty()
     }
 
-    /// Whether somebody wants to know what changes in this shard.
+    /// Whether a local client or another node needs this shard's changes.
     pub(crate) fn are_wanted(&self, id: GroupId) -> bool {
         self.is_followed() || self.remembered.contains_key(&id)
     }
@@ -83,7 +82,7 @@ impl ChangedKeys {
         }
     }
 
-    /// This core has handed out all changes of these shards up to these times.
+    /// Records that all changes of these shards up to these times have been reported.
     pub(crate) fn reported(&mut self, times: impl IntoIterator<Item = (GroupId, Timestamp)>) {
         self.reported_up_to.extend(times);
     }
@@ -102,7 +101,7 @@ impl ChangedKeys {
         }
     }
 
-    /// Another node asks for the changes after this time. The state here is as of `last`.
+    /// Returns the changes after this time, for another node. The local state is as of `last`.
     pub(crate) fn told(
         &mut self,
         id: GroupId,
@@ -120,7 +119,7 @@ impl ChangedKeys {
     }
 }
 
-/// Any number of keys may have changed.
+/// A change that invalidates all keys.
 pub(crate) fn anything(at: Timestamp) -> Change {
     Change { at, key: None, is_expiry: false }
 }
@@ -137,7 +136,7 @@ mod tests {
     }
 
     fn keys(step: ChangedKeysStep) -> Vec<Option<Bytes>> {
-        let ChangedKeysStep::Reply { changes, .. } = step else { panic!("an answer") };
+        let ChangedKeysStep::Reply { changes, .. } = step else { panic!("expected a reply") };
         changes.into_iter().map(|change| change.key).collect()
     }
 

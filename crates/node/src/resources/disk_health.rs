@@ -1,21 +1,21 @@
-//! Whether this node's disk is fit: whether it has room, and whether the log's sync returns.
+//! Disk health: whether there is free space, and whether WAL fsyncs complete.
 //!
-//! * *Low*: less space is free than the reserve. Leaders refuse writes that grow the data:
-//!   `DISKFULL`, an entry of the log as with a full memory (`docs/internals/decisions/0035`). The node hands
-//!   its leaderships over where another replica can lead.
-//! * *Out*: half of the current log segment is used, and there is no room for the next one. Then
-//!   nothing goes into the log but votes: no proposals, no entries of other leaders, no tentative
-//!   writes. The rest of the segment is kept for elections. Reads go on in both states.
-//! * *Stalled*: a log batch is under way for longer than `Config::stall`. A leader with a stalled
-//!   disk keeps its clients waiting, so it hands over, for which the other replicas do not need its
+//! * *Low*: free space is below the reserve. Leaders reject writes that grow the data with
+//!   `DISKFULL`, through a log entry as for the memory limit (`docs/internals/decisions/0035`). The
+//!   node transfers its leaderships where another replica can lead.
+//! * *Out*: half of the current WAL segment is used, and there is no space for the next one. Only
+//!   votes are then written: no proposals, no entries from other leaders, no tentative writes. The
+//!   rest of the segment is reserved for elections. Reads continue in both states.
+//! * *Stalled*: a WAL batch has been in flight for longer than `Config::stall`. A leader with a
+//!   stalled disk would block its clients, so it transfers leadership, which does not need its
 //!   disk. It is not preferred again until a while after the stall.
 //!
-//! The driver's reports leave out quotas and limits on the size of files. If a file finds no room
-//! all the same, the disk counts as full. That ends after a pause, unless the log still lacks its
-//! next segment. The pauses double.
+//! The driver's reports do not reflect quotas or file size limits. If a write still fails for lack
+//! of space, the disk counts as full. That state ends after an exponential backoff, unless the WAL
+//! still lacks its next segment.
 //!
-//! Invariant: the judgement rests only on the driver's reports, on errors, and on the state of the
-//! log. If the driver reports nothing, there is room.
+//! Invariant: disk health depends only on the driver's reports, on errors, and on the state of the
+//! WAL. Without a report, space is assumed to be available.
 
 use crate::config::Config;
 use crate::event::Event;
@@ -26,51 +26,51 @@ use std::time::Duration;
 use storage::disk::DiskError;
 use storage::log::Log;
 
-/// Once space is low, this much must be free before it is not, in hundredths of the reserve.
+/// Once space is low, this percentage of the reserve must be free to clear the state.
 const HYSTERESIS_PERCENT: u64 = 125;
-/// For so long after a stall the disk does not count as sound.
+/// How long after a stall the disk still counts as unhealthy.
 const CONVALESCENCE: Duration = Duration::from_secs(3);
 
-/// The shortest and the longest pause after a file found no room, before the core tries another.
-/// The try may write a whole segment of zeros.
+/// The minimum and maximum backoff after a write ran out of space. A retry may write a whole
+/// segment of zeros.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// If a file finds no room so soon after a pause, the next pause is longer.
+/// The backoff doubles if a write runs out of space again within this time.
 const SOON: Duration = Duration::from_secs(60);
 
-/// So long after the newest batch of the log the core adds an empty one. With nothing behind it,
-/// damage to the newest batch would look like a torn write.
+/// The core appends an empty WAL batch this long after the newest one. Without a successor,
+/// corruption of the newest batch would look like a torn write.
 const CAP_AFTER: Duration = Duration::from_millis(200);
 
 /// The state of the disk.
 #[derive(Clone, Debug, Default)]
 pub struct DiskHealth {
     free_bytes: Option<u64>,
-    /// Set while a file has found no room, whatever the driver reports.
+    /// Set after a write ran out of space, regardless of the driver's reports.
     refused: Option<Refused>,
-    /// The newest pause after a refusal, and its end.
+    /// The latest backoff, and its end.
     pause: (Duration, Mono),
     is_low: bool,
     is_out: bool,
     /// When the core sealed the newest batch.
     sealed: Option<Mono>,
-    /// The same, while that batch is under way.
+    /// The same, while that batch is in flight.
     syncing_since: Option<Mono>,
     is_stalled: bool,
     stalled_until: Option<Mono>,
 }
 
-/// A file found no room.
+/// A write that ran out of space.
 #[derive(Clone, Debug)]
 struct Refused {
-    /// The core tries no other file before.
+    /// The core starts no other file before this time.
     until: Mono,
-    /// The free space that the driver had reported. Once there is a segment more, space was made.
+    /// The free space last reported. An increase by one segment means that space was freed.
     free_bytes: u64,
 }
 
 impl DiskHealth {
-    /// The driver reports the free space on the folder's file system.
+    /// Records the free space on the data directory's file system.
     pub fn report(&mut self, free_bytes: u64) {
         self.free_bytes = Some(free_bytes);
     }
@@ -80,42 +80,42 @@ impl DiskHealth {
         self.free_bytes
     }
 
-    /// A log batch leaves for the disk.
+    /// Records the start of a WAL write.
     pub fn sync_begins(&mut self, now: Mono) {
         (self.syncing_since, self.sealed) = (Some(now), Some(now));
     }
 
-    /// The core was busy for so long. That time does not count against the disk.
+    /// The core was busy for this long. That time does not count against the disk.
     pub fn excuse(&mut self, span: Duration, now: Mono) {
         self.syncing_since = self.syncing_since.map(|since| now.min(since + span));
     }
 
-    /// The log batch is durable.
+    /// The WAL batch is durable.
     pub fn sync_ends(&mut self) {
         self.syncing_since = None;
     }
 
-    /// Whether this node refuses writes that grow the data.
+    /// Whether this node rejects writes that grow the data.
     pub fn is_low(&self) -> bool {
         self.is_low
     }
 
-    /// Whether nothing but votes goes into the log.
+    /// Whether only votes are written to the WAL.
     pub fn is_out(&self) -> bool {
         self.is_out
     }
 
-    /// Whether the log's sync hangs, or did a moment ago.
+    /// Whether the WAL's fsync is stalled, or was recently.
     pub fn is_stalled(&self) -> bool {
         self.stalled_until.is_some()
     }
 
-    /// Whether this node should lead, as far as its disk goes.
+    /// Whether the disk is healthy enough for this node to lead.
     pub fn may_lead(&self) -> bool {
         !self.is_low && !self.is_stalled()
     }
 
-    /// Whether there is room for a file of so many bytes, and for the next log segment after it.
+    /// Whether there is space for a file of this many bytes, and for the next WAL segment after it.
     pub fn has_room_for(&self, bytes: u64, config: &Config) -> bool {
         self.refused.is_none() && self.seems_to_have_room_for(bytes, config)
     }
@@ -124,7 +124,7 @@ impl DiskHealth {
         self.free_bytes.is_none_or(|free| free >= bytes.saturating_add(segment_with_margin(config)))
     }
 
-    /// A file found no room. The core begins no other for a while.
+    /// Starts a backoff after a write ran out of space.
     fn refuse(&mut self, now: Mono) {
         let (pause, over) = self.pause;
         let is_again = !pause.is_zero() && now < over + SOON;
@@ -142,7 +142,7 @@ impl DiskHealth {
             })
     }
 
-    /// Judges the disk, once a tick. Returns what has changed.
+    /// Updates the state and returns events for any changes.
     fn look(&mut self, now: Mono, log: &Log, config: &Config) -> Vec<Event> {
         let mut news = Vec::new();
         if self.may_prepare(now, config) && !log.lacks_spare() {
@@ -172,22 +172,22 @@ impl DiskHealth {
     }
 }
 
-/// The bytes of the next log segment, and a quarter more, because other processes may write to the
+/// The bytes of the next WAL segment, and a quarter more, because other processes may write to the
 /// same file system.
 fn segment_with_margin(config: &Config) -> u64 {
     let segment = config.segment_sizes.largest_bytes;
     segment + segment / 4
 }
 
-/// The failure of a write that no node can take.
+/// The error for a write that no node has space for.
 pub fn no_room() -> Failure {
     Failure::new(
         ErrorKind::DiskFull,
-        "the disk is so full that nothing can be written any more, deletions neither; nothing was applied: make space on the file system of the data folder, and it goes on by itself",
+        "the disk is full and no write can be logged, not even a deletion; nothing was applied: free space on the file system of the data directory, and writes resume automatically",
     )
 }
 
-/// The reason for which this node refuses writes that grow the data, if there is one.
+/// The reason for which this node rejects writes that grow the data, if there is one.
 pub fn growth_refusal(memory_full: bool, disk_health: &DiskHealth) -> Option<Refusal> {
     match (memory_full, disk_health.is_low()) {
         (true, _) => Some(Refusal::ForMemory),
@@ -196,20 +196,20 @@ pub fn growth_refusal(memory_full: bool, disk_health: &DiskHealth) -> Option<Ref
     }
 }
 
-/// The part of the node that the judgement of the disk may touch.
+/// The parts of the node that the disk health check may use.
 pub(crate) struct DiskContext<'a> {
     /// The monotonic clock.
     pub(crate) now: Mono,
     /// The node's settings.
     pub(crate) config: &'a Config,
-    /// The log of the core. The judgement sets whether it may make another segment.
+    /// The WAL. The check sets whether it may create another segment.
     pub(crate) log: &'a mut Log,
-    /// The events of this drain.
+    /// The events of this flush.
     pub(crate) events: &'a mut Vec<Event>,
 }
 
 impl DiskHealth {
-    /// Judges the disk, once a tick. Returns whether this changed that the node may lead.
+    /// Checks the disk, once per tick. Returns whether `may_lead` changed.
     pub(crate) fn tick(&mut self, ctx: &mut DiskContext<'_>) -> bool {
         let could_lead = self.may_lead();
         let news = self.look(ctx.now, ctx.log, ctx.config);
@@ -222,7 +222,7 @@ impl DiskHealth {
         could_lead != self.may_lead()
     }
 
-    /// A file other than a log batch found no room.
+    /// Records that a write other than a WAL batch ran out of space.
     pub(crate) fn ran_out(&mut self, ctx: &mut DiskContext<'_>, error: &DiskError) {
         self.refuse(ctx.now);
         ctx.log.set_may_prepare(false);
@@ -230,19 +230,19 @@ impl DiskHealth {
     }
 }
 
-/// The last message of a node that stops because of its disk.
+/// The message with which a node stops after a disk error.
 pub fn fatal_disk_message(error: &DiskError) -> String {
     let what = match error {
-        DiskError { full: true, .. } => "the disk is full and the log could not be written",
-        DiskError { sync: true, .. } => "the disk failed to sync",
-        _ => "the disk failed",
+        DiskError { full: true, .. } => "cannot write the write-ahead log because the disk is full",
+        DiskError { sync: true, .. } => "fsync failed",
+        _ => "disk I/O failed",
     };
     let advice = if error.full {
-        "make space on the file system of the data folder and start the node again"
+        "free space on the file system of the data directory and restart the node"
     } else {
-        "check the disk (its cables, `dmesg`, SMART) and start the node again; it looks then at what is whole. Nothing is retried, because what a failed sync leaves behind is unknown"
+        "check the disk (cables, `dmesg`, SMART) and restart the node, which then verifies its data. The operation is not retried, because the state on disk after a failed fsync is unknown"
     };
-    format!("{what}: {error}. The node stops, because it cannot know what is durable; {advice}")
+    format!("{what}: {error}. The node is stopping because it cannot determine which writes are durable; {advice}")
 }
 
 #[cfg(test)]
@@ -262,10 +262,10 @@ mod tests {
     fn the_last_words_name_the_file_and_the_reason_and_say_what_to_do() {
         let words = fatal_disk_message(&error(false, true));
         assert!(
-            words.contains("failed to sync: log-0-00000000000000000007.seg: Input/output error (os error 5)")
+            words.contains("fsync failed: log-0-00000000000000000007.seg: Input/output error (os error 5)")
         );
-        assert!(words.contains("check the disk") && words.contains("Nothing is retried"), "{words}");
+        assert!(words.contains("check the disk") && words.contains("not retried"), "{words}");
         let words = fatal_disk_message(&error(true, false));
-        assert!(words.contains("make space") && !words.contains("SMART"), "{words}");
+        assert!(words.contains("free space") && !words.contains("SMART"), "{words}");
     }
 }

@@ -1,21 +1,20 @@
-//! The memory limit: a leader weighs every write that grows the data before it proposes it.
+//! The memory limit: a leader estimates the growth of every write before proposing it.
 //!
-//! It proposes such a write only if the node's data is below the limit, together with all that its
-//! leaders have under way. Otherwise it proposes a refusal (`docs/internals/decisions/0026`). An upper bound
-//! of the growth follows from the write's arguments, or from a look at the state (`growth`). If
-//! there is no room only by these bounds, the write waits until the writes under way are applied
-//! and deleted data is freed. Then the leader weighs it again. So no write is refused because of a
-//! guess.
+//! It proposes a write that grows the data only if the node's data, plus everything that its
+//! leaders have in flight, is below the limit. Otherwise it proposes a rejection
+//! (`docs/internals/decisions/0026`). An upper bound on the growth comes from the write's arguments
+//! or from the state (`growth`). If only these bounds exceed the limit, the write waits until the
+//! writes in flight are applied and deleted data is freed, and is then estimated again. So no write
+//! is rejected because of an estimate.
 //!
-//! A node's data passes the limit by the margin at most (`margin`), and by the writes that
-//! leaders on other nodes have under way on shards that it follows. These may add the margin for
-//! each such leader, or one write if that is larger. Writes that add next to nothing are always
-//! accepted, and so are tentative writes that another node has taken.
+//! A node's data exceeds the limit by at most the `margin`, plus the writes that leaders on other
+//! nodes have in flight for shards that it follows. Each such leader may add the margin, or one
+//! write if that is larger. Writes that add almost nothing are always accepted, and so are
+//! tentative writes that another node has accepted.
 //!
-//! The cores of a node share the margin. Each may have one write under way that is larger.
+//! The workers of a node share the margin. Each may have one larger write in flight.
 //!
-//! Groups with a waiting write take turns, so that a large write gets its chance between many small
-//! ones.
+//! Groups with a waiting write take turns, so that many small writes cannot starve a large one.
 
 use crate::state_machine::growth::{Growth, weigh};
 use bytes::Bytes;
@@ -28,7 +27,7 @@ use storage::state::{Remains, ShardState};
 /// If there are more pairs of keys to compare than this, the write waits.
 const MOST_COMPARED: usize = 65_536;
 
-/// A drain frees so many elements of deleted data. That takes less than a millisecond.
+/// A flush frees this many elements of deleted data. That takes less than a millisecond.
 const FREED_PER_DRAIN: usize = 8_192;
 
 /// How far the data may pass a limit: by a sixteenth of it, and by at most
@@ -37,14 +36,14 @@ fn margin(limit_bytes: u64) -> u64 {
     (limit_bytes / 16).min(MAX_MEMORY_MARGIN_BYTES)
 }
 
-/// Whether there is room for a write.
+/// Whether there is space for a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
-    /// There is.
+    /// The write fits.
     There,
-    /// There is none.
+    /// The write does not fit.
     Missing,
-    /// That shows only when the writes under way are applied.
+    /// Unknown until the writes in flight are applied.
     Unsure,
 }
 
@@ -54,11 +53,11 @@ pub struct Memory {
     limit_bytes: Option<u64>,
     /// Bytes of the groups' data.
     used_bytes: u64,
-    /// The same of the node's other cores, as each has told it last.
+    /// The data size last reported by each of the node's other workers.
     elsewhere: BTreeMap<CoreId, u64>,
     /// Their sum.
     elsewhere_bytes: u64,
-    /// What this core has told them.
+    /// The size that this worker last reported to them.
     told_bytes: Option<u64>,
     /// Bytes that the writes which leaders here have proposed may add.
     under_way_bytes: u64,
@@ -83,14 +82,14 @@ impl Memory {
         self.limit_bytes.is_some_and(|limit| self.used_bytes + self.elsewhere_bytes >= limit)
     }
 
-    /// A sibling's groups have so much data.
+    /// Records a sibling's data size.
     pub(crate) fn set_elsewhere(&mut self, core: CoreId, bytes: u64) {
         self.elsewhere.insert(core, bytes);
         self.elsewhere_bytes = self.elsewhere.values().sum();
         self.is_news = true;
     }
 
-    /// The bytes of this core's data, if its siblings need them: near the limit after any change,
+    /// The bytes of this worker's data, if its siblings need them: near the limit after any change,
     /// and otherwise after a large one.
     pub(crate) fn news_for_siblings(&mut self) -> Option<u64> {
         let (limit, used) = (self.limit_bytes?, self.used_bytes);
@@ -105,13 +104,13 @@ impl Memory {
         margin(limit_bytes) / (self.elsewhere.len() as u64 + 1)
     }
 
-    /// Begins a new count. Groups that wait ask again.
+    /// Starts a recount. Waiting groups queue again.
     pub fn begin_count(&mut self) {
         (self.used_bytes, self.under_way_bytes) = (0, 0);
         self.turns.clear();
     }
 
-    /// All groups have counted. Returns whether the limit is reached, if that has changed.
+    /// Ends a recount. Returns whether the limit is reached, if that has changed.
     pub fn end_count(&mut self) -> Option<bool> {
         let is_full = self.is_full();
         (std::mem::replace(&mut self.was_full, is_full) != is_full).then_some(is_full)
@@ -126,12 +125,12 @@ impl Memory {
         if remains.is_empty() { self.next_turn() } else { None }
     }
 
-    /// Returns the group that should ask again, if there is a reason to.
+    /// Returns the group that should retry, if anything has changed.
     pub fn next_turn(&mut self) -> Option<GroupId> {
         if std::mem::take(&mut self.is_news) { self.turns.front().copied() } else { None }
     }
 
-    /// Whether a group may propose a write that adds so much.
+    /// Whether a group may propose a write that adds this much.
     fn room(&mut self, group: GroupId, growth_bytes: u64) -> Room {
         let Some(limit) = self.limit_bytes else { return Room::There };
         let margin = margin(limit);
@@ -171,7 +170,7 @@ struct UnderWay {
     index: Option<LogIndex>,
     bytes: u64,
     in_words: bool,
-    /// The key that will hold more than its state shows, not only by the write's arguments.
+    /// A key that this write will enlarge by more than its arguments.
     enlarged: Option<Bytes>,
 }
 
@@ -180,7 +179,7 @@ struct UnderWay {
 pub struct Growing {
     counted_bytes: u64,
     under_way: VecDeque<UnderWay>,
-    /// The part of the bytes under way that consists of the writes' arguments.
+    /// The part of the bytes in flight that consists of the writes' arguments.
     words_bytes: u64,
 }
 
@@ -192,7 +191,7 @@ impl Growing {
         self.counted_bytes = bytes;
     }
 
-    /// The same within a new count of all groups.
+    /// Like `count`, during a recount of all groups.
     pub fn recount(&mut self, bytes: u64, memory: &mut Memory) {
         self.counted_bytes = bytes;
         memory.used_bytes += bytes;
@@ -200,7 +199,7 @@ impl Growing {
     }
 
     /// Whether the leader may propose these writes now, as one entry. If there is room, they count
-    /// as under way.
+    /// as in flight.
     pub fn room_for<'a>(
         &mut self,
         group: GroupId,
@@ -211,7 +210,7 @@ impl Growing {
         if memory.limit_bytes.is_none() {
             return Room::There;
         }
-        // What a write makes of stored values may hold all that those before it have added.
+        // A write derived from stored values may include everything that earlier writes have added.
         let (mut bytes, mut in_words, mut enlarged) = (0u64, true, Vec::new());
         for write in writes {
             match weigh(state, write) {
@@ -245,7 +244,7 @@ impl Growing {
         room
     }
 
-    /// Whether a write under way may enlarge one of these keys. With too many to compare it may.
+    /// Whether a write in flight may enlarge one of these keys. With too many to compare it may.
     fn depends_on(&self, keys: &[Bytes]) -> bool {
         keys.len().saturating_mul(self.under_way.len()) > MOST_COMPARED
             || self.under_way.iter().filter_map(|write| write.enlarged.as_ref()).any(|key| keys.contains(key))
@@ -265,7 +264,7 @@ impl Growing {
         }
     }
 
-    /// Everything up to this index is applied. `None` means that nothing is under way any more.
+    /// Everything up to this index is applied. `None` means that nothing is in flight any more.
     pub fn applied(&mut self, index: Option<LogIndex>, memory: &mut Memory) {
         let is_over = |write: &UnderWay| index.is_none_or(|index| write.index.is_some_and(|at| at <= index));
         while self.under_way.front().is_some_and(is_over) {
@@ -320,7 +319,7 @@ mod tests {
         growing.count(state.bytes(), &mut memory);
         let names = ["b", "c", "d", "e", "f"];
         let rooms = names.map(|name| growing.room_for(GROUP, &state, [&far(name)], &mut memory));
-        // The margin is 4 MiB, and so much may be under way at once.
+        // The margin is 4 MiB, and this much may be in flight at once.
         assert_eq!(rooms, [Room::There, Room::There, Room::There, Room::Unsure, Room::Unsure]);
         growing.proposed(LogIndex(9));
         growing.applied(Some(LogIndex(8)), &mut memory);

@@ -1,9 +1,9 @@
-//! The outbox: it gathers the messages of a drain and makes one frame for each core of a peer.
+//! The outbox collects the messages of one flush and builds one frame for each worker of each peer.
 //!
-//! A message of the node to itself is never in a frame. It waits in the loopback queue, and the
-//! core handles it in the same drain; or it goes to a sibling as a letter. So the code is the same
-//! whether the leader is here or elsewhere. The outbox drops messages for a peer that it cannot
-//! reach, directly or through others (`mesh`). The node that needs an answer sends again.
+//! A message to this node is never framed. It goes to the loopback queue, which the core handles in
+//! the same flush, or to a sibling as a worker message. So the code is the same for a local and a
+//! remote leader. Messages for a peer that is unreachable, directly or through relays (`mesh`), are
+//! dropped. A sender that needs a reply retries.
 
 use crate::io::Output;
 use crate::siblings::Layout;
@@ -24,26 +24,27 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The outbox closes a frame once it holds about this much.
 const FRAME_TARGET_BYTES: usize = 4 * 1024 * 1024;
-/// Between two drains it keeps room for so many messages to each peer.
+/// The queue capacity per peer that is retained between flushes.
 const KEPT_MESSAGES: usize = 1_024;
 
-/// How frames get to other nodes.
+/// The routes to other nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Routes {
     /// The first hop to each node that can be reached.
     hops: BTreeMap<NodeId, NodeId>,
     silent: BTreeSet<NodeId>,
-    /// The last core of each node that has several. If this is wrong, that node passes messages on.
+    /// The last worker of each node that has several. If this is stale, that node forwards the
+    /// messages internally.
     last_cores: BTreeMap<NodeId, CoreId>,
 }
 
-/// The messages of one drain.
+/// The messages of one flush.
 #[derive(Debug, Default)]
 pub struct Outbox {
     me: NodeId,
     layout: Layout,
     waiting: BTreeMap<(NodeId, CoreId), Vec<Message>>,
-    /// For each core of this node.
+    /// For each worker of this node.
     letters: Vec<Vec<Letter>>,
     /// For direct peers, and only over their own link.
     direct: BTreeMap<NodeId, Vec<Message>>,
@@ -51,7 +52,7 @@ pub struct Outbox {
     pub(crate) routes: Routes,
     /// The version in which frames are written. Every member reads it.
     version: u8,
-    /// Messages that were sent to other nodes since the start.
+    /// Messages that were sent to other nodes since the node started.
     pub(crate) sent: u64,
 }
 
@@ -61,17 +62,17 @@ impl Outbox {
         Outbox { me, version: Versions::FIRST, ..Outbox::default() }
     }
 
-    /// The same for one of several cores.
+    /// The outbox of one of several workers.
     pub(crate) fn of_core(me: NodeId, layout: Layout) -> Outbox {
         Outbox { layout, letters: (0..layout.count()).map(|_| Vec::new()).collect(), ..Outbox::new(me) }
     }
 
-    /// The coordinator of this core.
+    /// The coordinator of this worker.
     pub fn coordinator(&self) -> CoordinatorId {
         CoordinatorId::of(self.me, self.layout.me)
     }
 
-    /// A frame of this node has named its last core.
+    /// Records a node's last worker, from one of its frames.
     pub(crate) fn set_last_core(&mut self, node: NodeId, last: CoreId) {
         match last {
             CoreId::FIRST => self.routes.last_cores.remove(&node),
@@ -114,9 +115,9 @@ impl Outbox {
         self.routes.silent.extend(nodes);
     }
 
-    /// Whether the coordinator may hand a client's request to this node. It may not if the peer is
-    /// silent, even if a way still leads there. Such a peer would probably not answer, and a
-    /// request that was handed over cannot be tried in another way.
+    /// Whether the coordinator may forward a client's request to this node. It may not if the peer
+    /// is silent, even if a route exists. Such a peer would probably not reply, and a forwarded
+    /// request cannot be retried another way.
     pub fn may_hand_to(&self, node: NodeId) -> bool {
         self.reaches(node) && !self.routes.silent.contains(&node)
     }
@@ -126,7 +127,7 @@ impl Outbox {
         self.routes.hops.keys().copied()
     }
 
-    /// Queues a message that is no answer to a coordinator.
+    /// Queues a message that is not a reply to a coordinator.
     #[inline]
     pub fn send(&mut self, to: NodeId, message: Message) {
         debug_assert!(self.layout.recipient(&message).is_some(), "{message:?} is for a coordinator");
@@ -135,7 +136,7 @@ impl Outbox {
         self.queue(to, core.unwrap_or_default(), message);
     }
 
-    /// Queues an answer.
+    /// Queues a reply.
     pub fn answer(&mut self, to: CoordinatorId, message: Message) {
         self.queue(to.node(), to.core(), message);
     }
@@ -148,22 +149,22 @@ impl Outbox {
         } else if core == self.layout.me {
             self.loopback.push_back(message);
         } else if core <= self.layout.last {
-            // An earlier start may have had more cores. Nobody waits for their answers.
+            // An earlier incarnation may have had more workers. Replies to those are dropped.
             self.post(core, Letter::Message(self.coordinator(), message));
         }
     }
 
-    /// Queues a letter for a sibling.
+    /// Queues a worker message for a sibling.
     pub(crate) fn post(&mut self, to: CoreId, letter: Letter) {
         self.letters[to.index()].push(letter);
     }
 
-    /// Queues a letter for each sibling.
+    /// Queues a worker message for each sibling.
     pub(crate) fn post_to_all(&mut self, letter: impl Fn() -> Letter) {
         self.layout.siblings().for_each(|to| self.post(to, letter()));
     }
 
-    /// Takes the letters for a sibling, if there are any.
+    /// Takes the worker messages for a sibling, if there are any.
     pub(crate) fn take_letters(&mut self, to: CoreId) -> Option<Vec<Letter>> {
         let letters = Some(&mut self.letters[to.index()]).filter(|letters| !letters.is_empty())?;
         Some(std::mem::replace(letters, Vec::with_capacity(letters.len().min(KEPT_MESSAGES))))
@@ -184,13 +185,13 @@ impl Outbox {
     pub fn flush(&mut self, now: Now, out: &mut Vec<Output>) {
         for (to, mut messages) in std::mem::take(&mut self.direct) {
             if self.routes.hops.get(&to) == Some(&to) {
-                // It joins this drain's frame for the same link.
+                // It joins this flush's frame for the same link.
                 self.waiting.entry((to, CoreId::FIRST)).or_default().extend(messages);
             } else {
                 out.push(self.frame(now, (to, CoreId::FIRST), to, &mut messages, 0));
             }
         }
-        // The lists stay for the next drain, with their room.
+        // Keep the vectors and their capacity for the next flush.
         let mut waiting = std::mem::take(&mut self.waiting);
         for (&to, messages) in waiting.iter_mut().filter(|(_, messages)| !messages.is_empty()) {
             let bytes: usize = messages.iter().map(weight_bytes).sum();
@@ -225,7 +226,7 @@ impl Outbox {
         messages_bytes: usize,
     ) -> Output {
         self.sent += messages.len() as u64;
-        // A way through n nodes has at most n - 2 relays.
+        // A path through n nodes has at most n - 2 relays.
         let relays = if hop == to { 0 } else { self.routes.hops.len().saturating_sub(1) };
         let frame = Frame {
             version: self.version,

@@ -1,9 +1,9 @@
-//! The peers: from which this node receives frames, directly or through others, and their last
+//! The peers from which this node receives frames, directly or through relays, and their latest
 //! announcements.
 //!
-//! Every node announces itself to every peer ten times a second. From this the core takes which
-//! nodes may lead, and `quartet status` shows it. Safety never depends on it. Not here: which links
-//! the frames take (`mesh`).
+//! Every node announces itself to every peer ten times a second. The core uses this to decide which
+//! nodes may lead, and `quartet status` shows it. Safety never depends on it. `mesh` tracks the
+//! links that the frames take.
 
 use crate::event::Event;
 use proto::ids::{LogIndex, NodeId};
@@ -52,7 +52,7 @@ impl Peers {
         }
     }
 
-    /// This node was too busy to read for so long. That time is no silence of its peers.
+    /// Excludes a span in which this node was too busy to read from the silence of its peers.
     pub fn excuse(&mut self, span: Duration, now: Mono) {
         for peer in self.peers.values_mut().filter(|peer| !peer.silent) {
             peer.heard = now.min(peer.heard + span);
@@ -83,7 +83,7 @@ impl Peers {
             .collect()
     }
 
-    /// The newest version of the protocol that a node speaks. `None` before it has said so.
+    /// The newest protocol version that a node supports. `None` until it has announced one.
     pub fn speaks(&self, node: NodeId) -> Option<u8> {
         self.peers
             .get(&node)
@@ -91,7 +91,7 @@ impl Peers {
             .filter(|version| *version > 0)
     }
 
-    /// The newest copy of the directory that any peer has announced.
+    /// The newest copy of the cluster metadata that any peer has announced.
     pub fn newest_metadata(&self) -> LogIndex {
         self.peers.values().map(|neighbour| neighbour.announce.metadata).max().unwrap_or_default()
     }

@@ -1,21 +1,22 @@
-//! The forwards of weak writes that this node has received before.
+//! Detects duplicates of forwarded weak writes.
 //!
-//! A frame may arrive twice, and the second copy late. The log protects a strong write from that. A
-//! weak write becomes a tentative write as soon as a replica takes it, so the replica must
-//! recognize the copy. Whether it took or refused the first, it drops the second without an answer.
+//! A frame may arrive twice, and the duplicate may be late. The log protects strong writes from
+//! that. A weak write becomes a tentative write as soon as a replica accepts it, so the replica
+//! must recognize the duplicate. It drops the duplicate without a reply, whether it accepted or
+//! rejected the original.
 //!
-//! A coordinator gives each forward a number of its own, also when it tries again after a refusal.
-//! So a refusal is final for its number.
+//! A coordinator gives each forward a new ID, even when it retries after a rejection. So a
+//! rejection is final for its ID.
 //!
-//! Not here: copies from before a restart of this node. No link outlives that.
+//! Duplicates from before a restart of this node cannot arrive, because no link survives a restart.
 
 use proto::ids::{CoordinatorId, Incarnation};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many numbers are remembered one by one for each coordinator.
+/// The number of IDs remembered individually for each coordinator.
 const MAX_REMEMBERED: usize = 16_384;
 
-/// The forwards from one start of a coordinator.
+/// The forwards from one incarnation of a coordinator.
 #[derive(Debug, Default)]
 struct Met {
     incarnation: Incarnation,
@@ -45,8 +46,8 @@ impl Once {
             return false;
         }
         while met.numbers.len() > MAX_REMEMBERED {
-            // A forward that arrives so late is dropped, and its coordinator answers the client
-            // *unknown*.
+            // A forward that arrives this late is dropped, and its coordinator reports an *unknown*
+            // outcome.
             met.gc_floor = met.numbers.pop_first().unwrap_or(met.gc_floor);
         }
         true
@@ -62,10 +63,10 @@ mod tests {
         let mut once = Once::default();
         let mut first = |start, id| once.is_first(CoordinatorId(1), Incarnation(start), id);
         assert!(first(1, 7) && first(1, 3) && !first(1, 7) && !first(1, 3));
-        assert!(first(2, 3) && !first(1, 9), "of the earlier start nothing is taken any more");
+        assert!(first(2, 3) && !first(1, 9), "an earlier incarnation is ignored");
         for id in 10..10 + MAX_REMEMBERED as u64 {
             assert!(first(2, id));
         }
-        assert!(!first(2, 3) && !first(2, 2), "forgotten counts as met");
+        assert!(!first(2, 3) && !first(2, 2), "forgotten IDs count as received");
     }
 }

@@ -1,4 +1,4 @@
-//! The data that `quartet status` shows. It is plain, and made for each request.
+//! The data that `quartet status` shows, built for each request.
 
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, Term};
 use serde::Serialize;
@@ -6,18 +6,18 @@ use serde::Serialize;
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, Serialize)]
 pub struct Status {
-    /// The id of the cluster, in hexadecimal.
+    /// The ID of the cluster, in hexadecimal.
     #[serde(serialize_with = "as_text")]
     pub cluster: ClusterId,
-    /// The node that answers.
+    /// The reporting node.
     pub node: NodeId,
-    /// The number of its present start.
+    /// Its incarnation number.
     pub incarnation: u64,
     /// The version of the program.
     pub version: &'static str,
-    /// The version of the protocol between nodes that the cluster uses.
+    /// The peer protocol version that the cluster uses.
     pub protocol: u8,
-    /// How many cores it runs.
+    /// How many workers it runs.
     pub cores: usize,
     /// Whether it is ready: it rebuilds no replica, takes none over, and has a leader for every
     /// group.
@@ -28,10 +28,10 @@ pub struct Status {
     pub nodes: Vec<NodeStatus>,
     /// All shards, as this node sees them.
     pub shards: Vec<ShardStatus>,
-    /// Its replica of the directory, if it has one.
+    /// Its replica of the metadata group, if it has one.
     #[serde(rename = "directory")]
     pub metadata: Option<GroupStatus>,
-    /// Which nodes replicate the directory.
+    /// Which nodes replicate the metadata group.
     #[serde(rename = "directory_placement")]
     pub metadata_placement: MetadataPlacement,
     /// Whether its clients need a password.
@@ -43,31 +43,29 @@ pub struct Status {
     pub taking_over: usize,
     /// Bytes of data, as the node counts them.
     pub data_bytes: u64,
-    /// The limit above which the node refuses writes that grow the data.
+    /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
     /// Keys of all local replicas.
     pub keys: u64,
-    /// Clients' requests under way.
+    /// Clients' requests in flight.
     pub requests_under_way: usize,
-    /// Tentative writes that this node holds and that are not resolved, as far as is known there.
-    /// Hints are among them.
+    /// Tentative writes on this node that are not known to be resolved, including hints.
     pub undecided: usize,
     /// Hints: those for shards of which this node has no replica.
     pub hints: usize,
-    /// Free bytes on the disk of the data folder, as far as they are known.
+    /// Free bytes on the disk of the data directory, if known.
     pub disk_free_bytes: Option<u64>,
-    /// `ok`, `low` (the node refuses writes that grow the data), `out` (it writes nothing but
-    /// votes), or `stalled` (the log's sync hangs, or did a moment ago).
+    /// `ok`, `low` (the node rejects writes that grow the data), `out` (it writes only votes), or
+    /// `stalled` (the WAL's fsync is stalled, or was recently).
     pub disk: &'static str,
-    /// This node's wall clock: `ok`, `wrong` (the clocks of a majority contradict it, so the node
-    /// hands its leaderships over), or `disputed` (the members' clocks differ, and no majority
-    /// agrees).
+    /// This node's wall clock: `ok`, `wrong` (it differs from a majority, so the node transfers its
+    /// leaderships), or `disputed` (the members' clocks differ, and no majority agrees).
     pub clock: &'static str,
-    /// The log.
+    /// The write-ahead log.
     pub log: LogStatus,
     /// Transfers of snapshots.
     pub transfers: Vec<TransferStatus>,
-    /// Whether people have paused the plan that gives nodes their replicas.
+    /// Whether an operator has paused replica moves.
     pub moves_paused: bool,
     /// How many voting replicas each shard should have.
     pub replication_factor: u32,
@@ -82,7 +80,7 @@ fn as_text<S: serde::Serializer>(cluster: &ClusterId, serializer: S) -> Result<S
 /// A member.
 #[derive(Clone, Debug, Serialize)]
 pub struct NodeStatus {
-    /// Its id.
+    /// Its ID.
     pub id: NodeId,
     /// Its address for Redis clients.
     pub resp: String,
@@ -90,25 +88,25 @@ pub struct NodeStatus {
     pub http: String,
     /// Its address for peers.
     pub peer: String,
-    /// Its newest start that the directory has.
+    /// Its newest incarnation in the cluster metadata.
     pub incarnation: u64,
     /// The newest protocol version that it supports, once it has announced one.
     pub newest_protocol: Option<u8>,
     /// `up`, `stopping`, `silent`, or `never heard`.
     pub state: &'static str,
-    /// How long ago its last frame arrived here, in milliseconds. 0 for the node that answers.
+    /// How long ago its last frame arrived, in milliseconds. 0 for the reporting node.
     pub heard_ms_ago: Option<u64>,
     /// The nodes from which it receives directly, and how long ago it last did, in milliseconds.
     pub hears: Vec<(NodeId, u64)>,
-    /// The node that relays frames from the answering node to this one, if no direct link works.
+    /// The node that relays frames from the reporting node to this one, if no direct link works.
     pub via: Option<NodeId>,
-    /// How many shards it leads, as the answering node sees it.
+    /// How many shards it leads, according to the reporting node.
     pub leads: usize,
-    /// How many groups have a replica on it or are to get one, the directory's included.
+    /// How many groups have or are assigned a replica on it, including the metadata group.
     pub replicas: usize,
-    /// `no`, `drains` (its replicas go to other nodes), or `removed` (for good).
+    /// `no`, `drains` (its replicas are moving to other nodes), or `removed` (permanently).
     pub leaving: &'static str,
-    /// The member that answers at its peer address, if it is silent. That member takes over its
+    /// The reachable member at its peer address, if it is silent. That member takes over its
     /// replicas.
     pub replaced_by: Option<NodeId>,
     /// Its zone, if it has one.
@@ -121,7 +119,7 @@ pub struct NodeStatus {
 /// A shard.
 #[derive(Clone, Debug, Serialize)]
 pub struct ShardStatus {
-    /// Its id.
+    /// Its ID.
     pub shard: u32,
     /// Its first hash slot.
     pub first_slot: u16,
@@ -129,7 +127,7 @@ pub struct ShardStatus {
     pub last_slot: u16,
     /// The nodes that replicate it.
     pub replicas: Vec<NodeId>,
-    /// Those of them whose replica does not count for decisions: it follows, until it votes.
+    /// The nodes among them whose replica is a learner.
     pub followers: Vec<NodeId>,
     /// The nodes that are to replicate it, if that is changing.
     pub next: Option<Vec<NodeId>>,
@@ -141,7 +139,7 @@ pub struct ShardStatus {
     pub local: Option<GroupStatus>,
 }
 
-/// The replicas of the directory. The fields mean the same as those of [`ShardStatus`].
+/// The replicas of the metadata group. The fields mean the same as those of [`ShardStatus`].
 #[derive(Clone, Debug, Serialize)]
 pub struct MetadataPlacement {
     /// The nodes that replicate it.
@@ -161,7 +159,7 @@ pub struct GroupStatus {
     pub term: Term,
     /// Its leader, if one is known.
     pub leader: Option<NodeId>,
-    /// The last entry that is committed, as far as is known here.
+    /// The commit index known to this replica.
     pub decided: LogIndex,
     /// The last applied entry.
     pub applied: LogIndex,
@@ -181,12 +179,12 @@ pub struct GroupStatus {
     pub data_bytes: u64,
 }
 
-/// The log.
+/// The write-ahead log.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct LogStatus {
     /// Batches since the node started.
     pub batches: u64,
-    /// Syncs since the node started.
+    /// Fsyncs since the node started.
     pub syncs: u64,
     /// Bytes written since the node started.
     pub written_bytes: u64,
@@ -237,7 +235,7 @@ pub struct LocalKey {
     pub present: bool,
     /// Its version. For an absent key, that of its slot's newest deletion.
     pub version: u64,
-    /// The same as text, because many readers of JSON cannot keep so many digits of a number.
+    /// The version as text, because many JSON parsers lose precision on such large numbers.
     pub version_text: String,
     /// When it expires, in milliseconds since the Unix epoch.
     pub expires_at_ms: Option<u64>,

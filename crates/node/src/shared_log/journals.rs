@@ -1,9 +1,10 @@
-//! The tentative journals of several cores, as the one journal that the log has.
+//! Merges the tentative journals of several workers into the single journal in the WAL.
 //!
-//! Each core numbers its own entries from 1 and sets its own mark. The first core gives each entry
-//! its place in the log's journal. A start deals the entries out again, by their shards.
+//! Each worker numbers its own entries from 1 and sets its own mark. The first worker assigns each
+//! entry its index in the WAL's journal. Startup distributes the entries to the workers again, by
+//! shard.
 //!
-//! Invariant: the log's mark stands before every entry that some core has not released.
+//! Invariant: the WAL's mark is before every entry that some worker has not released.
 
 use crate::siblings::Layout;
 use crate::tentative::{JOURNAL, JournalEntry};
@@ -12,14 +13,14 @@ use proto::peer::ConsensusEntry;
 use std::collections::VecDeque;
 use storage::log::{Record, RecoveredGroup};
 
-/// See the module's description.
+/// Maps each worker's journal indexes to those in the WAL.
 pub(crate) struct Journals {
     /// The newest entry in the log.
     newest: LogIndex,
     cores: Vec<Places>,
 }
 
-/// Where the entries of one core are.
+/// Where the entries of one worker are.
 #[derive(Clone, Default)]
 struct Places {
     mark: LogIndex,
@@ -36,7 +37,7 @@ impl Places {
 }
 
 impl Journals {
-    /// Deals out what the log has. Returns the journal of each core.
+    /// Splits the recovered journal, and returns the journal of each worker.
     pub(crate) fn deal(found: RecoveredGroup, layout: Layout) -> (Option<Journals>, Vec<RecoveredGroup>) {
         if layout.is_alone() {
             return (None, vec![found]);
@@ -45,7 +46,7 @@ impl Journals {
         let mut journals = Journals { newest, cores: vec![Places::default(); layout.count()] };
         let mut dealt = vec![RecoveredGroup::default(); layout.count()];
         for entry in found.entries {
-            // An entry that makes no sense goes to the first core, which refuses to start.
+            // An invalid entry goes to the first worker, which then fails to start.
             let shard = postcard::from_bytes::<JournalEntry>(&entry.data).ok().and_then(|kept| kept.shard());
             let core = shard.map_or(CoreId::FIRST, |id| layout.core_of(id)).index();
             journals.newest = entry.index;
@@ -56,7 +57,7 @@ impl Journals {
         (Some(journals), dealt)
     }
 
-    /// A record of a core, as it goes into the log.
+    /// Translates a worker's record to the indexes of the WAL.
     pub(super) fn merge(&mut self, core: CoreId, mut record: Record) -> Record {
         let places = &mut self.cores[core.index()];
         match &mut record {
@@ -84,8 +85,8 @@ impl Journals {
         (self.cores[core.index()].mark, self.cores[core.index()].bytes)
     }
 
-    /// What keeps the log's oldest segment, in the numbers of this core. `None` if it is the
-    /// journals of others.
+    /// Translates the pin on the oldest WAL segment to this worker's indexes. `None` if only other
+    /// workers' journals pin it.
     pub(super) fn pin(&self, core: CoreId, (id, last): (GroupId, LogIndex)) -> Option<(GroupId, LogIndex)> {
         if id != JOURNAL {
             return Some((id, last));

@@ -1,10 +1,10 @@
-//! The one log of a node, as each of its cores uses it.
+//! The node's single write-ahead log, as each worker sees it.
 //!
-//! The first core keeps the log. The others hand it their records once a drain, and hear when those
-//! are durable. So one sync serves all cores, a crash cuts the records of all at the same batch,
-//! and a data folder does not depend on their number.
+//! The first worker owns the WAL. The others send it their records once per flush, and are notified
+//! when those are durable. So one fsync serves all workers, a crash truncates the records of all at
+//! the same batch, and a data directory does not depend on the number of workers.
 //!
-//! Not here: when a batch is sealed (`core/disk/sealing.rs`), and its bytes (`storage::log`).
+//! `core/disk/sealing.rs` seals batches, and `storage::log` defines the format.
 
 mod journals;
 
@@ -16,11 +16,11 @@ use proto::ids::{CoreId, GroupId, LogIndex, ReplicaId, ShardId};
 use std::collections::BTreeMap;
 use storage::log::{Log, Record};
 
-/// See the module's description.
+/// One worker's handle on the WAL.
 pub struct SharedLog(Role);
 
 enum Role {
-    /// With one core, its journal is that of the log.
+    /// With one worker, its journal is that of the log.
     Keeps(Box<Log>, Option<Journals>),
     HandsOver {
         records: Vec<Record>,
@@ -29,7 +29,7 @@ enum Role {
     },
 }
 
-/// What a core knows of its own group without the log.
+/// The state of a group that a worker tracks without access to the WAL.
 #[derive(Clone, Copy, Default)]
 struct Pushed {
     replica: Option<ReplicaId>,
@@ -37,7 +37,7 @@ struct Pushed {
     mark: LogIndex,
 }
 
-/// What a core needs of the log to decide about snapshots. It may be a tick old.
+/// The WAL statistics that a worker needs to schedule snapshots. They may be one tick old.
 #[derive(Debug, Default)]
 pub(crate) struct LogFigures {
     disk_bytes: u64,
@@ -51,30 +51,30 @@ fn shards_of(layout: Layout) -> impl Iterator<Item = GroupId> {
 }
 
 impl SharedLog {
-    /// For the first core.
+    /// For the first worker.
     pub(crate) fn keeping(log: Log, journals: Option<Journals>) -> SharedLog {
         SharedLog(Role::Keeps(Box::new(log), journals))
     }
 
-    /// For another core.
+    /// For another worker.
     pub(crate) fn handing_to(log: &Log, layout: Layout) -> SharedLog {
         let pushed = |id| (id, Pushed { replica: log.replica(id), gone: log.gone(id), mark: log.mark(id) });
         let groups = shards_of(layout).map(pushed).chain([(JOURNAL, Pushed::default())]).collect();
         SharedLog(Role::HandsOver { records: Vec::new(), groups, figures: LogFigures::default() })
     }
 
-    /// The log itself, at the first core.
+    /// The log itself, at the first worker.
     pub(crate) fn kept(&self) -> Option<&Log> {
         if let Role::Keeps(log, _) = &self.0 { Some(log) } else { None }
     }
 
-    /// The same, to seal and to maintain it.
+    /// The WAL itself, for sealing and maintenance. Panics on other workers.
     pub(crate) fn keeper(&mut self) -> &mut Log {
-        let Role::Keeps(log, _) = &mut self.0 else { panic!("only the first core keeps the log") };
+        let Role::Keeps(log, _) = &mut self.0 else { panic!("only the first worker owns the WAL") };
         log
     }
 
-    /// Queues a record of this core.
+    /// Queues a record of this worker.
     pub(crate) fn push(&mut self, record: Record) {
         let Role::HandsOver { records, groups, .. } = &mut self.0 else {
             return self.push_for(CoreId::FIRST, record);
@@ -90,7 +90,7 @@ impl SharedLog {
         records.push(record);
     }
 
-    /// The first core queues a record of any core.
+    /// The first worker queues a record of any worker.
     pub(crate) fn push_for(&mut self, core: CoreId, record: Record) {
         let record = match &mut self.0 {
             Role::Keeps(_, Some(journals)) => journals.merge(core, record),
@@ -99,7 +99,7 @@ impl SharedLog {
         self.keeper().push(record);
     }
 
-    /// The records to hand to the first core.
+    /// Takes the records to send to the first worker.
     pub(crate) fn take_records(&mut self) -> Vec<Record> {
         match &mut self.0 {
             Role::Keeps(..) => Vec::new(),
@@ -139,7 +139,7 @@ impl SharedLog {
         }
     }
 
-    /// See [`Log::bytes_since_snapshot`]. Of the journal only this core's entries count.
+    /// See [`Log::bytes_since_snapshot`]. Of the journal only this worker's entries count.
     pub(crate) fn bytes_since_snapshot(&self, id: GroupId) -> u64 {
         match &self.0 {
             Role::Keeps(_, Some(journals)) if id == JOURNAL => journals.grown(CoreId::FIRST).1,
@@ -167,7 +167,7 @@ impl SharedLog {
         self.pin().map(|(id, _)| id)
     }
 
-    /// The first core makes the figures for a sibling.
+    /// The statistics for a sibling, computed on the first worker.
     pub(crate) fn figures_for(&self, sibling: Layout) -> LogFigures {
         let Role::Keeps(log, Some(journals)) = &self.0 else { return LogFigures::default() };
         let shards = shards_of(sibling).map(|id| (id, (log.mark(id), log.bytes_since_snapshot(id))));
@@ -178,7 +178,7 @@ impl SharedLog {
         }
     }
 
-    /// The sibling takes them.
+    /// Stores the statistics received from the first worker.
     pub(crate) fn set_figures(&mut self, new: LogFigures) {
         if let Role::HandsOver { figures, .. } = &mut self.0 {
             *figures = new;

@@ -7,7 +7,7 @@ use proto::level::Level;
 use proto::outcome::{Certificate, Lookups};
 use proto::reply::Reply;
 
-/// What a replica needs to know of a read, beside its keys.
+/// The parameters of a fast-path read, other than its keys.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DirectRead {
     pub(crate) group: GroupId,
@@ -16,7 +16,7 @@ pub(crate) struct DirectRead {
     pub(crate) session: Timestamp,
 }
 
-/// What the replica has found.
+/// The result of a fast-path read.
 #[derive(Debug)]
 pub(crate) struct Found {
     pub(crate) reply: Reply,

@@ -1,4 +1,4 @@
-//! What the cores of a node send each other. It is never encoded, and drivers do not look into it.
+//! Messages between the workers of a node. They are never serialized, and are opaque to drivers.
 
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
@@ -24,11 +24,11 @@ use proto::tentative::Watermark;
 use std::collections::BTreeMap;
 use storage::log::Record;
 
-/// All that one drain of a core has for one sibling.
+/// All messages from one flush of a worker to one sibling.
 #[derive(Debug)]
 pub struct Mail {
     pub(crate) from: CoreId,
-    /// The sender's clock. The receiver's does not stay behind it.
+    /// The sender's clock, which the receiver merges.
     pub(crate) clock: Clock,
     pub(crate) letters: Vec<Letter>,
 }
@@ -58,82 +58,83 @@ impl Mail {
     }
 }
 
-/// One thing that a core tells another.
+/// One message from a worker to another.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
 pub(crate) enum Letter {
-    /// A message of the sender, or of a peer that has sent it to the wrong core.
+    /// A protocol message from the sender, or from a peer that sent it to the wrong worker.
     Message(CoordinatorId, Message),
-    /// Reads that the receiver may be able to answer at once.
+    /// Reads that the receiver may be able to serve immediately.
     Reads(Vec<(DirectRead, Read)>),
-    /// For each of them the answer, if it could.
+    /// The result of each such read, or `None` if it was declined.
     Found(Vec<Option<Found>>),
-    /// About a script over several shards.
+    /// About a script across shards.
     Program(ProgramLetter),
-    /// An input that is the receiver's.
+    /// An input for the receiver.
     Input(Box<Input>),
     /// This node leads this group in this term.
     Leader(GroupId, Term, NodeId),
-    /// The sender's shards have so many bytes of data.
+    /// The sender's shards have this many bytes of data.
     Memory(u64),
-    /// A backup wants this cut.
+    /// A backup needs a point-in-time snapshot at this time.
     Cut(Timestamp),
-    /// It does not need the cut any more.
+    /// The backup no longer needs the snapshot.
     EndCut(Timestamp),
-    /// Whether clients of the sender want to know which keys change.
+    /// Whether any client of the sender tracks changed keys.
     Follows(bool),
-    /// The sender will tell all changes of these shards after these times.
+    /// The sender will report all changes of these shards after these times.
     FollowedSince(Vec<(GroupId, Timestamp)>),
     /// These keys have changed.
     Changed(Vec<(GroupId, Change)>),
     /// The sender has reported all changes of these shards up to these times.
     ChangedUpTo(BTreeMap<GroupId, Timestamp>),
 
-    /// To the first core: an output for its driver.
+    /// To the first worker: an output for its driver.
     Output(Output),
-    /// To the first core: records for the next log batch, and their waiters (`core/disk/batching.rs`).
+    /// To the first worker: records for the next WAL batch, and their waiters
+    /// (`core/disk/batching.rs`).
     Records { records: Vec<Record>, awaited: GroupSet, answers: usize },
-    /// To the first core: the sender's part of an announcement.
+    /// To the first worker: the sender's part of an announcement.
     Report(Report),
-    /// To the first core: how far the sender's own tentative writes are.
+    /// To the first worker: the progress of the sender's own tentative writes.
     Share(OriginShare),
-    /// To the first core: a client of the sender subscribes, or does not any more.
+    /// To the first worker: a client of the sender subscribes or unsubscribes.
     Subscribe(ConnectionId, Subscription, bool),
-    /// To the first core: an order for the clients of all nodes.
+    /// To the first worker: a Pub/Sub request for all nodes.
     Order(ToSubscribers, Option<Asker>),
 
-    /// From the first core: the records of so many more letters are durable.
+    /// From the first worker: this many more `Records` messages are durable.
     Durable(usize),
-    /// From the first core: a tentative write with this number is synced at some core.
+    /// From the first worker: a tentative write with this number is durable on some worker.
     Numbered(u64),
-    /// From the first core: all up to this number are.
+    /// From the first worker: all tentative writes up to this number are durable.
     Release(u64),
-    /// From the first core: a new watermark of any origin.
+    /// From the first worker: a new watermark of any origin.
     Watermark(Watermark),
-    /// From the first core: what it knows of the node and its peers.
+    /// From the first worker: its view of the node and its peers.
     View(Box<NodeView>),
-    /// From the first core: a newer copy of the directory.
+    /// From the first worker: a newer copy of the cluster metadata.
     Metadata(LogIndex, Box<MetadataState>),
-    /// From the first core: the way to a node has changed.
+    /// From the first worker: the route to a node has changed.
     Way(NodeId, WayChange),
-    /// From the first core: a message for subscribers of the receiver.
+    /// From the first worker: a message for subscribers of the receiver.
     Publish(Publication),
-    /// From the first core: the answer to an order.
+    /// From the first worker: the reply to a `Broadcast`.
     Told(Asker, Reply),
 }
 
-/// What has become of the way to a node.
+/// How the route to a node has changed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum WayChange {
-    /// There is one now.
+    /// A route now exists.
     Gained,
-    /// Its link broke, with the frames on it. There may be another way.
+    /// The link broke, and the frames on it are lost. Another route may exist.
     Broken,
-    /// There is none any more.
+    /// No route exists any more.
     Lost,
 }
 
-/// Copies of what only the first core keeps up to date.
+/// Copies of the state that only the first worker maintains.
 #[derive(Debug)]
 pub(crate) struct NodeView {
     pub(crate) time: ClusterTime,
@@ -143,10 +144,10 @@ pub(crate) struct NodeView {
     pub(crate) log: LogFigures,
 }
 
-/// What the first core needs of each core to speak for the node.
+/// One worker's contribution to the node's announcement.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    /// The copy of the directory that the core has acted on.
+    /// The copy of the cluster metadata that the core has acted on.
     pub(crate) metadata: LogIndex,
     /// The groups that it leads.
     pub(crate) leads: Vec<(GroupId, Term)>,
@@ -154,10 +155,10 @@ pub(crate) struct Report {
     pub(crate) shard_bytes: Vec<(GroupId, u64)>,
     /// How many of its groups wait for the node's vote (`core/members/takeover.rs`).
     pub(crate) taking_over: usize,
-    /// Whether its replicas are whole and have leaders.
+    /// Whether none of its replicas is being rebuilt and all have leaders.
     pub(crate) is_ready: bool,
     /// Whether it has neither a replica nor a tentative write.
     pub(crate) is_empty: bool,
-    /// The last watermarks of earlier folders, as far as its shards go.
+    /// The final watermarks of earlier data directories, for its shards.
     pub(crate) closed: Vec<Watermark>,
 }

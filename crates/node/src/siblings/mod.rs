@@ -1,12 +1,12 @@
-//! The cores of one node, which are each other's *siblings* (`docs/internals/decisions/0061`).
+//! The workers of one node, which are each other's *siblings* (`docs/internals/decisions/0061`).
 //!
-//! Each core has its own shards, clients and coordinator. The *first core* also has what a node has
-//! only once: the links, the log, the directory and the time. Cores share no state. They send each
-//! other `mail`, which arrives in its order and is never lost, because they end together.
+//! Each worker has its own core, shards, clients and coordinator. The *first worker* also owns the
+//! node-wide resources: the links, the WAL, the cluster metadata and cluster time. Workers share no
+//! state. They exchange `messages`, which arrive in order and are never lost, because all workers
+//! stop together.
 //!
-//! This file says which core has what. Not here: what a core does with its mail
-//! (`core/network/worker_messages.rs`), the one log (`shared_log`), and the one origin
-//! (`tentative::shared_origin`).
+//! This file assigns groups and messages to workers. See also `core/network/worker_messages.rs`
+//! (dispatch), `shared_log` (the shared WAL) and `tentative::shared_origin` (the shared origin).
 
 pub(crate) mod direct_read;
 pub mod mail;
@@ -16,27 +16,27 @@ use proto::ids::{CoreId, GroupId};
 use proto::peer::Message;
 use proto::two_phase::TwoPhaseStep;
 
-/// With so many cores, links and log are work enough for the first one.
+/// From this many workers on, the first one handles only the links and the WAL.
 const DEDICATED_FROM_CORES: u8 = 8;
 
-/// The cores of a node, as one of them sees them.
+/// The workers of a node, as one of them sees them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
-    /// This core.
+    /// This worker.
     pub me: CoreId,
-    /// The node's last core.
+    /// The node's last worker.
     pub last: CoreId,
     /// The shards of the cluster.
     pub shards: u32,
 }
 
 impl Layout {
-    /// How many cores the node has.
+    /// How many workers the node has.
     pub fn count(self) -> usize {
         self.last.index() + 1
     }
 
-    /// Whether this is the first core.
+    /// Whether this is the first worker.
     pub fn is_first(self) -> bool {
         self.me == CoreId::FIRST
     }
@@ -46,19 +46,20 @@ impl Layout {
         self.last == CoreId::FIRST
     }
 
-    /// All other cores.
+    /// All other workers.
     pub fn siblings(self) -> impl Iterator<Item = CoreId> {
         (0..=self.last.0).map(CoreId).filter(move |core| *core != self.me)
     }
 
-    /// The cores that have shards and clients.
+    /// The workers that have shards and clients.
     pub fn serving(self) -> impl ExactSizeIterator<Item = CoreId> {
         (u8::from(self.last.0 + 1 >= DEDICATED_FROM_CORES)..=self.last.0).map(CoreId)
     }
 
-    /// The core that has a group. Each has a run of shards, because leaders go round the nodes:
-    /// with `shard % cores`, one of three cores would have all that its node leads. The first core
-    /// comes last, so it never has more than the others.
+    /// The worker that owns a group. Each has a contiguous range of shards, because leaders are
+    /// assigned to nodes round-robin: with `shard % cores`, one of three workers would get all
+    /// shards that its node leads. The first worker gets the last range, so it never has more than
+    /// the others.
     pub fn core_of(self, group: GroupId) -> CoreId {
         match group.shard().filter(|shard| !self.is_alone() && shard.0 < self.shards) {
             Some(shard) => CoreId(self.last.0 - (shard.0 * self.serving().len() as u32 / self.shards) as u8),
@@ -66,12 +67,13 @@ impl Layout {
         }
     }
 
-    /// Whether this core has the group's replica, if the node has one.
+    /// Whether this worker has the group's replica, if the node has one.
     pub fn has(self, group: GroupId) -> bool {
         self.core_of(group) == self.me
     }
 
-    /// The core for a message. `None` for an answer, which goes to the core that has asked.
+    /// The worker that handles a message. `None` for a reply, which goes to the worker that sent
+    /// the request.
     pub(crate) fn recipient(self, message: &Message) -> Option<CoreId> {
         match message {
             Message::WriteReply { .. }
@@ -138,7 +140,7 @@ mod tests {
     use proto::ids::ShardId;
     use proto::limits::MAX_CORES;
 
-    /// How many shards each core has, of every so many.
+    /// How many shards each worker has, counting only every nth shard.
     fn shares(cores: u8, shards: u32, every: usize) -> Vec<usize> {
         let layout = Layout { me: CoreId::FIRST, last: CoreId(cores - 1), shards };
         let mut counts = vec![0; layout.count()];

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 /// The newest rebuild of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rebuild {
-    /// The number that the replica drew.
+    /// The nonce that the replica picked.
     pub nonce: u64,
-    /// The replica's data folder, counted from 1.
+    /// The number of the replica's data directory, counted from 1.
     pub folder: u32,
 }
 
@@ -19,30 +19,30 @@ pub struct Rebuild {
 pub struct Rebuilds(BTreeMap<ReplicaId, Rebuild>);
 
 impl Rebuilds {
-    /// Whether the group once went on without its lost majority. The replica that it began anew
-    /// with drew no number: it is named after itself.
+    /// Whether the group was ever force-recovered. The replica created by a forced recovery uses
+    /// its own ID as its nonce.
     pub fn has_lost_majority(&self) -> bool {
         self.0.iter().any(|(replica, rebuild)| rebuild.nonce == replica.0)
     }
 
-    /// Whether the newest rebuild of this replica has this number.
+    /// Whether the newest rebuild of this replica has this nonce.
     pub fn name(&self, replica: ReplicaId, nonce: u64) -> bool {
         self.0.get(&replica).is_some_and(|rebuild| rebuild.nonce == nonce)
     }
 
-    /// Records a rebuild. One from an earlier data folder than the newest is ignored. Returns
+    /// Records a rebuild. One from an earlier data directory than the newest is ignored. Returns
     /// whether it was recorded.
     pub fn take_in(&mut self, replica: ReplicaId, rebuild: Rebuild) -> bool {
         let is_news = self.folder(replica) <= rebuild.folder;
         if is_news {
-            // Nobody asks for an earlier replica of the same node any more.
+            // Earlier replicas on the same node are never looked up again.
             self.0.retain(|known, _| known.node() != replica.node() || *known >= replica);
             self.0.insert(replica, rebuild);
         }
         is_news
     }
 
-    /// The newest data folder of a replica's node that the log has recorded.
+    /// The newest data directory of a replica's node that the log has recorded.
     pub fn folder(&self, replica: ReplicaId) -> u32 {
         let of_node = self.0.iter().filter(|(known, _)| known.node() == replica.node());
         of_node.map(|(_, rebuild)| rebuild.folder).max().unwrap_or(1)
@@ -65,9 +65,9 @@ mod tests {
         rebuilds.take_in(replica, Rebuild { nonce: 7, folder: 3 });
         rebuilds.take_in(replica, Rebuild { nonce: 5, folder: 2 });
         assert!(rebuilds.name(replica, 7) && !rebuilds.name(replica, 5));
-        assert!(!rebuilds.name(ReplicaId(2), 7), "another's");
+        assert!(!rebuilds.name(ReplicaId(2), 7), "the nonce belongs to another replica");
         rebuilds.take_in(replica, Rebuild { nonce: 9, folder: 3 });
-        assert!(rebuilds.name(replica, 9), "the same folder may forget once more");
+        assert!(rebuilds.name(replica, 9), "the same data directory may be rebuilt again");
     }
 
     #[test]

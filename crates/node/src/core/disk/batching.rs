@@ -1,30 +1,30 @@
-//! When to seal the next log batch: at once for a lone write, after a short wait for company under
+//! Group commit: a WAL batch is sealed immediately for a single write, after a short delay under
 //! load, and later if nothing waits for it.
 //!
-//! A sync costs about the same however much it makes durable. So a busy node gains if each sync
-//! serves more writes. The *waiters* of a batch are the groups with entries for which a client or a
-//! peer waits, and the tentative writes that this node has taken. The next batch waits a little for
-//! each waiter that the last one had. It stops waiting as soon as it has as many. So clients that
-//! wait for each other's syncs fall into step, and a node with one client never waits.
+//! An fsync costs about the same however much it covers, so a busy node gains if each one serves
+//! more writes. The *waiters* of a batch are the groups with entries for which a client or a peer
+//! waits, and the tentative writes that this node has accepted. The next batch is delayed a little
+//! for each waiter that the last one had, and is sealed as soon as it has as many. So concurrent
+//! clients come to share fsyncs, and a node with one client never waits.
 //!
-//! A batch may have no waiter: it has only tentative writes of other origins, or the entries that
-//! resolve them. It waits for a short time, or for the first waiter. So a tentative write costs a
-//! sync at its origin, and few elsewhere (`docs/internals/decisions/0033`).
+//! A batch has no waiter if it holds only tentative writes of other origins, or the entries that
+//! resolve them. It waits for a short time, or for the first waiter. So a tentative write costs an
+//! fsync at its origin, and few elsewhere (`docs/internals/decisions/0033`).
 //!
-//! Not here: the content of a batch, and whether one is in flight (`sealing`).
+//! `sealing` builds the batch and tracks whether one is in flight.
 
 use proto::time::Mono;
 use std::time::Duration;
 
-/// For each waiter beyond the first that the last batch had, the next one waits so long.
+/// The delay for each waiter of the previous batch beyond the first.
 const PAUSE_PER_WAITER: Duration = Duration::from_micros(120);
-/// No batch waits for longer.
+/// The maximum delay of a batch.
 const LONGEST_PAUSE: Duration = Duration::from_millis(2);
-/// A batch without waiters waits so long at most. It is short because it delays strong writes whose
+/// The maximum delay of a batch without waiters. It is short because it delays strong writes whose
 /// session has dots.
 const UNHURRIED_PAUSE: Duration = Duration::from_millis(1);
 
-/// How long the next batch waits, and for how much company.
+/// How long the next batch waits, and for how many waiters.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::core) struct Batching {
     until: Mono,
@@ -34,22 +34,22 @@ pub(in crate::core) struct Batching {
 }
 
 impl Batching {
-    /// No batch is sealed yet.
+    /// The state before the first batch.
     pub(in crate::core) fn new(now: Mono) -> Batching {
         Batching { until: now, waiters: 0, since: None }
     }
 
-    /// Records are queued.
+    /// Notes that records are queued.
     pub(in crate::core) fn queued(&mut self, now: Mono) {
         self.since.get_or_insert(now);
     }
 
-    /// Whether a batch with so many waiters may be sealed now.
+    /// Whether a batch with this many waiters may be sealed now.
     pub(in crate::core) fn may_seal(&self, now: Mono, waiters: usize) -> bool {
         now >= self.deadline(waiters) || (waiters > 0 && waiters >= self.waiters)
     }
 
-    /// How long a batch with so many waiters waits at most.
+    /// The latest time at which a batch with this many waiters is sealed.
     pub(in crate::core) fn deadline(&self, waiters: usize) -> Mono {
         match self.since {
             Some(since) if waiters == 0 => since + UNHURRIED_PAUSE,
@@ -57,7 +57,7 @@ impl Batching {
         }
     }
 
-    /// A batch with so many waiters was sealed.
+    /// A batch with this many waiters was sealed.
     pub(in crate::core) fn sealed(&mut self, now: Mono, waiters: usize) {
         let company = u32::try_from(waiters.saturating_sub(1)).unwrap_or(u32::MAX);
         self.until = now + LONGEST_PAUSE.min(PAUSE_PER_WAITER.saturating_mul(company));
@@ -82,9 +82,9 @@ mod tests {
     fn after_a_large_batch_the_next_waits_for_as_much_company_or_for_its_time() {
         let mut batching = Batching::new(Mono(0));
         batching.sealed(Mono(0), 11);
-        assert!(!batching.may_seal(Mono(1_199_999), 10), "ten of eleven are there");
-        assert!(batching.may_seal(Mono(1), 11), "all are there");
-        assert!(batching.may_seal(batching.deadline(1), 1), "its time is over");
+        assert!(!batching.may_seal(Mono(1_199_999), 10), "only ten of eleven have arrived");
+        assert!(batching.may_seal(Mono(1), 11), "all have arrived");
+        assert!(batching.may_seal(batching.deadline(1), 1), "the deadline has passed");
         assert_eq!(batching.deadline(1), Mono(1_200_000));
         batching.sealed(Mono(0), 500);
         assert_eq!(batching.deadline(1), Mono(2_000_000), "no batch waits longer");
@@ -96,7 +96,7 @@ mod tests {
         batching.queued(Mono(500));
         batching.queued(Mono(900_000));
         assert!(!batching.may_seal(Mono(1_000_000), 0));
-        assert!(batching.may_seal(Mono(1_000_000), 1), "a lone write takes it along");
+        assert!(batching.may_seal(Mono(1_000_000), 1), "a single waiter seals the batch");
         assert_eq!(batching.deadline(0), Mono(1_000_500));
         assert!(batching.may_seal(Mono(1_000_500), 0));
         batching.sealed(Mono(1_000_500), 0);

@@ -1,6 +1,6 @@
-//! Disk jobs: what each is for, and how the core goes on when one has ended.
+//! Tracks disk jobs and handles their completion.
 //!
-//! The jobs of all cores go through the first one. The number of a job says whose it is.
+//! The jobs of all workers go through the first one. A job's ID identifies its worker.
 
 use crate::core::Core;
 use crate::core::disk::sealing::Batch;
@@ -12,9 +12,9 @@ use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
 /// The purpose of a disk job.
 #[derive(Debug)]
 pub(in crate::core) enum Purpose {
-    /// A log batch.
+    /// A WAL batch.
     Batch(Batch),
-    /// A new log segment.
+    /// A new WAL segment.
     LogMaintenance,
     /// A piece of a snapshot that this node makes.
     OwnSnapshot,
@@ -55,12 +55,12 @@ impl Core {
         }
         let Some(purpose) = self.jobs.remove(&job) else { return };
         if let Err(error) = result {
-            // Other files can be made again. Only a log batch leaves a doubt about what is durable.
+            // Other files can be rewritten. Only a failed WAL batch leaves durability in doubt.
             if error.full && !is_batch {
                 return self.space_ran_out(&purpose);
             }
-            // Rule 6 of the contract (`io`): it is unknown what a failed write or sync has left
-            // behind, so this start of the node is over.
+            // Rule 6 of the contract (`io`): the state on disk after a failed write or fsync is
+            // unknown, so the process must stop.
             self.fatal = true;
             self.out.push(Output::Fatal { message: fatal_disk_message(&error) });
             return;
@@ -76,7 +76,8 @@ impl Core {
         }
     }
 
-    /// A job other than a log batch found no space. Its purpose waits until there is some.
+    /// Abandons a job other than a WAL batch that ran out of space. The work is retried when space
+    /// is available.
     fn space_ran_out(&mut self, purpose: &Purpose) {
         let ops = match purpose {
             Purpose::LogMaintenance => {
@@ -90,12 +91,12 @@ impl Core {
         self.housekeeping(ops);
     }
 
-    /// Judges the disk, once a tick.
+    /// Checks disk health. Called once per tick.
     pub(in crate::core) fn look_at_the_disk(&mut self) {
         if self.layout.is_first() {
             self.announce_soon |= self.with_disk_health(|disk_health, ctx| disk_health.tick(ctx));
         }
-        // As long as another node may lead, it can take the writes that this one cannot.
+        // As long as another node can lead, it can accept the writes that this one cannot.
         self.coordinator.has_no_room = self.disk_health.is_out() && self.peers.eligible().is_empty();
     }
 }

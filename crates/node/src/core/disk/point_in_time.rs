@@ -1,8 +1,8 @@
-//! The state of all shards here as of one time, for a backup (`group::point_in_time`).
+//! Point-in-time snapshots of all local shards, for backups (`group::point_in_time`).
 //!
-//! The core asks the leaders for an entry that is later, so that a quiet shard does not keep a
-//! backup waiting. Each backup has its own cut, identified by its time. A cut is released when its
-//! backup ends or stops renewing it.
+//! The core asks the leaders for a later entry, so that an idle shard does not delay a backup. Each
+//! backup has its own snapshot, identified by its time. A snapshot is released when its backup ends
+//! or stops renewing it.
 
 use crate::core::Core;
 use crate::group::point_in_time::Cut;
@@ -14,7 +14,7 @@ use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The times of the cuts that are wanted or kept, and when each expires.
+/// The times of the requested or retained snapshots, and when each lease expires.
 pub(in crate::core) type WantedCuts = BTreeMap<Timestamp, Mono>;
 
 impl Core {
@@ -38,8 +38,8 @@ impl Core {
         self.groups.values_mut().for_each(|group| group.cuts.retain(|cut| cut.at() != at));
     }
 
-    /// Releases expired cuts, and asks the leaders of quiet shards for an entry that is later than
-    /// the others.
+    /// Releases expired snapshots, and asks the leaders of idle shards for an entry after the time
+    /// of a pending one.
     pub(in crate::core) fn go_past_cuts(&mut self) {
         if self.wanted_cuts.is_empty() {
             return;
@@ -58,26 +58,26 @@ impl Core {
         }
     }
 
-    /// A time a little later than the present, as of which all nodes can keep their state.
+    /// A time slightly in the future, for which all nodes can still take a snapshot.
     pub fn time_for_cut(&self, lead: Duration) -> Timestamp {
         let lead_ms = u64::try_from(lead.as_millis()).unwrap_or(u64::MAX);
         Timestamp::from_wall_ms(self.now.wall_ms.max(self.clock.newest().wall_ms()).saturating_add(lead_ms))
     }
 
-    /// How many tentative writes of a shard were taken by the time of a cut that is kept here, and
-    /// are not in it.
+    /// The number of a shard's tentative writes that were accepted by the time of a retained
+    /// snapshot but are not in it.
     pub fn left_out_of_cut(&self, shard: ShardId, at: Timestamp) -> u64 {
         let Some(Cut::Kept(kept)) = self.cut_of(shard, at) else { return 0 };
         let held = self.tentative.shard(shard.group()).map_or(0, |held| held.holdings.taken_by(kept.at));
         kept.resolved_later + held as u64
     }
 
-    /// How many hints this node has taken by the time of a cut, and still holds.
+    /// The number of hints that this node accepted by this time and still holds.
     pub fn hints_left_out_of_cut(&self, at: Timestamp) -> u64 {
         self.tentative.hints_taken_by(at) as u64
     }
 
-    /// The cut of a shard here as of this time.
+    /// The point-in-time snapshot of a local shard at this time.
     pub fn cut_of(&self, shard: ShardId, at: Timestamp) -> Option<&Cut> {
         self.groups.get(&shard.group())?.cuts.iter().find(|cut| cut.at() == at)
     }

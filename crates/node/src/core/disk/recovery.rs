@@ -1,13 +1,13 @@
-//! The start of a core from its data folder. It opens the log and reads each group's snapshot, and
-//! the replicas start from the durable state.
+//! Startup: opens the WAL, reads each group's snapshot, and starts the replicas from their durable
+//! state.
 //!
-//! Recovery reads the disk directly and in order (`Found`), and then assembles the core. The node
-//! serves nothing meanwhile. If something is damaged, the node refuses to start and gives the
-//! reason: a node that has forgotten its promises must not vote. A folder that was emptied has
-//! replicas that must be rebuilt first (`group::rebuild`).
+//! Recovery reads the disk synchronously and in order (`RecoveredCore`), then assembles the core.
+//! The node serves nothing meanwhile. If anything is corrupt, startup fails with the reason: a node
+//! that has lost acknowledged state must not vote. The replicas of an emptied data directory must
+//! be rebuilt first (`group::rebuild`).
 //!
-//! Its own log says which replicas the node has. The founding set says it at the first start only,
-//! and for folders of earlier versions, whose log holds nothing about replicas.
+//! The node's own WAL determines which replicas it has. The bootstrap set is used only at the first
+//! start, and for data directories of earlier versions, whose WAL has no replica records.
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
@@ -63,7 +63,7 @@ use storage::log::{Log, LogError, LogOwner, Record, Recovered, RecoveredGroup};
 use storage::snapshot::{self, Partial, SnapshotError};
 use storage::state::{Remains, SlotState};
 
-/// The reason for which a core cannot start. Each message names the remedy.
+/// Why a core cannot start. Each message includes the remedy.
 #[derive(Debug)]
 pub enum StartError {
     /// The log cannot be used.
@@ -72,13 +72,13 @@ pub enum StartError {
     Snapshot(SnapshotError),
     /// The disk cannot be read or written.
     Disk(DiskError),
-    /// The file with the folder's number and phase cannot be used.
+    /// The file with the data directory's number and phase cannot be used.
     Folder(FolderError),
-    /// The folder once had a log, and it is gone.
+    /// The data directory once had a log, and it is gone.
     LogMissing,
-    /// `quartet rebuild` has not finished emptying the folder.
+    /// `quartet rebuild` has not finished emptying the data directory.
     HalfEmptied,
-    /// The log and the snapshots do not fit together.
+    /// The WAL and the snapshots are inconsistent.
     Inconsistent(String),
 }
 
@@ -87,17 +87,17 @@ impl fmt::Display for StartError {
         match self {
             StartError::Log(error) => error.fmt(f),
             StartError::Snapshot(error) => error.fmt(f),
-            StartError::Disk(error) => write!(f, "the data folder cannot be read: {error}"),
+            StartError::Disk(error) => write!(f, "cannot read the data directory: {error}"),
             StartError::Folder(error) => error.fmt(f),
             StartError::LogMissing => f.write_str(
-                "the log is gone: the data folder says that there was one. What this node has promised is forgotten, so it does not start; run `quartet rebuild` on the data folder and start the node: it is filled from the others",
+                "the write-ahead log is missing from the data directory. The node cannot start without the votes and entries that it has acknowledged; run `quartet rebuild` on the data directory, then start the node to rebuild it from its peers",
             ),
             StartError::HalfEmptied => f.write_str(
-                "`quartet rebuild` was begun on this data folder and did not finish; run it again",
+                "`quartet rebuild` did not finish on this data directory; run it again",
             ),
             StartError::Inconsistent(why) => write!(
                 f,
-                "the data folder does not fit together: {why}. Do not repair it by hand; run `quartet rebuild` on the data folder and start the node: it is filled from the others"
+                "the data directory is inconsistent: {why}. Do not repair it by hand; run `quartet rebuild` on the data directory, then start the node to rebuild it from its peers"
             ),
         }
     }
@@ -129,38 +129,38 @@ impl From<DiskError> for StartError {
     }
 }
 
-/// All that a start reads from the data folder for one core.
+/// Everything that startup reads from the data directory for one worker.
 struct Found {
     folder: Folder,
     layout: Layout,
     log: SharedLog,
-    /// The newest copy of the directory, or the one on which its founders agreed.
+    /// The newest copy of the cluster metadata, or the bootstrap state.
     metadata: (LogIndex, MetadataState),
-    /// For each group, the snapshot that the log marks.
+    /// For each group, the index of the snapshot recorded in the WAL.
     marks: BTreeMap<GroupId, LogIndex>,
     replicas: Replicas,
     tentative: Tentative,
     clock: Clock,
 }
 
-/// The replicas of one core.
+/// The replicas of one worker.
 #[derive(Default)]
 struct Replicas {
     groups: GroupMap<Group>,
     rebuilding: RebuildingReplicas,
-    /// What to tell of groups that go on without their lost majority.
+    /// Events for the groups that were force-recovered.
     refounded: Vec<Event>,
     /// The slots that interrupted transfers have left behind.
     partials: BTreeMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
 }
 
 impl Core {
-    /// Recovers a node with one core from its data folder.
+    /// Recovers a node with one worker from its data directory.
     pub fn start(config: Config, disk: &mut dyn Disk, now: Now) -> Result<Core, StartError> {
         Ok(Core::start_all(&Config { cores: 1, ..config }, disk, now)?.remove(0))
     }
 
-    /// Recovers all cores of a node, however many have written its data folder.
+    /// Recovers all workers of a node, regardless of how many wrote its data directory.
     pub fn start_all(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Core>, StartError> {
         let begin = |found| {
             let mut core = Core::assemble(config.clone(), found, now);
@@ -248,7 +248,7 @@ impl Core {
 }
 
 impl Found {
-    /// Reads the folder in order: the log, then the snapshot of each group.
+    /// Reads the data directory in order: the log, then the snapshot of each group.
     fn read(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Found>, StartError> {
         let me = config.identity.node;
         let folder = folder_of(disk)?;
@@ -272,8 +272,8 @@ impl Found {
             let Replicas { groups, rebuilding, refounded, partials } = &mut cores[layout.core_of(id).index()];
             let mut found = recovered.groups.remove(&id).unwrap_or_default();
             let founders = founders(id, &genesis);
-            // The directory may have moved a replica away from a folder that was emptied. Others
-            // that it has given to this node begin later (`membership`).
+            // The cluster metadata may have moved a replica away from an emptied data directory.
+            // Replicas that it has newly assigned to this node start later (`membership`).
             let wanted = match &copy {
                 Some((_, copy)) => copy.membership.groups.get(&id).and_then(|placement| placement.on(me)),
                 None => founders.contains(&me).then_some(founder(me)),
@@ -295,8 +295,8 @@ impl Found {
             }
             let mut machine = empty_machine(id, &genesis, config.planted);
             if found.replica.is_none() && refounds.is_none() {
-                // In a folder that was emptied, a replica exists only once it was rebuilt. Earlier
-                // versions left no more of that than the mark of its snapshot.
+                // In an emptied data directory, a replica exists only once it has been rebuilt.
+                // Earlier versions recorded that only with the mark of its snapshot.
                 let is_unborn = folder.nonce != 0 && found.mark.is_none();
                 if is_unborn && !config.planted.is(Planted::RebuiltVotesAtOnce) {
                     rebuilding.add(id, replica, machine, folder.nonce);
@@ -342,7 +342,7 @@ impl Found {
     }
 }
 
-/// The folder's number and phase, if a node may start on it.
+/// The data directory's number and phase, if a node may start on it.
 fn folder_of(disk: &mut dyn Disk) -> Result<Folder, StartError> {
     let folder = folder::load(disk)?.unwrap_or(Folder::FIRST);
     match folder.phase {
@@ -352,26 +352,25 @@ fn folder_of(disk: &mut dyn Disk) -> Result<Folder, StartError> {
     }
 }
 
-/// Opens the log. From then on the folder records that it has one.
+/// Opens the log. From then on the data directory records that it has one.
 fn open_log(config: &Config, disk: &mut dyn Disk, folder: Folder) -> Result<(Log, Recovered), StartError> {
     let Identity { cluster, node, incarnation, .. } = config.identity;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
     let opened = Log::open_sized(disk, &owner, config.segment_sizes)?;
     if folder.phase != Phase::Begun {
-        // The node has promised nothing before this.
+        // The node has acknowledged nothing before this point.
         folder::store(disk, &Folder { phase: Phase::Begun, ..folder })?;
     }
     Ok(opened)
 }
 
-/// The copy of the directory in the folder, if there is one.
+/// The cluster metadata stored in the data directory, if any.
 fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, MetadataState)>, DiskError> {
     let copy = storage::metadata_copy::load(disk)?;
     Ok(copy.and_then(|(index, state)| Some((index, MetadataState::decode(&state).ok()?))))
 }
 
-/// Makes the records of the replicas durable that begin with this start, before the node says
-/// anything.
+/// Persists the records of the replicas created by this start, before the node sends any message.
 fn sync_births(log: &mut Log, disk: &mut dyn Disk) -> Result<(), LogError> {
     if let Some((batch, ops)) = log.seal() {
         storage::disk::run(disk, &ops)?;
@@ -380,13 +379,13 @@ fn sync_births(log: &mut Log, disk: &mut dyn Disk) -> Result<(), LogError> {
     Ok(())
 }
 
-/// The directory's group and those of all shards.
+/// The metadata group and the groups of all shards.
 fn all_groups(metadata: &MetadataState) -> impl Iterator<Item = GroupId> {
     let shards = metadata.map.shards.iter().map(|placement| placement.shard.group());
     std::iter::once(GroupId::METADATA).chain(shards)
 }
 
-/// The nodes to which the founding gave a replica of this group.
+/// The nodes that got a replica of this group at bootstrap.
 fn founders(id: GroupId, genesis: &MetadataState) -> Vec<NodeId> {
     match id.shard().and_then(|shard| genesis.map.placement(shard)) {
         Some(placement) => placement.replicas.clone(),
@@ -394,7 +393,7 @@ fn founders(id: GroupId, genesis: &MetadataState) -> Vec<NodeId> {
     }
 }
 
-/// The replica that the founding gave to a node.
+/// The ID of the replica that a node got at bootstrap.
 fn founder(node: NodeId) -> ReplicaId {
     ReplicaId::of(ReplicaNumber::INITIAL, node)
 }
@@ -426,8 +425,8 @@ fn recover_tentative(
     Tentative::recover(me, folder.number, journal, &shards, decided).map_err(StartError::Inconsistent)
 }
 
-/// Restores the group's durable snapshot. Returns the point in the log for which it stands, or that
-/// of the founding if there is none.
+/// Restores the group's durable snapshot. Returns its position in the log, or the initial position
+/// if there is none.
 fn newest_point(
     disk: &mut dyn Disk,
     id: GroupId,
@@ -441,7 +440,7 @@ fn newest_point(
     let snapshot = snapshot::read(disk, id, index)?;
     if snapshot.point.index != index || snapshot.point.term != term {
         return Err(StartError::Inconsistent(format!(
-            "the log of group {id} marks a snapshot at {index}, the file stands for {}",
+            "the log of group {id} records a snapshot at index {index}, but the file has index {}",
             snapshot.point.index
         )));
     }
@@ -456,7 +455,8 @@ fn recover_group(
     mut machine: StateMachine,
     found: RecoveredGroup,
 ) -> Result<Group, StartError> {
-    // A later replica begins with a snapshot, or with the whole log of a lost group.
+    // A replica created after bootstrap starts from a snapshot, or from the whole log of a
+    // force-recovered group.
     if found.mark.is_none() && found.entries.is_empty() && replica.number() != ReplicaNumber::INITIAL {
         return Err(StartError::Inconsistent(format!("replica {replica} of group {id} has no snapshot")));
     }
@@ -465,7 +465,7 @@ fn recover_group(
         && first.index.0 != point.index.0 + 1
     {
         return Err(StartError::Inconsistent(format!(
-            "the log of group {id} begins at {}, its snapshot ends at {}",
+            "the log of group {id} starts at index {}, but its snapshot ends at index {}",
             first.index, point.index
         )));
     }
@@ -498,7 +498,7 @@ fn restore(
     let slots = snapshot.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
     if !machine.restore(slots, &snapshot.tables) {
         return Err(StartError::Inconsistent(format!(
-            "the tables in the snapshot of group {id} make no sense"
+            "the tables in the snapshot of group {id} are invalid"
         )));
     }
     Ok(snapshot.point)

@@ -1,12 +1,12 @@
-//! Makes the data folder of a node that begins with the state of an older cluster.
+//! Creates a data directory from a backup of another cluster.
 //!
-//! The node is the only one of a new cluster. Its shards begin with snapshots, so its first start
-//! finds them as if it had run before. Others join it later.
+//! The node is the only member of a new cluster. Its shards start with snapshots, so its first
+//! start recovers them as if it had run before. Other nodes join later.
 //!
-//! Invariant: without an identity the folder is no node's, and the identity is written last. So
-//! whoever is interrupted begins anew with an empty folder.
+//! Invariant: the identity is written last, and a data directory without one belongs to no node. So
+//! an interrupted restore starts over with an empty data directory.
 //!
-//! Not here: where the state comes from (`server::backup`).
+//! `server::backup` supplies the state.
 
 use crate::consensus::founding_point;
 use crate::state_machine::StateMachine;
@@ -24,17 +24,17 @@ use storage::identity::{self, Identity};
 use storage::log::{HardState, Log, LogOwner, Record, SegmentSizes};
 use storage::snapshot::SnapshotWriter;
 
-/// The only node of a cluster that begins with an older one's state.
+/// The only node of a restored cluster.
 pub const NODE: NodeId = NodeId(1);
 /// Bytes that are written at once.
 const PIECE_BYTES: usize = 1024 * 1024;
 
-/// Why there is no folder.
+/// Why a restore failed.
 #[derive(Debug)]
 pub enum RestoreError<E> {
-    /// The disk of the new folder failed.
+    /// Writing the new data directory failed.
     Folder(String),
-    /// The state of a shard could not be had.
+    /// The state of a shard could not be loaded.
     State(E),
 }
 
@@ -50,12 +50,12 @@ pub fn empty_shard(place: &ShardPlacement) -> StateMachine {
     StateMachine::shard(place.first_slot, count).with_initial_members(vec![NODE])
 }
 
-/// Fills an empty folder. `state_of` returns the state with which a shard begins
-/// ([`StateMachine::take_over`]). It is called for one shard after the other, in the order of the
-/// slots. The cluster applies `changes` to its directory at its first start.
+/// Fills an empty data directory. `state_of` returns the initial state of a shard
+/// ([`StateMachine::take_over`]), and is called for each shard in slot order. The cluster applies
+/// `changes` to its metadata at its first start.
 ///
 /// # Errors
-/// The disk failed, or a state could not be had. The folder is then of no use.
+/// The disk failed, or a state could not be loaded. The data directory is then unusable.
 pub fn restore<E>(
     disk: &mut dyn Disk,
     set: BootstrapSet,
@@ -88,8 +88,8 @@ pub fn restore<E>(
     identity::store(disk, &identity).map_err(RestoreError::folder)
 }
 
-/// Begins the directory's log with committed changes. A snapshot would also fix the node's
-/// addresses, which are only known at its first start.
+/// Starts the metadata group's log with committed changes. A snapshot would also fix the node's
+/// addresses, which are not known until its first start.
 fn push_changes(log: &mut Log, changes: &[Change]) {
     let (group, replica) = (GroupId::METADATA, ReplicaId::of(ReplicaNumber::INITIAL, NODE));
     let SnapshotPoint { index: founded, term, .. } = founding_point(vec![replica]);
@@ -105,7 +105,7 @@ fn push_changes(log: &mut Log, changes: &[Change]) {
     log.push(Record::HardState { group, state: HardState { term, vote: ReplicaId(0), commit } });
 }
 
-/// Writes a shard as a snapshot of the new cluster. Returns its place in the new log.
+/// Writes a shard as a snapshot of the new cluster. Returns its position in the new log.
 fn write(disk: &mut dyn Disk, group: GroupId, machine: &StateMachine) -> Result<SnapshotPoint, DiskError> {
     let founded = founding_point(vec![ReplicaId::of(ReplicaNumber::INITIAL, NODE)]);
     let point = SnapshotPoint { index: LogIndex(founded.index.0 + 1), term: Term(1), ..founded };

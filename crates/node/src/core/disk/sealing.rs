@@ -1,10 +1,10 @@
-//! The next log batch: its content, its waiters, and the disk job that makes it durable.
+//! Seals WAL batches and handles their completion.
 //!
-//! All groups and the tentative journal share one batch, those of all cores. `batching` decides
-//! when it may be sealed.
+//! The groups and tentative journals of all workers share one batch. `batching` decides when it may
+//! be sealed.
 //!
-//! Invariant: at most one batch is in flight, for which the log provides. Records that are queued
-//! meanwhile go into the next one.
+//! Invariant: at most one batch is in flight, which the log enforces. Records queued meanwhile go
+//! into the next one.
 
 use crate::by_group::GroupSet;
 use crate::core::{Core, Purpose};
@@ -17,17 +17,17 @@ use std::collections::{BTreeMap, VecDeque};
 use storage::disk::{DiskOp, Lane};
 use storage::log::{BatchNumber, Log, Record};
 
-/// A batch on its way to the disk.
+/// A batch that is being written.
 #[derive(Debug)]
 pub(in crate::core) struct Batch {
     number: BatchNumber,
     bytes: u64,
     own: Part,
-    /// How many letters of each sibling it has.
+    /// How many record messages from each sibling it contains.
     letters: BTreeMap<CoreId, usize>,
 }
 
-/// What follows for one core when its records are durable.
+/// The work that one worker does when its records are durable.
 #[derive(Debug)]
 struct Part {
     /// The newest work of each group.
@@ -36,35 +36,35 @@ struct Part {
     journal: LogIndex,
     /// Replicas whose rebuild is durable.
     finish_rebuild: Vec<GroupId>,
-    /// The removal of files that are superfluous then.
+    /// Operations that remove the files that are then obsolete.
     retire: Vec<DiskOp>,
 }
 
-/// Records that other cores hand to the first.
+/// Records that other workers send to the first.
 #[derive(Debug, Default)]
 pub(in crate::core) struct Handovers {
-    /// At another core: a part for each letter that is not durable yet.
+    /// On other workers: one entry for each record message that is not yet durable.
     parts: VecDeque<Part>,
-    /// At the first: how many letters of each sibling are queued.
+    /// On the first worker: the number of queued record messages from each sibling.
     letters: BTreeMap<CoreId, usize>,
-    /// The answers to tentative writes that wait for these.
+    /// The replies to tentative writes that wait for those records.
     answers: usize,
 }
 
 impl Core {
     /// The waiters of the next batch: groups with entries for which a client or a peer waits, and
-    /// tentative writes that this node has taken.
+    /// tentative writes that this node has accepted.
     pub(in crate::core) fn waiters(&self) -> usize {
         self.awaited.len() + self.tentative.unsealed_replies() + self.handovers.answers
     }
 
-    /// Whether records are on their way to the disk.
+    /// Whether records are being written.
     pub(in crate::core) fn is_syncing(&self) -> bool {
         self.log.kept().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
     }
 
-    /// Seals all queued records as one batch, unless one is in flight or this one waits for
-    /// company.
+    /// Seals all queued records as one batch, unless one is in flight or this one waits for more
+    /// writes.
     pub(in crate::core) fn seal(&mut self) {
         if !self.log.has_queued() {
             return;
@@ -96,7 +96,7 @@ impl Core {
         self.handovers.parts.push_back(part);
     }
 
-    /// The first core queues the records of a sibling.
+    /// The first worker queues the records of a sibling.
     pub(in crate::core) fn take_records(
         &mut self,
         from: CoreId,
@@ -131,10 +131,10 @@ impl Core {
         self.part_durable(own);
     }
 
-    /// The records of so many more letters of this core are durable.
+    /// Handles the notice that this many more of this worker's record messages are durable.
     pub(in crate::core) fn records_durable(&mut self, letters: usize) {
         for _ in 0..letters {
-            let part = self.handovers.parts.pop_front().expect("each letter has its part");
+            let part = self.handovers.parts.pop_front().expect("each record message has a pending part");
             self.part_durable(part);
         }
     }

@@ -1,11 +1,11 @@
-//! The files of snapshots: the core's work between the groups, the log and the disk.
+//! Writes and installs snapshot files, coordinating the groups, the WAL and the disk.
 //!
-//! `group::snapshots` decides when a group needs a snapshot, and `group::snapshot_transfer` has the
-//! transfer between nodes. Both hand out the pieces of their files, and the core writes them, one
-//! job after the other. The peers' messages about transfers arrive here too.
+//! `group::snapshots` decides when a group needs a snapshot, and `group::snapshot_transfer`
+//! transfers them between nodes. Both produce files in pieces, which the core writes one job at a
+//! time. Peer messages about transfers are also handled here.
 //!
 //! When a received file is complete, the core offers the snapshot to the Raft library. Once the
-//! library has restored the group at that point, and that is durable, the state machine follows.
+//! library has restored the group at that point and that is durable, the state machine is replaced.
 
 use crate::core::{Core, Purpose};
 use crate::event::Event;
@@ -20,18 +20,18 @@ use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
 use storage::disk::Lane;
 
-/// How long one core has the last room of the disk for itself, in seconds.
+/// When disk space is short, how many seconds each worker has it exclusively.
 const TURN_S: u64 = 2;
 
 impl Core {
-    /// Goes on with the snapshot of a group here, or begins one that is due. Called once a tick.
+    /// Continues the snapshot in progress, or starts one that is due. Called once per tick.
     pub(in crate::core) fn look_at_snapshots(&mut self) {
         if self.snapshots.resume() {
             return self.own_snapshot_piece();
         }
         let (min_log_bytes, transfers) = (self.config.snapshot_min_log_bytes, &self.transfers);
         let (disk_health, groups) = (&self.disk_health, &self.groups);
-        // Where there is no room for a snapshot of each core, they take turns.
+        // If there is no space for one snapshot per worker, the workers take turns.
         let is_turn =
             self.layout.core_of_number((self.now.mono - Mono(0)).as_secs() / TURN_S) == self.layout.me;
         let at_once = if is_turn { 1 } else { self.layout.count() as u64 };
@@ -60,7 +60,7 @@ impl Core {
         }
     }
 
-    /// An estimate: the cores of a node have about as much data each.
+    /// An estimate: the workers of a node have about as much data each.
     fn node_data_bytes(&self) -> u64 {
         self.data_bytes() * self.layout.serving().len() as u64
     }
@@ -71,7 +71,7 @@ impl Core {
         })
     }
 
-    /// The disk has a piece of the snapshot.
+    /// Handles a completed write of a piece of a local snapshot.
     pub(in crate::core) fn own_piece_written(&mut self) {
         // A snapshot that arrives for the same group waits for this one.
         let is_awaited = self.snapshots.group_being_written().is_some_and(|id| self.transfers.receives(id));
@@ -96,7 +96,7 @@ impl Core {
         self.transfers.offer(id, wanted, self.now.mono, &mut self.outbox);
     }
 
-    /// A peer has sent the next step of a transfer.
+    /// Handles a peer's message about a snapshot transfer.
     pub(in crate::core) fn snapshot_step(&mut self, from: NodeId, id: GroupId, step: SnapshotStep) {
         let now = self.now.mono;
         match step {
@@ -124,8 +124,8 @@ impl Core {
         }
     }
 
-    /// A leader offers a snapshot to the replica here. `rebuilds` names the rebuilt replicas that
-    /// the leader's state has taken in.
+    /// Handles a leader's snapshot offer. `rebuilds` lists the rebuilt replicas that the leader's
+    /// state has admitted.
     fn snapshot_offered(&mut self, id: GroupId, offer: Offer, rebuilds: &Bytes) {
         if self.rebuilding.contains(id) {
             self.with_rebuilding(|rebuilding, ctx| rebuilding.offered(ctx, id, offer, rebuilds));
@@ -142,7 +142,7 @@ impl Core {
         }
         let own = group.machine.freeze();
         self.transfers.offered(id, offer, own, self.now.mono, &mut self.outbox);
-        // If the replica already has every slot, this drain begins to write the file.
+        // If the replica already has every slot, this flush begins to write the file.
         self.dirty.insert(id);
     }
 
@@ -203,19 +203,19 @@ impl Core {
         }
     }
 
-    /// A received snapshot is durable, and the Raft library stands at its point. Now the state
-    /// machine takes its state.
+    /// Installs a received snapshot in the state machine, once it is durable and the Raft library
+    /// has restored it.
     pub(in crate::core) fn install_restored(&mut self, id: GroupId) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         let Some(point) = group.restored.take() else { return };
         let complete = group.received.take().expect("a restoration follows a received snapshot");
         assert_eq!(
             complete.point.index, point.index,
-            "the library restored another snapshot than the one at hand"
+            "the Raft library restored a different snapshot than the received one"
         );
         let kept_slots = complete.slots.len() - complete.fetched;
         let restored = group.machine.restore(complete.slots, &complete.tables);
-        assert!(restored, "the tables of a snapshot that was offered make no sense");
+        assert!(restored, "the tables of an offered snapshot are invalid");
         group.miss_cut();
         self.clock.merge_decided(group.machine.last());
         self.state_replaced(id);

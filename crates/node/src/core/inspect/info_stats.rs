@@ -1,8 +1,8 @@
-//! The numbers that a node counts for `INFO`, beside its status.
+//! The statistics that a node reports in `INFO`, in addition to its status.
 //!
-//! Each thing is counted once in a cluster: a lookup at the coordinator, whichever replica
-//! answered, and an expired key at the leader that applied its expiry. So the figures of all nodes
-//! can be added up.
+//! Each thing is counted once per cluster: a lookup at the coordinator, whichever replica served
+//! it, and an expired key at the leader that applied the expiry. So the statistics of all nodes can
+//! be summed.
 
 use crate::core::Core;
 use crate::core::inspect::whole_node::WholeNode;
@@ -11,7 +11,7 @@ use proto::outcome::Lookups;
 use proto::time::Now;
 use std::borrow::Borrow;
 
-/// The figures of one node. Those that only rise count from its start.
+/// The statistics of one node. Counters start at zero when the process starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
     /// Keys that this node's clients looked up. Old values that writes return (GETDEL, GETEX, SET
@@ -23,7 +23,7 @@ pub struct Figures {
     pub expiring_keys: u64,
     /// Their mean time to live in milliseconds; 0 if there are none.
     pub mean_ttl_ms: u64,
-    /// Clients that wait, for copies (WAIT) or for an element.
+    /// Clients blocked in `WAIT` or a blocking command.
     pub waiting_clients: usize,
     /// Channels and patterns to which clients of this node have subscribed.
     pub subscriptions: (usize, usize),
@@ -39,7 +39,7 @@ pub struct Figures {
 }
 
 impl<C: Borrow<Core>> WholeNode<C> {
-    /// The figures at this moment.
+    /// The current statistics.
     pub fn figures(&self, now: Now) -> Figures {
         let mut expired_keys = self.cores().map(|core| core.earlier_expired_keys).sum();
         let (mut expiring_keys, mut sum_ms) = (0, 0);

@@ -1,6 +1,6 @@
-//! The view into a core from outside: status, routing, the directory, and probes for the simulator.
+//! Read-only accessors of a core: status, routing, cluster metadata, and probes for the simulator.
 //!
-//! A core knows its own replicas only; `whole_node` puts those of all together.
+//! A core has only its own replicas; `whole_node` combines those of all workers.
 //!
 //! Nothing here changes the behaviour of the core. `take_applied` empties a record that only the
 //! simulator reads.
@@ -53,7 +53,7 @@ impl Core {
         self.tentative.held()
     }
 
-    /// How many hints this node holds that are not resolved, as far as is known here.
+    /// The number of hints on this node that are not known to be resolved.
     pub fn held_hints(&self) -> usize {
         self.tentative.hints()
     }
@@ -68,22 +68,22 @@ impl Core {
         self.rebuilding.ids()
     }
 
-    /// This node's copy of the directory.
+    /// This node's copy of the cluster metadata.
     pub fn metadata(&self) -> &MetadataState {
         &self.metadata
     }
 
-    /// The same, with its place in the log of the directory's group.
+    /// The local cluster metadata, with its index in the metadata group's log.
     pub fn metadata_copy(&self) -> (LogIndex, &MetadataState) {
         (self.metadata_index, &self.metadata)
     }
 
-    /// The set that founded the cluster.
+    /// The bootstrap set of the cluster.
     pub fn founding(&self) -> &BootstrapSet {
         &self.config.founding
     }
 
-    /// Whether this node hears a majority of the members, itself included.
+    /// Whether a majority of the members is reachable, including this node.
     pub fn hears_majority(&self) -> bool {
         let hears = |node: &&NodeId| {
             **node == self.me || self.peers.get(**node, self.now.mono).is_some_and(|(_, silent, _)| !silent)
@@ -91,19 +91,19 @@ impl Core {
         2 * self.metadata.members.keys().filter(hears).count() > self.metadata.active_members()
     }
 
-    /// Where slots are and which nodes lead them.
+    /// The shard and leader of each slot.
     pub fn routing(&self) -> &Routing {
         &self.routing
     }
 
-    /// The id of this node.
+    /// The ID of this node.
     pub fn node(&self) -> NodeId {
         self.me
     }
 
-    /// Whether this node is ready. No replica here is being rebuilt, the node votes in the groups
-    /// that it takes over (`takeover`), and every group has a leader that is known here and whose
-    /// frames arrive. A leader here must also serve.
+    /// Whether this node is ready: no local replica is being rebuilt, the node votes in the groups
+    /// that it takes over (`takeover`), and every group has a known, reachable leader. A local
+    /// leader must also be serving.
     pub fn is_ready(&self) -> bool {
         let led = |group: GroupId| {
             self.routing.group_leader(group).is_some_and(|(_, leader)| {
@@ -131,7 +131,7 @@ impl Core {
         self.time.ahead_ms(self.me)
     }
 
-    /// Bytes of snapshots that other nodes have sent since the start of this one.
+    /// Bytes of snapshots that other nodes have sent since the node started.
     pub fn snapshot_bytes_received(&self) -> u64 {
         self.transfers.received_bytes
     }
@@ -159,8 +159,8 @@ impl Core {
             .map(|(id, group)| (*id, group.view(), group.applied()))
     }
 
-    /// The answer of the local replica's committed state to a read of one key. `None` if the key's
-    /// shard is not here.
+    /// Reads one key from the local replica's committed state. `None` if the key's shard has no
+    /// replica here.
     pub fn look(&self, read: &Read) -> Option<Reply> {
         let key = crate::state_machine::query::keys_of(read)?.pop()?;
         let shard = self.routing.shard_of(slot_of(key));
@@ -309,9 +309,8 @@ impl Core {
         }
     }
 
-    /// The leader of a group, as its replica here has it. A node that is cut off then shows no
-    /// leader, whatever it had received before. Without a replica here it is the leader that was
-    /// last announced, unless that is silent.
+    /// The leader of a group according to its local replica, so that a partitioned node shows no
+    /// leader. Without a local replica it is the last announced leader, unless that node is silent.
     fn known_leader(&self, id: GroupId) -> Option<NodeId> {
         match self.groups.get(&id) {
             Some(group) => Some(group.view().leader).filter(|leader| leader.0 != 0).map(ReplicaId::node),
@@ -339,7 +338,7 @@ impl Core {
         }
     }
 
-    /// Where a key is, and what the local replica holds of it.
+    /// The location of a key, and its state in the local replica.
     pub fn where_key(&self, key: &[u8]) -> Whereabouts {
         let slot = slot_of(key);
         let shard = self.routing.shard_of(slot);

@@ -1,6 +1,6 @@
-//! The view into all cores of a node at once, while none of them takes a step.
+//! A combined view of all cores of a node, valid while none of them takes a step.
 //!
-//! Each function is that of a single core with the same name (`report`), for the replicas of all.
+//! Each method combines the results of the `Core` method with the same name (`report`).
 
 use crate::consensus::View;
 use crate::core::Core;
@@ -15,16 +15,16 @@ use proto::slots::slot_of;
 use proto::time::Now;
 use std::borrow::Borrow;
 
-/// All cores of a node in their order, or references to them.
+/// All workers of a node in their order, or references to them.
 pub struct WholeNode<C>(pub Vec<C>);
 
 impl<C: Borrow<Core>> WholeNode<C> {
-    /// The first core, which knows the directory and the peers best.
+    /// The first worker's core, which has the newest cluster metadata and peer state.
     pub fn first(&self) -> &Core {
         self.0[0].borrow()
     }
 
-    /// All cores.
+    /// All workers.
     pub fn cores(&self) -> impl Iterator<Item = &Core> {
         self.0.iter().map(Borrow::borrow)
     }
@@ -54,7 +54,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
         self.cores().flat_map(Core::views)
     }
 
-    /// The same with hashes of their states.
+    /// The consensus state and state digest of each group.
     pub fn probes(&self) -> Vec<Probe> {
         self.cores().flat_map(Core::probes).collect()
     }
@@ -64,17 +64,17 @@ impl<C: Borrow<Core>> WholeNode<C> {
         self.of(group).digest(group)
     }
 
-    /// The answer of the committed state to a read of one key.
+    /// Reads one key from the committed state.
     pub fn look(&self, read: &Read) -> Option<Reply> {
         self.cores().find_map(|core| core.look(read))
     }
 
-    /// Where a key is.
+    /// The location of a key.
     pub fn where_key(&self, key: &[u8]) -> Whereabouts {
         self.of(self.first().routing.shard_of(slot_of(key)).group()).where_key(key)
     }
 
-    /// The cut of a shard as of this time.
+    /// The point-in-time snapshot of a shard at this time.
     pub fn cut_of(&self, shard: ShardId, at: Timestamp) -> Option<&Cut> {
         self.first().routing.placement(shard)?;
         self.of(shard.group()).cut_of(shard, at)

@@ -1,14 +1,14 @@
-//! A group that has lost a majority of its replicas for good goes on from what this node has.
+//! Forced recovery: restarts a group from this node's state after permanent quorum loss.
 //!
-//! The directory gives such a group to one new replica (`metadata::recovery`). If that is on this
-//! node, the node starts again, and this file makes the replica at the start: it takes everything
-//! that the log here has of the group as committed, and adds entries that leave only the new
-//! replica in the group.
+//! The cluster metadata assigns such a group to one new replica. If that is on this node, the node
+//! restarts and creates the replica during startup. It treats all local log entries of the group as
+//! committed, and appends entries that leave only the new replica in the group.
 //!
-//! The new replica has a number of its own, so it takes no message that the lost ones may still
-//! send. Its term is far above theirs.
+//! The new replica has a new ID, so it accepts no message that the lost replicas may still send.
+//! Its term is far above theirs.
 //!
-//! Invariant: all of it is one log batch, so a crash leaves the old replica or the new one.
+//! Invariant: all of this is one WAL batch, so a crash leaves either the old replica or the new
+//! one.
 
 use crate::consensus::alone;
 use crate::event::Event;
@@ -21,11 +21,11 @@ use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
 use storage::folder::Folder;
 use storage::log::{HardState, Log, Record, RecoveredGroup};
 
-/// The new replica's term is so much above the newest that this node has seen.
+/// How far the new replica's term is above the newest that this node has seen.
 const TERMS_SKIPPED: u64 = 1_000;
 
-/// The replica that is to take the place of a group's lost majority, if it is this node's and not
-/// made yet.
+/// The replica that replaces a group's lost quorum, if it is assigned to this node and does not
+/// exist yet.
 pub(in crate::core) fn wanted(
     id: GroupId,
     me: NodeId,
@@ -37,8 +37,8 @@ pub(in crate::core) fn wanted(
     (new.node() == me && is_newer(here) && is_newer(gone)).then_some(new)
 }
 
-/// Makes the new replica from what the log has of the old one. `metadata` is this node's copy and
-/// its index. `point` is the group's state in the last snapshot.
+/// Creates the new replica from the old one's log, given the local cluster metadata and its index.
+/// `point` is the position of the group's last snapshot.
 pub(in crate::core) fn refound(
     log: &mut Log,
     (id, replica): (GroupId, ReplicaId),
@@ -57,12 +57,13 @@ pub(in crate::core) fn refound(
         let state = Change::Restore { state: metadata.encode() };
         LogEntry::Metadata { proposed, change: state.encode() }
     } else {
-        // By this number the group knows later that it began anew (`Rebuilds::has_lost_majority`).
+        // This nonce marks the group as force-recovered (`Rebuilds::was_force_recovered`).
         let (nonce, folder) = (replica.0, folder.number);
         LogEntry::Admitted { proposed, replica, nonce, data_dir: folder, base: 0 }
     };
     let first = Bytes::from(postcard::to_stdvec(&first).expect("writing to memory cannot fail"));
-    // Other nodes go by the index of a copy. So the new directory is later than every copy.
+    // Nodes compare copies of the metadata by index, so the new index must exceed that of every
+    // copy.
     let behind = if id == GroupId::METADATA { copied_at.0.saturating_sub(last.0.0) } else { 0 };
     let empty = (0..behind).map(|_| Bytes::new());
     let normal = empty.chain([first]).map(|data| (EntryKind::Normal, data));

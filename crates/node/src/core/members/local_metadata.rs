@@ -1,8 +1,10 @@
-//! This node's copy of the directory: members, shard map, settings. It is kept in a file too.
+//! This node's copy of the cluster metadata: members, shard map and settings. It is also stored in
+//! a file.
 //!
-//! A node with a replica of the directory copies the state of that group. Any other node asks a
-//! peer that announces a newer copy, and so does one whose replica has no leader: it may have been
-//! removed and not know it. Only the leader of the group proposes changes.
+//! A node with a replica of the metadata group copies that replica's state. Any other node fetches
+//! it from a peer that announces a newer copy. So does a node whose replica has no leader, because
+//! the replica may have been removed without its knowledge. Only the group's leader proposes
+//! changes.
 
 use crate::core::Core;
 use crate::io::Output;
@@ -23,8 +25,8 @@ impl Core {
         replica.is_some_and(|replica| replica.view().leader.0 != 0 && replica.is_named())
     }
 
-    /// Whether this node hears a majority, and every node that it hears has the directory as it is
-    /// here.
+    /// Whether a majority is reachable, and every reachable node has metadata at least as new as
+    /// this node's.
     pub fn is_metadata_everywhere(&self) -> bool {
         let members = &self.metadata.members;
         let heard = members.keys().filter_map(|node| self.peers.get(*node, self.now.mono));
@@ -73,7 +75,7 @@ impl Core {
         }
     }
 
-    /// A node wants to change the directory. The leader proposes that.
+    /// Proposes a metadata change, if this node leads the metadata group.
     pub(in crate::core) fn propose_metadata(&mut self, change: Bytes) {
         let group = self.groups.get_mut(&GroupId::METADATA).filter(|group| group.view().serves);
         if let Some(group) = group {
@@ -82,7 +84,7 @@ impl Core {
         }
     }
 
-    /// A node asks for a newer copy of the directory.
+    /// Sends the metadata to a node that has an older copy.
     pub(in crate::core) fn metadata_wanted(&mut self, from: NodeId, have: LogIndex) {
         if have < self.metadata_index {
             let (index, state) = (self.metadata_index, self.metadata.encode());
@@ -90,7 +92,7 @@ impl Core {
         }
     }
 
-    /// A node has sent its copy.
+    /// Handles a copy of the metadata from a peer.
     pub(in crate::core) fn metadata_copied(&mut self, from: NodeId, index: LogIndex, state: &[u8]) {
         if self.follows_metadata() || index <= self.metadata_index {
             return;
@@ -100,20 +102,20 @@ impl Core {
                 reached(Mark::CopyOfMetadataTaken);
                 self.adopt_metadata(index, state);
             }
-            Err(why) => self.refuse(from, format!("a copy of the directory that makes no sense: {why}")),
+            Err(why) => self.refuse(from, format!("invalid cluster metadata: {why}")),
         }
     }
 }
 
-/// Which events about keys the cluster tells its clients.
+/// The cluster's keyspace notification setting.
 pub(in crate::core) fn key_events(metadata: &MetadataState) -> KeyEvents {
     let letters = metadata.settings.get(key_events::SETTING);
     letters.and_then(|letters| KeyEvents::parse(letters.as_bytes())).unwrap_or_default()
 }
 
-/// Why a node of an earlier version takes no part any more.
+/// The error for a build that is too old for the cluster.
 pub(in crate::core) fn outdated(used: u8, spoken: u8) -> String {
     format!(
-        "the cluster uses version {used} of the protocol between nodes, and this build speaks no later one than {spoken}: start the newer version of Quartet on this folder"
+        "the cluster uses peer protocol version {used}, but this build supports at most version {spoken}; start a newer version of Quartet on this data directory"
     )
 }

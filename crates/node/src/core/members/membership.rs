@@ -1,19 +1,18 @@
-//! The node's part when replicas come and go.
+//! Adds and removes local replicas to match the cluster metadata.
 //!
-//! Ten times a second the core compares the directory's copy with what it has:
+//! Ten times a second the core compares the metadata with its replicas:
 //!
-//! * If the directory gives this node a replica that it does not have, the core begins one without
-//!   any state. It is filled like one that has lost its disk (`group::rebuild`).
-//! * If the directory does not name a replica here any more, the core asks the group's leader
-//!   whether it may go, and then drops it. What it holds of unresolved tentative writes stays
-//!   (`tentative::left_behind`).
-//! * Where a replica here leads, it takes the next step of a change (`group::membership`).
-//! * If this node leads the directory's group, it plans further changes (`metadata::moves`).
-//! * If the directory has given a group to a new replica here alone, because the others are lost
-//!   for good, the node starts again: the start makes that replica (`refounding`).
+//! * If this node is assigned a replica that it does not have, the core creates an empty one. It is
+//!   rebuilt from a snapshot like one that has lost its disk (`group::rebuild`).
+//! * If a local replica is no longer assigned, the core asks the group's leader for permission and
+//!   then deletes it. Its unresolved tentative writes are kept (`tentative::left_behind`).
+//! * A local leader takes the next step of a membership change (`group::membership`).
+//! * The leader of the metadata group plans further moves.
+//! * If a group is assigned to a single new replica here after permanent quorum loss, the node
+//!   restarts and creates that replica during startup (`forced_recovery`).
 //!
-//! Invariant: this node's log says which replicas it has (`recovery`). An old copy of the directory
-//! never ends a replica by itself, and never makes one again that is gone.
+//! Invariant: this node's WAL determines which replicas it has (`recovery`). Stale metadata alone
+//! never deletes a replica, and never recreates a deleted one.
 
 use crate::core::disk::recovery::empty_machine;
 use crate::core::members::forced_recovery;
@@ -35,37 +34,37 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::log::Record;
 
-/// How often a replica asks again whether it may go, and a leader reports again.
+/// How often a replica repeats its removal request, and a leader its configuration report.
 const ASK_AGAIN: Duration = Duration::from_millis(300);
-/// How often the leader of the directory plans changes.
+/// How often the metadata leader plans moves.
 const PLAN_AGAIN: Duration = Duration::from_millis(500);
-/// The directory's leader proposes the next version of the protocol again after so long.
+/// How often the metadata leader proposes the next protocol version.
 const RAISE_AGAIN: Duration = Duration::from_millis(100);
-/// A node that is to refound groups waits for so long before it starts again.
+/// How long a node waits before it restarts for a forced recovery.
 const REFOUND_AFTER: Duration = Duration::from_secs(1);
 
-/// What the core remembers about replicas that come and go.
+/// The state of replica changes in progress.
 #[derive(Debug, Default)]
 pub(in crate::core) struct Comings {
-    /// When a replica here last asked whether it may go.
+    /// When each local replica last asked for permission to be deleted.
     asked: BTreeMap<GroupId, Mono>,
     /// When a leader here last reported its configuration.
     reported: BTreeMap<GroupId, Mono>,
     planned: Mono,
-    /// Whether this node was told to leave the cluster (`leaving`).
+    /// Whether this node was asked to leave the cluster (`self_removal`).
     pub(in crate::core) is_to_leave: bool,
-    /// When this node last proposed the next version of the protocol.
+    /// When this node last proposed the next protocol version.
     raised: Mono,
     /// Since when each silent node has been silent.
     silent_since: BTreeMap<NodeId, Mono>,
-    /// Since when the node has known of a group that it is to refound.
+    /// Since when a forced recovery has been pending on this node.
     refounds_since: Option<Mono>,
     pub(in crate::core) takeover: Takeover,
     /// The last reports of the nodes (`usage`).
     pub(in crate::core) capacities: Capacities,
 }
 
-/// Whether it is time to say something about a group again. Notes that it is said now.
+/// Whether a message about a group is due again. If so, records it as sent now.
 fn is_due(said: &mut BTreeMap<GroupId, Mono>, id: GroupId, now: Mono) -> bool {
     let is_due = said.get(&id).is_none_or(|last| now - *last >= ASK_AGAIN);
     if is_due {
@@ -75,7 +74,7 @@ fn is_due(said: &mut BTreeMap<GroupId, Mono>, id: GroupId, now: Mono) -> bool {
 }
 
 impl Core {
-    /// Looks at the replicas of this core that are to come or go.
+    /// Advances the addition and removal of this worker's replicas.
     pub(in crate::core) fn look_at_members(&mut self) {
         self.begin_new_replicas();
         self.ask_to_go();
@@ -83,16 +82,15 @@ impl Core {
         self.count_missing_votes();
     }
 
-    /// The first core looks at what the whole node or the cluster has to do.
+    /// Runs the node-wide and cluster-wide membership tasks, on the first worker.
     pub(in crate::core) fn look_at_cluster(&mut self) {
         self.start_again_to_refound();
         self.leave_if_empty();
         self.plan_members();
     }
 
-    /// Starts the node again if that would refound a group. It waits until its copy of the
-    /// directory is on the disk, and a moment longer: several groups may be lost, and one start
-    /// serves all.
+    /// Restarts the node if a forced recovery is pending. It waits until the metadata is on disk,
+    /// and a little longer, so that one restart covers several lost groups.
     fn start_again_to_refound(&mut self) {
         let (now, log) = (self.now.mono, &self.log);
         let is_wanted = |id: &GroupId| {
@@ -105,13 +103,13 @@ impl Core {
         let is_stored = !self.jobs.values().any(|purpose| matches!(purpose, Purpose::Housekeeping));
         if is_stored && now - since >= REFOUND_AFTER && !self.fatal {
             self.fatal = true;
-            let message = "starting again, to go on with groups whose other replicas are lost".to_owned();
+            let message = "restarting to force recovery of groups that have lost their quorum".to_owned();
             self.out.push(Output::StartAgain { message });
         }
     }
 
-    /// Begins the directory anew with this node's copy, because a majority of its replicas is lost
-    /// with these nodes.
+    /// Force-recovers the cluster metadata from this node's copy, after the loss of these nodes has
+    /// cost the metadata group its quorum.
     pub(in crate::core) fn recover_metadata(&mut self, lost: &[NodeId]) {
         let mut state = self.metadata.clone();
         state.recover_metadata(self.me, lost);
@@ -119,31 +117,31 @@ impl Core {
         self.adopt_metadata(LogIndex(known.0 + 1), state);
     }
 
-    /// Whether this node hears another, or is it.
+    /// Whether `node` is this node or a peer that is not silent.
     pub fn answers(&self, node: NodeId) -> bool {
         let heard = self.peers.get(node, self.now.mono);
         node == self.me || heard.is_some_and(|(_, is_silent, _)| !is_silent)
     }
 
-    /// Why a group cannot be recovered by force, as this node sees it. `None` if it can: it has no
-    /// leader, and most of its voters are on nodes that do not answer.
+    /// Why a group cannot be force-recovered. `None` if it can: it has no leader, and most of its
+    /// voters are on unreachable nodes.
     pub fn why_not_recover(&self, id: GroupId) -> Option<String> {
-        let name = id.shard().map_or_else(|| "the directory".to_owned(), |shard| format!("shard {shard}"));
+        let name = id.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
         let Some(placement) = self.metadata.membership.groups.get(&id) else {
-            return Some(format!("there is no {name}"));
+            return Some(format!("{name} does not exist"));
         };
         let voters = &placement.now.voters;
         let answering = voters.iter().filter(|voter| self.answers(voter.node())).count();
         (2 * answering > voters.len()).then(|| {
             format!(
-                "{name} is not lost: {answering} of its {} replicas are on nodes that answer",
+                "{name} is not lost: {answering} of its {} replicas are on reachable nodes",
                 voters.len()
             )
         })
     }
 
-    /// Begins the replicas that the directory gives to this node, and forgets those that it has
-    /// begun and are not wanted any more.
+    /// Creates the replicas assigned to this node, and cancels those still being built that are no
+    /// longer assigned.
     fn begin_new_replicas(&mut self) {
         let placements = &self.metadata.membership.groups;
         let unwanted = self.rebuilding.unborn().filter(|(id, replica)| {
@@ -169,11 +167,11 @@ impl Core {
         }
     }
 
-    /// Asks for the replicas here that the directory does not name any more.
+    /// Requests permission to delete the local replicas that are no longer assigned.
     fn ask_to_go(&mut self) {
         let membership = &self.metadata.membership;
         let is_unwanted = |id: &GroupId, replica: ReplicaId| {
-            // A copy that does not know this number yet says nothing about the replica.
+            // Metadata that predates this replica number cannot show that the replica was removed.
             replica.number() < membership.next_replica
                 && membership.groups.get(id).is_some_and(|placement| !placement.has(replica))
         };
@@ -199,7 +197,7 @@ impl Core {
         }
     }
 
-    /// A replica elsewhere asks whether it may go.
+    /// Handles a remote replica's request for permission to be deleted.
     pub(in crate::core) fn may_go(&mut self, from: NodeId, id: GroupId, replica: ReplicaId) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         match group.may_go(replica) {
@@ -208,7 +206,7 @@ impl Core {
         }
     }
 
-    /// The leader of a group says that the replica here may go.
+    /// Handles the leader's permission to delete the local replica.
     pub(in crate::core) fn go(&mut self, id: GroupId, replica: ReplicaId, at: LogIndex) {
         let Some(group) = self.groups.get(&id) else { return };
         let in_force = group.replica_ref().configuration();
@@ -218,8 +216,8 @@ impl Core {
         }
     }
 
-    /// Drops the replica of a group here, unless a part of it is on its way to the disk and needs
-    /// it. Then it asks again.
+    /// Deletes a local replica, unless a disk operation in flight needs it. In that case the
+    /// request is repeated later.
     fn drop_replica(&mut self, id: GroupId, replica: ReplicaId) {
         if self.is_busy_with(id) {
             return;
@@ -237,11 +235,11 @@ impl Core {
         self.with_tentative(|tentative, ctx| tentative.replica_gone(ctx, id));
         self.events.push(Event::ReplicaGone { group: id });
         self.coordinator.leader_changed();
-        // This drain sends the weak requests that wait here back to their coordinators.
+        // This flush returns the waiting weak requests to their coordinators.
         self.dirty.insert(id);
     }
 
-    /// Leaders here take the next steps of changes, and report those that are done.
+    /// Advances membership changes on local leaders, and reports completed ones.
     fn change_members(&mut self) {
         let changing = |(id, group): (&GroupId, &crate::group::Group)| {
             let placement = self.metadata.membership.groups.get(id)?;
@@ -263,14 +261,14 @@ impl Core {
         }
     }
 
-    /// Sends a change to the node that leads the directory's group.
+    /// Sends a change to the node that leads the metadata group.
     pub(in crate::core) fn propose_to_metadata(&mut self, change: &Change) {
         if let Some((_, leader)) = self.routing.group_leader(GroupId::METADATA) {
             self.outbox.send(leader, Message::ProposeMetadata { change: change.encode() });
         }
     }
 
-    /// Plans further changes, if this node leads the directory's group.
+    /// Plans further changes, if this node leads the metadata group.
     fn plan_members(&mut self) {
         let now = self.now.mono;
         let leads = self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves);
@@ -289,7 +287,7 @@ impl Core {
         }
     }
 
-    /// Lets the cluster go on to the next version of the protocol, if every member speaks it.
+    /// Proposes the next protocol version, if every member supports it.
     fn raise_version(&mut self) {
         if self.is_going_on() {
             let (name, value) = (PROTOCOL_SETTING.to_owned(), (self.metadata.protocol() + 1).to_string());
@@ -297,11 +295,10 @@ impl Core {
         }
     }
 
-    /// Whether every member speaks a later version of the protocol than the cluster uses. It will
-    /// use that soon.
+    /// Whether every member supports a newer protocol version than the cluster uses.
     fn is_going_on(&self) -> bool {
-        // Earlier versions may keep a removed node as a member. It will never say what it speaks,
-        // and neither will a replaced one.
+        // Earlier versions may keep a removed node as a member. It will never announce its version,
+        // and neither will a replaced node.
         let membership = &self.metadata.membership;
         let is_gone = |node: NodeId| {
             membership.removed.contains(&node) && !membership.has_replicas(node)
@@ -311,7 +308,7 @@ impl Core {
         self.may_go_on() && members.all(|node| self.spoken_by(*node).is_some() || is_gone(*node))
     }
 
-    /// Whether no member is known to speak no later version of the protocol than the cluster uses.
+    /// Whether every member supports the next protocol version or has not announced its version.
     pub fn may_go_on(&self) -> bool {
         let next = self.metadata.protocol() + 1;
         let is_gone = |node: NodeId| self.metadata.is_replaced(node) && !self.answers(node);
@@ -319,12 +316,12 @@ impl Core {
         members.all(|node| self.spoken_by(*node).is_none_or(|newest| newest >= next) || is_gone(*node))
     }
 
-    /// The newest version that a member speaks, if it has said so.
+    /// The newest protocol version that a member supports, if it has announced one.
     fn spoken_by(&self, node: NodeId) -> Option<u8> {
         if node == self.me { Some(self.config.speaks) } else { self.peers.speaks(node) }
     }
 
-    /// Notes which nodes do not answer, and since when.
+    /// Records which nodes are silent, and since when.
     fn note_silence(&mut self) {
         let (now, me) = (self.now.mono, self.me);
         for node in self.metadata.members.keys().filter(|node| **node != me) {
@@ -337,7 +334,7 @@ impl Core {
         self.comings.silent_since.retain(|node, _| self.metadata.members.contains_key(node));
     }
 
-    /// The changes of replicas that come next, as this node sees the cluster.
+    /// The next replica moves, based on this node's view of the cluster.
     pub fn plan(&self) -> Vec<Planned> {
         plan(&self.metadata, &self.situation())
     }
@@ -347,7 +344,7 @@ impl Core {
         self.metadata.replace_after().unwrap_or(self.config.replace_after)
     }
 
-    /// The state of the nodes, as the first core sees it.
+    /// The state of the nodes, as the first worker sees it.
     pub fn situation(&self) -> Situation {
         let (silent, replace_after) = (&self.comings.silent_since, self.replace_after());
         let is_lost = |since: &Mono| self.now.mono - *since >= replace_after;
@@ -358,7 +355,7 @@ impl Core {
         }
     }
 
-    /// Begins the group's replica here anew, with an empty state machine.
+    /// Starts rebuilding the local replica of a group from an empty state machine.
     pub(in crate::core) fn begin_anew(&mut self, id: GroupId, replica: ReplicaId) {
         let genesis = MetadataState::genesis(&self.config.founding);
         let machine = empty_machine(id, &genesis, self.config.planted);

@@ -1,9 +1,8 @@
-//! Replicas that leave the core's groups, and return.
+//! Quarantines local replicas and reinstates them after a rebuild.
 //!
-//! If a majority contradicts the state of a replica here, the core removes the replica and begins
-//! it anew without any state (`group::state_digests`). The peers fill such replicas, and those of
-//! an emptied folder (`group::rebuild`). When a replica is rebuilt, the core puts its group back
-//! among the others.
+//! If a local replica's state differs from a majority's, the core removes it and restarts it empty
+//! (`group::state_digests`). Such replicas, and those of an emptied data directory, are rebuilt
+//! from peers (`group::rebuild`). When the rebuild is complete, the core adds the group back.
 
 use crate::core::Core;
 use crate::event::Event;
@@ -15,8 +14,8 @@ use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotStep};
 
 impl Core {
-    /// A node asks this leader to take in a replica that is being rebuilt. Once the leader has
-    /// applied an entry with that, it offers the replica a snapshot that contains the entry.
+    /// Handles a request to readmit a replica that is being rebuilt. Once the leader has applied
+    /// the admission entry, it offers the replica a snapshot that contains it.
     pub(in crate::core) fn rebuild_wanted(
         &mut self,
         id: GroupId,
@@ -31,7 +30,7 @@ impl Core {
         }
     }
 
-    /// Offers a snapshot to a replica that is being rebuilt, unless one is on its way to it.
+    /// Offers a snapshot to a replica that is being rebuilt, unless one is being sent.
     fn feed(&mut self, to: ReplicaId, id: GroupId) {
         let Some(group) = self.groups.get(&id) else { return };
         if group.replica_ref().frozen() || self.transfers.sends(id, to) || !self.transfers.has_room() {
@@ -41,7 +40,7 @@ impl Core {
         self.offer_snapshot(id, WantedSnapshot { to, term, point, content });
     }
 
-    /// The rebuild of a replica here is durable. The replica takes part again.
+    /// Reinstates a local replica whose rebuild is durable.
     pub(in crate::core) fn finish_rebuild(&mut self, id: GroupId) {
         let Some(reborn) = self.rebuilding.finish(id, &self.config) else { return };
         let Reborn { group, from, transfer, fetched_slots, kept_slots } = reborn;
@@ -54,8 +53,8 @@ impl Core {
         self.snapshot_installed(from, id, transfer);
     }
 
-    /// A group has the state of a snapshot. The core reports that to the leader that sent it, and
-    /// removes the remains of earlier transfers.
+    /// Reports an installed snapshot to the leader that sent it, and removes the partial files of
+    /// earlier transfers.
     pub(in crate::core) fn snapshot_installed(&mut self, from: NodeId, id: GroupId, transfer: u64) {
         self.snapshots.installed(id, self.groups.get(&id).map_or(0, |group| group.machine.bytes()));
         let step = SnapshotStep::Finished { transfer, installed: true };
@@ -64,8 +63,8 @@ impl Core {
         self.housekeeping(ops);
     }
 
-    /// Removes the replicas that a majority contradicts. A replica stays as long as a part of it is
-    /// on its way to the disk and needs it.
+    /// Quarantines the replicas that differ from a majority. A replica stays while a disk operation
+    /// in flight needs it.
     pub(in crate::core) fn forget_condemned(&mut self) {
         for (id, index) in self.digests.condemned() {
             if self.is_busy_with(id) {
@@ -81,12 +80,12 @@ impl Core {
             self.forget_group(id);
             self.events.push(Event::Quarantined { group: id, index });
             self.begin_anew(id, replica);
-            // This drain sends the weak requests that wait here back to their coordinators.
+            // This flush returns the waiting weak requests to their coordinators.
             self.dirty.insert(id);
         }
     }
 
-    /// Whether a part of the group's replica here is on its way to the disk and needs it.
+    /// Whether a disk operation or transfer in flight needs the group's local replica.
     pub(in crate::core) fn is_busy_with(&self, id: GroupId) -> bool {
         let is_busy = self.groups.get(&id).is_some_and(|group| {
             group.replica_ref().frozen() || group.received.is_some() || group.restored.is_some()
@@ -94,7 +93,7 @@ impl Core {
         is_busy || self.snapshots.group_being_written() == Some(id) || self.transfers.receives(id)
     }
 
-    /// Forgets what was under way for a group whose replica is gone.
+    /// Clears the pending work of a group whose replica was removed.
     pub(in crate::core) fn forget_group(&mut self, id: GroupId) {
         self.transfers.leadership_lost(id);
         let sets = [&mut self.dirty, &mut self.unsealed, &mut self.awaited, &mut self.untold];

@@ -1,9 +1,10 @@
-//! A drained node that is to be removed proposes that itself, when it holds nothing any more.
+//! A drained node proposes its own removal once it holds no data.
 //!
-//! Only the node knows whether it still has a replica, or a tentative write that nobody else has.
-//! So the order goes to it and not to the directory. If the order is lost, it can be given again.
+//! Only the node itself can tell whether it still has a replica, or the only copy of a tentative
+//! write. So the removal request is sent to it instead of the metadata group. A lost request can be
+//! repeated.
 //!
-//! Not here: the removal by force, and that of a node which does not answer.
+//! Forced removal, and removal of an unreachable node, go to the metadata group directly.
 
 use crate::core::Core;
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use proto::peer::Message;
 use proto::versions::Versions;
 
 impl Core {
-    /// Somebody at this node wants a change of the directory.
+    /// Handles a metadata change requested on this node.
     pub(in crate::core) fn order(&mut self, change: &Change) {
         match *change {
             Change::Remove { node, force: false }
@@ -24,7 +25,7 @@ impl Core {
         }
     }
 
-    /// A node has sent a change of the directory.
+    /// Handles a metadata change from a peer.
     pub(in crate::core) fn change_arrived(&mut self, change: Bytes) {
         if change == self.own_removal().encode() {
             self.comings.is_to_leave = true;

@@ -20,7 +20,7 @@ use proto::time::Mono;
 /// The smallest number of voters that tolerates a failure.
 const TOLERANT_VOTERS: usize = 3;
 
-/// The votes that the groups of one core wait for.
+/// The votes that the groups of one worker wait for.
 #[derive(Debug, Default)]
 pub(in crate::core) struct Takeover {
     /// The time of the first count.
@@ -32,19 +32,19 @@ pub(in crate::core) struct Takeover {
 }
 
 impl Core {
-    /// The number of groups in which this node must vote before it is ready. Only the first core
+    /// The number of groups in which this node must vote before it is ready. Only the first worker
     /// knows the number for the whole node.
     pub fn taking_over(&self) -> usize {
         let siblings: usize = self.cores[1..].iter().map(|core| core.report.taking_over).sum();
         self.comings.takeover.missing_votes + siblings
     }
 
-    /// The member that answers at the peer address of this silent one.
+    /// The reachable member that has the same peer address as this silent one.
     pub fn replaced_by(&self, node: NodeId) -> Option<NodeId> {
         self.metadata.sharing_address(node).find(|other| !self.answers(node) && self.answers(*other))
     }
 
-    /// Counts the groups of this core in which the node must still get a vote.
+    /// Counts the groups of this worker in which the node must still get a vote.
     pub(in crate::core) fn count_missing_votes(&mut self) {
         let takeover = &mut self.comings.takeover;
         let is_under_way = !takeover.is_complete;
@@ -61,7 +61,7 @@ impl Core {
             return;
         }
 
-        // Right after the start, a peer may be up although nothing has arrived from it.
+        // Right after startup, a peer may be up although nothing has arrived from it.
         let may_be_up = |node: NodeId| self.answers(node) || self.now.mono - started < self.config.silence;
         let hosts = || metadata.members.keys().copied().filter(|node| metadata.takes_replicas(*node));
         let running = hosts().filter(|node| may_be_up(*node)).count();

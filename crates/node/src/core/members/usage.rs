@@ -1,7 +1,7 @@
 //! Memory limits, free disk space and shard sizes, which nodes report with each announcement.
 //!
-//! Every node keeps the last reports, because any node may plan moves or check an operator's order.
-//! Not here: whether a replica fits on a node (`metadata::capacity`).
+//! Every node keeps the latest reports, because any node may plan moves or validate an operator's
+//! command. The planner uses them to decide whether a replica fits on a node.
 
 use crate::core::Core;
 use metadata::capacity::{Capacities, Capacity};

@@ -12,8 +12,8 @@ use proto::versions::Versions;
 
 impl Core {
     pub(in crate::core) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
-        // A node of an earlier version would reject the whole frame. One that has asked is not such
-        // a node, even if the copy of the directory here does not show the new version yet.
+        // A node of an earlier version would reject the whole frame. A node that sent a request is
+        // new enough, even if the local metadata does not show the new version yet.
         let is_understood = self.metadata.protocol() >= Versions::ADMIN_RELAY
             || matches!(message, AdminMessage::Reply { .. });
         if is_understood && self.metadata.members.contains_key(&to) {

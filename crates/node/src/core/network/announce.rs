@@ -1,11 +1,11 @@
-//! The announcement that a node regularly sends to every peer. It shows that the node lives, and
-//! has the groups that it leads, its clock, and its watermark.
+//! The periodic announcement to every peer. It shows that the node is alive, and carries the groups
+//! that it leads, its clock and its watermark.
 //!
-//! With each announcement the core also looks at everything that depends on the others'
-//! announcements: which peers are silent, which nodes may lead, which leaderships to hand over, and
-//! whether the directory has this start of the node.
+//! With each announcement the core also updates everything that depends on its peers'
+//! announcements: which peers are silent, which nodes may lead, which leaderships to transfer, and
+//! whether the cluster metadata has this incarnation of the node.
 //!
-//! Not here: what a node does with the announcements that it receives (`peer_messages`, `peers`).
+//! `peer_messages` and `resources::peers` handle received announcements.
 
 use crate::core::Core;
 use crate::event::Event;
@@ -18,8 +18,8 @@ use proto::peer::{Announce, ClockReading, Message};
 use proto::tentative::Watermark;
 
 impl Core {
-    /// Looks at peers and leaderships, then sends the announcement. Only the first core sends one;
-    /// the others report to it.
+    /// Checks peers and leaderships, then sends the announcement. Only the first worker sends it;
+    /// the others report to that worker.
     pub(in crate::core) fn announce(&mut self) {
         let now = self.now.mono;
         if self.layout.is_first() {
@@ -73,14 +73,14 @@ impl Core {
         self.report_usage();
     }
 
-    /// The report of each core, or `None` for one that has not acted on the newest directory.
+    /// The report of each worker, or `None` for one that has not acted on the newest metadata.
     pub(in crate::core) fn reports(&self) -> impl Iterator<Item = Option<&Report>> {
         self.cores
             .iter()
             .map(|core| Some(&core.report).filter(|report| report.metadata == self.metadata_index))
     }
 
-    /// The last watermarks of earlier folders that the shards of all cores have closed.
+    /// The final watermarks of earlier data directories that the shards of all workers have closed.
     fn closed_everywhere(&self) -> Vec<Watermark> {
         let of_all = |own: &Watermark| {
             self.reports().try_fold(*own, |all, report| {
@@ -119,12 +119,12 @@ impl Core {
         }
     }
 
-    /// Whether this node should lead: its disk is fit and its wall clock is right.
+    /// Whether this node should lead: its disk is healthy and its wall clock is correct.
     fn may_lead(&self) -> bool {
         self.disk_health.may_lead() && !self.time.is_own_wrong()
     }
 
-    /// Proposes this start and its addresses to the directory, until the directory has them.
+    /// Proposes this incarnation and its addresses until the cluster metadata has them.
     fn register(&mut self) {
         let member = &self.config.member;
         let known = self.metadata.members.get(&self.me);

@@ -1,6 +1,6 @@
-//! Keeps the cluster stable while a core runs a slow command and cannot send heartbeats.
+//! Keeps the cluster stable while a worker runs a slow command and cannot send heartbeats.
 //!
-//! The driver reports such cores (`Input::Busy`). A report counts as a heartbeat for the groups
+//! The driver reports such workers (`Input::Busy`). A report counts as a heartbeat for the groups
 //! that the busy node leads, and as a heartbeat response for those that it follows. Requests are
 //! not sent to that node again meanwhile, and the time does not count against default deadlines.
 //!
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// A report covers this much time. The driver repeats it more often.
 const REPORT_SPAN: Duration = Duration::from_millis(100);
 
-/// The reports that this core has received.
+/// The reports that this worker has received.
 #[derive(Debug, Default)]
 pub(in crate::core) struct BusyReports {
     /// When each peer was last reported.
@@ -25,7 +25,7 @@ pub(in crate::core) struct BusyReports {
     last_drain: Mono,
     /// Deadlines were extended for the time up to this moment.
     credited_until: Mono,
-    /// Since the last drain: whether there was a report, and whether one was about this node.
+    /// Since the last flush: whether there was a report, and whether one was about this node.
     is_any_new: bool,
     is_own_new: bool,
 }
@@ -38,7 +38,7 @@ impl BusyReports {
 }
 
 impl Core {
-    /// Takes a report.
+    /// Handles a report.
     pub(in crate::core) fn busy(&mut self, busy: Busy) {
         let now = self.now.mono;
         self.busy.is_any_new = true;
@@ -60,7 +60,7 @@ impl Core {
                 self.busy.is_own_new = true;
                 self.coordinator.target_is_busy(self.me, now);
                 if core == CoreId::FIRST && !self.layout.is_first() {
-                    // The first core has the links, so this one receives no heartbeats either.
+                    // The first worker has the links, so this one receives no heartbeats either.
                     let peers: Vec<NodeId> = self.outbox.reachable().collect();
                     peers.into_iter().for_each(|node| self.hold_elections(node));
                 }
@@ -71,7 +71,7 @@ impl Core {
         }
     }
 
-    /// Counts a node as alive in all groups that it shares with this core.
+    /// Counts a node as alive in all groups that it shares with this worker.
     fn hold_elections(&mut self, node: NodeId) {
         // A node that has stepped down must not keep its followers waiting just by being busy.
         let announced = self.peers.get(node, self.now.mono).map(|(_, _, announce)| &announce.leads);
@@ -86,7 +86,7 @@ impl Core {
         }
     }
 
-    /// At the start of a drain: takes the reported time out of all timeouts.
+    /// Extends all timeouts by the reported busy time. Called at the start of a flush.
     pub(in crate::core) fn credit_busy_time(&mut self) {
         let now = self.now.mono;
         let gap = now - std::mem::replace(&mut self.busy.last_drain, now);
@@ -97,7 +97,7 @@ impl Core {
         let span = (now - credited_until).min(gap.max(REPORT_SPAN));
         self.coordinator.extend_deadlines(span);
         self.groups.values_mut().for_each(|group| group.leader_state.extend_deadlines(span));
-        // This core did not look at its peers or at its disk for the whole gap.
+        // This worker checked neither its peers nor its disk during the gap.
         if std::mem::take(&mut self.busy.is_own_new) && gap > REPORT_SPAN {
             self.time.ignore_echoes_before(now);
             self.peers.excuse(gap, now);

@@ -1,10 +1,10 @@
-//! Checks that the keys in a peer's request belong to the shard of the group that is asked.
+//! Checks that the keys in a peer's request belong to the shard that it addresses.
 //!
-//! A node that routes by its copy of the shard map never sends a request to the wrong group. But
-//! the state of a shard is an array of its own slots, and an access outside of it would stop the
-//! node. So the core refuses such a request of a confused or hostile peer, and does not answer it.
+//! A node that routes by its copy of the shard map never sends a request to the wrong group. But a
+//! shard's state is an array of its own slots, and an access outside it would stop the node. So the
+//! core rejects such a request from a faulty or hostile peer, without a reply.
 //!
-//! Not here: log entries. They come from the shard's leader, which has let no other keys in.
+//! Log entries are not checked: the shard's leader has already checked their keys.
 
 use crate::core::Core;
 use crate::state_machine::StateMachine;
@@ -32,7 +32,7 @@ impl Core {
                 EntryAction::Together(transaction) => self.takes_all(*group, transaction),
                 EntryAction::Prepare(part) => self.takes_all(*group, &part.transaction),
                 EntryAction::Commit(part) => self.takes_all(*group, &part.transaction),
-                // A script is refused its other keys when it runs.
+                // A script's keys are checked when it runs.
                 EntryAction::Run(_)
                 | EntryAction::Nothing
                 | EntryAction::RejectOutOfMemory
@@ -70,7 +70,7 @@ impl Core {
                 let count = shard.state.slot_count();
                 keys.iter().all(|key| slot_of(key).0.wrapping_sub(first) < count)
             }
-            // The directory has no keys.
+            // The metadata group has no keys.
             StateMachine::Metadata(_) => keys.is_empty(),
         }
     }

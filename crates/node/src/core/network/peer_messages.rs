@@ -1,9 +1,9 @@
-//! The messages of peers: the core hands each to the part that it is for.
+//! Dispatches peer messages to the core's components.
 //!
-//! The core refuses a damaged frame, with an event, and relays a frame for another node
-//! (`relaying`). It trusts a message only as far as that can do no harm. `consensus::admit` checks
-//! the messages of Raft again, the order of the stream protects forwarded writes, and digests
-//! protect snapshots.
+//! The core rejects a corrupt frame with an event, and relays a frame addressed to another node
+//! (`relay`). It trusts a message only where that can do no harm: `consensus::admit` validates Raft
+//! messages, the order of the write channel protects forwarded writes, and digests protect
+//! snapshots.
 
 use crate::coordinator::reads::ReadReply;
 use crate::core::Core;
@@ -39,11 +39,11 @@ use proto::time::Mono;
 use proto::two_phase::TwoPhaseStep;
 use std::time::Duration;
 
-/// After so many messages of leaders that prove a loss, the node empties its folder.
+/// After this many leader messages that prove lost state, the node empties its data directory.
 const PROOFS_OF_LOSS: u32 = 3;
 
 impl Core {
-    /// A frame has arrived on the link of `from`, which made it or relayed it.
+    /// Handles a frame from the link to `from`, which created or relayed it.
     pub(in crate::core) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
         match Frame::addresses(bytes) {
             Ok(addresses) if addresses.destination != self.me => {
@@ -65,7 +65,7 @@ impl Core {
         };
         let source = frame.source;
         if source != from && (source == self.me || !self.metadata.members.contains_key(&source)) {
-            return self.refuse(from, format!("it passed on a frame of node {source}, which is no member"));
+            return self.refuse(from, format!("a relayed frame from node {source}, which is not a member"));
         }
         if self.layout.is_first() {
             self.mesh.heard(from, self.now.mono);
@@ -79,7 +79,7 @@ impl Core {
         for message in frame.messages {
             crate::marks::heard(&message);
             match message {
-                // Only direct peers report from which nodes they receive.
+                // Link states are accepted only from direct peers.
                 Message::Links { states } if source == from && self.layout.is_first() => {
                     self.links_told(states)
                 }
@@ -105,7 +105,7 @@ impl Core {
         self.events.push(Event::PeerRefused { node, why });
     }
 
-    /// Hands on one message, of a peer or of this node itself.
+    /// Dispatches one message from a peer or from this node itself.
     pub(in crate::core) fn message(&mut self, sender: CoordinatorId, message: Message) {
         let (from, now) = (sender.node(), self.now.mono);
         match message {
@@ -168,7 +168,7 @@ impl Core {
             }
             Message::RebuildWanted { group, replica, nonce, data_dir: folder, base } => {
                 if replica.node() != from {
-                    return self.refuse(from, "a wish to fill another node's replica".to_owned());
+                    return self.refuse(from, "a request to rebuild another node's replica".to_owned());
                 }
                 self.rebuild_wanted(group, replica, Rebuild { nonce, folder }, base);
             }
@@ -202,7 +202,7 @@ impl Core {
                 });
             }
             Message::Resolved { group, origin, number, at } => {
-                // Earlier versions answer to the first core, whichever has asked.
+                // Earlier versions reply to the first worker, whichever one asked.
                 if self.layout.is_first() {
                     self.outbox.post_to_all(|| {
                         Letter::Message(sender, Message::Resolved { group, origin, number, at })
@@ -233,12 +233,12 @@ impl Core {
         }
     }
 
-    /// A step for a client that waits for an element, at the leader or at the client's node.
+    /// Handles a message about a blocked client, at the leader or at the client's node.
     fn waiting_step(&mut self, from: CoordinatorId, id: GroupId, step: WaitingStep) {
         if matches!(step, WaitingStep::Noted { .. } | WaitingStep::Ready { .. }) {
             return self.coordinator.waiting_step(from.node(), id, &step, self.now.mono, &self.routing);
         }
-        // Another node's clients ask again, at the leader that they know by then.
+        // The client's node retries once it has learned the leader.
         let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
         if let Some(step) = group.waiting_pops.step(from, step) {
             self.outbox.answer(from, Message::Waiting { group: id, step });
@@ -246,7 +246,7 @@ impl Core {
         self.dirty.insert(id);
     }
 
-    /// A step of a transaction over several shards.
+    /// A step of a transaction across shards.
     fn two_phase_step(&mut self, from: NodeId, id: GroupId, step: TwoPhaseStep) {
         if let TwoPhaseStep::Answered { id, participant, outcome, dots } = step {
             if (id.coordinator, id.incarnation) == (self.coordinator.me, self.config.identity.incarnation) {
@@ -254,7 +254,7 @@ impl Core {
             }
             return;
         }
-        // Whoever needs an answer sends it again.
+        // The sender retries if it needs a reply.
         let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
         if let Some((to, answer)) = group.two_phase_step(from, step) {
             self.outbox.send(to, answer);
@@ -262,7 +262,7 @@ impl Core {
         self.dirty.insert(id);
     }
 
-    /// The deadline of a request to which its coordinator gives so much time.
+    /// The deadline of a request with this timeout.
     fn until(&self, deadline_ms: u64) -> Mono {
         self.now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS))
     }
@@ -279,10 +279,10 @@ impl Core {
             None => to.node() == self.me,
         };
         if replica.node() == from && to.node() == self.me && !is_here {
-            return; // for a replica that is gone, or has still to come
+            return; // for a replica that was deleted or does not exist yet
         }
         if replica.node() != from || !is_here {
-            return self.refuse(from, "a consensus message under another replica's name".to_owned());
+            return self.refuse(from, "a Raft message with the wrong sender or recipient".to_owned());
         }
         let has_forgotten = self.with_group(id, |group, ctx| group.step(replica, message, ctx));
         self.dirty.insert(id);
@@ -291,22 +291,23 @@ impl Core {
         }
     }
 
-    /// The data folder has gone back in time: its machine was restored from a snapshot, or its disk
-    /// has lost what it had synced. What this node has promised since then is unknown to it.
+    /// Handles proof that the data directory was rolled back: the machine was restored from a
+    /// snapshot, or the disk lost fsynced writes. The node cannot tell what it has acknowledged
+    /// since.
     fn has_forgotten(&mut self, id: GroupId) {
         self.proofs_of_loss += 1;
         if self.proofs_of_loss == PROOFS_OF_LOSS {
             self.fatal = true;
             self.out.push(Output::Forgotten {
                 message: format!(
-                    "the data folder is older than what this node has acknowledged in group {id}: it was restored from a snapshot, or its disk has lost writes"
+                    "the data directory lacks entries that this node has acknowledged in group {id}: it was restored from a snapshot, or its disk has lost writes"
                 ),
             });
         }
     }
 
-    /// Whether to ignore another node's failure to answer a read in the log. The replica here will
-    /// still reach the read's place and answer it, even if the others have passed it.
+    /// Whether to ignore another node's failure to serve a read in the log. The local replica will
+    /// still reach that entry and serve the read, even if the others have passed it.
     fn answers_itself(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
         from != self.me
             && matches!(outcome, Outcome::Failed(_))
@@ -331,7 +332,7 @@ impl Core {
         self.peers.announced(from, announce);
     }
 
-    /// A coordinator forwards a write to the leader of a group.
+    /// Handles a write that a coordinator has forwarded to the group's leader.
     fn forwarded_write(&mut self, id: GroupId, forward: ForwardedWrite) {
         let ChannelPosition { coordinator, incarnation, number, .. } = forward.position;
         if let Err(why) = self.take_write(id, forward) {
@@ -340,7 +341,7 @@ impl Core {
         }
     }
 
-    /// Hands a write to the group's leader state, if this node leads and serves.
+    /// Queues a write for proposal, if this node is the serving leader.
     fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
         let position = forward.position;
         let group = self.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
@@ -349,7 +350,7 @@ impl Core {
             reached(Mark::WriteAtFollower);
             return Err(RejectReason::NotLeader { leader: view.leader.node() });
         }
-        // A refusal needs room in the log too, so that it is certain.
+        // A rejection needs WAL space too, because only a logged rejection is final.
         if !view.serves || self.disk_health.is_out() {
             reached(Mark::WriteAtNewLeader);
             return Err(RejectReason::Busy);
@@ -372,9 +373,9 @@ impl Core {
             }
             return Ok(());
         }
-        // A refusal goes through the log, which uses the number up. An earlier attempt may be on
-        // its way there, and only one of the two may count. A known number of a client is still
-        // answered from the dedup table. Whether memory has room is judged when the leader proposes
+        // A rejection goes through the log and consumes the sequence number. An earlier attempt may
+        // still be in flight, and only one of the two may take effect. A known request ID still
+        // gets its reply from the dedup table. The memory limit is checked when the leader proposes
         // the write (`memory`).
         let grows = match &forward.action {
             EntryAction::Apply(write) => grows(write),
@@ -403,7 +404,7 @@ impl Core {
         Ok(())
     }
 
-    /// A read has arrived. It goes to the part whose state will be as new as `demand` asks.
+    /// Routes a read to the component that can meet its `demand`.
     fn read_arrived(&mut self, id: GroupId, read: PendingRead, demand: ReadRequirement) {
         match demand {
             ReadRequirement::Everything { after_write, dots } => {
@@ -472,7 +473,7 @@ impl Core {
         self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, id, request));
     }
 
-    /// A causal or eventual write. A second copy of the same message has no effect.
+    /// Handles a causal or eventual write. A duplicate message has no effect.
     fn forwarded_tentative(&mut self, from: CoordinatorId, message: Message) {
         let Message::ForwardTentative { group, id, incarnation, deadline_ms, session, client, acks, write } =
             message
@@ -487,8 +488,8 @@ impl Core {
         }
     }
 
-    /// A sequential read. Any replica may answer it once its safe time has reached `at` and the
-    /// staleness bound.
+    /// Handles a sequential read. Any replica may serve it once its safe time has reached `at` and
+    /// the staleness bound.
     fn safe_read(&mut self, id: GroupId, read: PendingRead, at: Timestamp, max_staleness_ms: Option<u64>) {
         let asker = (read.coordinator, read.incarnation, read.id);
         // The bound counts from this moment. A replica that lacks the time asks the leader for the
@@ -519,7 +520,7 @@ impl Core {
     }
 }
 
-/// The answer to a write that was applied before. Any replica can give it, because the dedup table
+/// The reply to a write that was already applied. Any replica can give it, because the dedup table
 /// is committed state.
 fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &ChannelPosition) -> Option<Message> {
     let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };

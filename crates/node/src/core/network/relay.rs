@@ -1,12 +1,11 @@
-//! The core's work for the mesh: it sends link states, follows ways that change, and relays frames
-//! of other nodes.
+//! Drives the mesh: sends link states, reacts to route changes, and relays other nodes' frames.
 //!
-//! Link states go to direct peers only: all fresh ones with each announcement, news at once. Every
-//! other message has a destination and leaves by the first hop that the mesh names. If no way leads
-//! to a node any more, the core treats that like a broken link. Whatever waits for the node starts
-//! over.
+//! Link states are sent only to direct peers: all fresh ones with each announcement, and changes
+//! immediately. Every other message has a destination and is sent to the first hop that the mesh
+//! selects. When a node has no route, the core treats that as a broken link and restarts everything
+//! that waits for the node.
 //!
-//! Not here: which way is the best (`mesh`).
+//! `mesh` computes the routes.
 
 use crate::core::Core;
 use crate::event::Event;
@@ -24,15 +23,14 @@ impl Core {
         self.announce_soon = true;
     }
 
-    /// The driver's link to this peer broke. The frames on it are lost, even if another way leads
-    /// there.
+    /// Handles a broken link. The frames on it are lost, even if another route exists.
     pub(in crate::core) fn link_down(&mut self, node: NodeId) {
         self.mesh.set_linked(node, false, self.now.mono);
         self.way_changed(node, WayChange::Broken);
         self.look_at_links();
     }
 
-    /// Updates from which peers frames arrive, and by which ways nodes can be reached.
+    /// Updates which peers are reachable, and the routes to them.
     pub(in crate::core) fn look_at_links(&mut self) {
         let (changes, hears_others) = self.mesh.look(self.now.mono);
         if !(changes.gained.is_empty() && changes.lost.is_empty() && changes.rerouted.is_empty()) {
@@ -49,7 +47,7 @@ impl Core {
         }
     }
 
-    /// The way to a node has changed. Every core acts on that.
+    /// Handles a changed route to a node, on every worker.
     pub(in crate::core) fn way_changed(&mut self, node: NodeId, change: WayChange) {
         if self.layout.is_first() {
             self.outbox.post_to_all(|| Letter::Way(node, change));
@@ -71,7 +69,8 @@ impl Core {
         }
     }
 
-    /// Frames for this node may be lost. Raft and the transfers of snapshots start over.
+    /// Restarts Raft replication and snapshot transfers to a node, because frames for it may be
+    /// lost.
     fn lost_frames(&mut self, node: NodeId) {
         for (id, group) in self.groups.iter_mut() {
             if let Some(replica) = group.replica_ref().replica_on(node) {
@@ -84,8 +83,8 @@ impl Core {
         }
     }
 
-    /// Sends direct peers this node's link state, and those of `nodes` that they do not receive
-    /// themselves.
+    /// Sends this node's link state to its direct peers, along with the states of those `nodes`
+    /// that a peer does not receive from directly.
     pub(in crate::core) fn tell_links(&mut self, nodes: &[NodeId]) {
         let own = self.mesh.tell(self.now.mono);
         for (peer, mut states) in self.mesh.pass_on(nodes) {
@@ -94,7 +93,7 @@ impl Core {
         }
     }
 
-    /// A direct peer has sent link states.
+    /// Handles link states from a direct peer.
     pub(in crate::core) fn links_told(&mut self, states: Vec<LinkState>) {
         let members = &self.metadata.members;
         let news = self.mesh.learn(states, self.now.mono, |node| members.contains_key(&node));
@@ -109,8 +108,8 @@ impl Core {
         self.look_at_links();
     }
 
-    /// Relays a frame of one node to another. The core drops it if no hop is left or no way is
-    /// known; its source sends again.
+    /// Relays a frame between two other nodes. It is dropped if its hop limit is reached or there
+    /// is no route; the source retries.
     pub(in crate::core) fn relay(&mut self, came_from: NodeId, addresses: Addresses, frame: &Bytes) {
         let is_member = |node| self.metadata.members.contains_key(&node);
         let makes_sense = addresses.source != self.me && is_member(addresses.source);

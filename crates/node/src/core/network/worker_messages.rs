@@ -1,4 +1,4 @@
-//! The mail of siblings: the core hands each letter to the part that it is for, and sends its own.
+//! Dispatches messages from the node's other workers, and sends this worker's messages to them.
 
 use crate::core::Core;
 use crate::io::{Input, Output};
@@ -8,10 +8,10 @@ use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
 
-/// Frames that the first core holds back, and since when.
+/// Frames that the first worker holds back, and since when.
 pub(in crate::core) type HeldFrames = Option<(Mono, Vec<Output>)>;
 
-/// What the first core knows of one core.
+/// The first worker's record of one worker.
 #[derive(Debug, Default)]
 pub(in crate::core) struct CoreState {
     pub(in crate::core) report: Report,
@@ -19,13 +19,13 @@ pub(in crate::core) struct CoreState {
 }
 
 impl Core {
-    /// The cores of this node, and which one this is.
+    /// The workers of this node, and which one this is.
     pub fn layout(&self) -> Layout {
         self.layout
     }
 
-    /// Whether other cores than the first may have clients. Earlier versions would take all
-    /// coordinators of a node for one.
+    /// Whether workers other than the first may have clients. Earlier versions would treat all
+    /// coordinators of a node as one.
     pub fn may_spread_clients(&self) -> bool {
         self.routing.protocol() >= Versions::CORES
     }
@@ -96,13 +96,13 @@ impl Core {
         }
     }
 
-    /// Passes an input on to the core that it is for.
+    /// Forwards an input to the worker that it is for.
     pub(in crate::core) fn pass_on(&mut self, to: CoreId, input: Input) {
         self.outbox.post(to, Letter::Input(Box::new(input)));
     }
 
-    /// A node leads a group. The news goes by way of the first core, so that it reaches no sibling
-    /// before the directory that names that node.
+    /// Records the leader of a group. The update goes through the first worker, so that no sibling
+    /// receives it before the cluster metadata that lists that node.
     pub(in crate::core) fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) {
         if self.routing.learn_leader(group, term, node) {
             self.coordinator.leader_changed();
@@ -113,8 +113,8 @@ impl Core {
         }
     }
 
-    /// The first core tells the others what it knows: once a tick, and at once if they must act on
-    /// it.
+    /// Sends the first worker's node-wide state to the others: once per tick, and immediately if
+    /// they must act on it.
     pub(in crate::core) fn show_view(&mut self) {
         for core in self.layout.siblings() {
             let view = NodeView {
@@ -134,8 +134,8 @@ impl Core {
         self.set_now(now);
     }
 
-    /// Holds frames back during a release (`tentative::shared_origin`), but not for long:
-    /// heartbeats are among them.
+    /// Delays frames during a release (`tentative::shared_origin`), but only briefly, because they
+    /// include heartbeats.
     fn hold_frames(&mut self) {
         if self.tentative.is_releasing() {
             let (since, held) = self.held_frames.get_or_insert((self.now.mono, Vec::new()));
@@ -148,8 +148,8 @@ impl Core {
         }
     }
 
-    /// Puts out the mail of this drain. It comes before all answers: whatever a client does next
-    /// finds it delivered.
+    /// Emits this flush's worker messages. They precede all replies, so they are delivered before a
+    /// client's next request.
     pub(in crate::core) fn send_mail(&mut self) {
         if let Some(bytes) = self.memory.news_for_siblings() {
             self.outbox.post_to_all(|| Letter::Memory(bytes));
