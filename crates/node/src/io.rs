@@ -37,7 +37,7 @@ use proto::subscribers::Subscription;
 use storage::disk::{DiskJob, JobId, JobResult};
 
 use crate::event::Event;
-use crate::siblings::mail::Mail;
+use crate::siblings::messages::Mail;
 
 /// An input, from the driver to the core.
 #[derive(Debug)]

@@ -10,7 +10,7 @@
 
 use crate::io::Output;
 use crate::resources::outbox::Outbox;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use crate::state_machine::types::glob;
 use bytes::Bytes;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId, RequestId};

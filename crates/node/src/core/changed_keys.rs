@@ -4,7 +4,7 @@
 use crate::core::Core;
 use crate::io::{Input, Output};
 use crate::resources::changed_keys::anything;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use proto::changed_keys::{Change, ChangedKeysStep};
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};

@@ -71,7 +71,7 @@ use crate::resources::outbox::Outbox;
 use crate::resources::peers::Peers;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use crate::state_machine::StateMachine;
 use crate::subscriptions::Subscriptions;
 use crate::tentative::Tentative;

@@ -10,7 +10,7 @@ use crate::coordinator::stop_waiting::clear_timeout;
 use crate::core::Core;
 use crate::marks::{Mark, reached};
 use crate::siblings::direct_read::{DirectRead, Found};
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use proto::command::{Command, Request};
 use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};
 use proto::ops::Read;

@@ -1,7 +1,7 @@
 //! Routes Pub/Sub requests to the subscribers of all nodes, and their replies to the requester.
 
 use crate::core::Core;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use crate::subscriptions::Asker;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId};
 use proto::peer::Message;

@@ -7,7 +7,7 @@
 
 use crate::io::Output;
 use crate::siblings::Layout;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use proto::changed_keys::ChangedKeysStep;
 use proto::frame::{Frame, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, NodeId};

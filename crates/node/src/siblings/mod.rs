@@ -9,7 +9,7 @@
 //! (dispatch), `shared_log` (the shared WAL) and `tentative::shared_origin` (the shared origin).
 
 pub(crate) mod direct_read;
-pub mod mail;
+pub mod messages;
 
 use proto::blocking::WaitingStep;
 use proto::ids::{CoreId, GroupId};

@@ -12,7 +12,7 @@
 use super::replicate::LAST_NUMBER;
 use super::{Tentative, TentativeContext};
 use crate::event::Event;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;

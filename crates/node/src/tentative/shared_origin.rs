@@ -20,7 +20,7 @@
 use super::{Tentative, TentativeContext};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};

@@ -5,7 +5,7 @@
 
 use crate::frontends::resp::SiblingMessage;
 use mio::Waker;
-use node::siblings::mail::Mail;
+use node::siblings::messages::Mail;
 use proto::ids::CoreId;
 use proto::limits::MAX_CORE_QUEUE_BYTES;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use crate::world::random::Random;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::{Input, Output};
-use node::siblings::mail::Mail;
+use node::siblings::messages::Mail;
 use proto::ids::ConnectionId;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;

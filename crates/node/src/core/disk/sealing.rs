@@ -11,7 +11,7 @@ use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::Group;
 use crate::planted::Planted;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};
 use storage::disk::{DiskOp, Lane};

@@ -9,7 +9,7 @@
 use crate::core::Core;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use bytes::Bytes;
 use metadata::state::MetadataState;
 use proto::ids::{GroupId, LogIndex, NodeId};

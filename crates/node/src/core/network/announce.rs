@@ -10,7 +10,7 @@
 use crate::core::Core;
 use crate::event::Event;
 use crate::planted::Planted;
-use crate::siblings::mail::{Letter, Report};
+use crate::siblings::messages::{Letter, Report};
 use bytes::Bytes;
 use metadata::state::Change;
 use proto::ids::{CoreId, GroupId, NodeId};

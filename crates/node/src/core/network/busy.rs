@@ -8,7 +8,7 @@
 
 use crate::core::Core;
 use crate::io::{Busy, Input};
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::Mono;
 use std::collections::BTreeMap;

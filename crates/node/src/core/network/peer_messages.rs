@@ -15,7 +15,7 @@ use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::growth_refusal;
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
 use crate::state_machine::dedup::ChannelOrder;

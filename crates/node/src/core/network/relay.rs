@@ -9,7 +9,7 @@
 
 use crate::core::Core;
 use crate::event::Event;
-use crate::siblings::mail::{Letter, WayChange};
+use crate::siblings::messages::{Letter, WayChange};
 use bytes::Bytes;
 use proto::frame::{Addresses, Frame};
 use proto::ids::NodeId;

@@ -3,7 +3,7 @@
 use crate::core::Core;
 use crate::io::{Input, Output};
 use crate::siblings::Layout;
-use crate::siblings::mail::{Letter, Mail, NodeView, Report};
+use crate::siblings::messages::{Letter, Mail, NodeView, Report};
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::{Mono, Now};
 use proto::versions::Versions;

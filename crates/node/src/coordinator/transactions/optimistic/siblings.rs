@@ -8,7 +8,7 @@ use super::program::copy_here;
 use super::{ProgramContext, Work};
 use crate::coordinator::Coordinator;
 use crate::marks::{Mark, reached};
-use crate::siblings::mail::Letter;
+use crate::siblings::messages::Letter;
 use bytes::Bytes;
 use proto::ids::{ConnectionId, CoreId};
 use std::collections::{BTreeMap, BTreeSet};
