@@ -120,7 +120,7 @@ pub fn core_frames(bytes: &[u8]) {
 fn settle(core: &mut Core, dir: &mut MemoryDisk, now: &mut Now) {
     for _ in 0..64 {
         let mut done = Vec::new();
-        for output in core.drain(*now) {
+        for output in core.flush(*now) {
             match output {
                 Output::Disk(job) => {
                     let result = storage::disk::run(dir, &job.ops);

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_have_each_group_once_and_in_order() {
+    fn set_and_map_hold_each_group_once_in_order() {
         let (mut set, mut map) = (GroupSet::default(), GroupMap::default());
         for id in [64, MAX_SHARDS, 0, 63, 64, 200].map(GroupId) {
             set.insert(id);

@@ -16,7 +16,7 @@ use proto::limits::MAX_CLOCK_OFFSET_MS;
 /// A tentative write up to this far in the future waits until its time is reached. The bound is
 /// large because a process that was paused, and has not read its clock since, sees the other nodes
 /// far ahead.
-const WORTH_WAITING_MS: u64 = 60_000;
+const MAX_FUTURE_WAIT_MS: u64 = 60_000;
 
 /// The clock of one worker.
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,7 +70,7 @@ impl Clock {
     }
 
     /// Merges a committed timestamp.
-    pub fn merge_decided(&mut self, seen: Timestamp) {
+    pub fn merge_committed(&mut self, seen: Timestamp) {
         self.last = self.last.max(seen);
         self.newest_seen = self.newest_seen.max(seen);
     }
@@ -86,14 +86,14 @@ impl Clock {
     pub fn merge_session(&mut self, seen: Timestamp, wall_ms: u64) -> bool {
         let accepts = self.accepts(seen, wall_ms);
         if accepts {
-            self.merge_decided(seen);
+            self.merge_committed(seen);
         }
         accepts
     }
 
     /// Merges the time that one peer reports for some log. Returns `false` if it is too far ahead.
     /// No reader carries this time, so other logs need not advance to it.
-    pub fn merge_told(&mut self, newest: Timestamp, wall_ms: u64) -> bool {
+    pub fn merge_reported(&mut self, newest: Timestamp, wall_ms: u64) -> bool {
         let accepts = self.accepts(newest, wall_ms);
         if accepts {
             self.last = self.last.max(newest);
@@ -111,7 +111,7 @@ impl Clock {
     pub fn grant(&mut self, wanted: Timestamp, wall_ms: u64) -> Timestamp {
         let granted =
             if self.accepts(wanted, wall_ms) { wanted } else { Timestamp::from_wall_ms(wall_ms).min(wanted) };
-        self.merge_decided(granted);
+        self.merge_committed(granted);
         granted
     }
 
@@ -135,7 +135,7 @@ impl Clock {
         if self.is_wall_guessed {
             return None;
         }
-        (time.wall_ms() > wall_ms.saturating_add(WORTH_WAITING_MS)).then(|| self.next(wall_ms))
+        (time.wall_ms() > wall_ms.saturating_add(MAX_FUTURE_WAIT_MS)).then(|| self.next(wall_ms))
     }
 
     /// A time behind this clock is always accepted, however slow the wall clock is.
@@ -162,18 +162,18 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_who_wants_a_time_of_the_future_gets_the_present() {
+    fn future_time_request_is_granted_the_present() {
         let mut clock = Clock::default();
         assert_eq!(clock.grant(at(1_501), 1_000), at(1_000));
         assert_eq!(clock.grant(at(1_500), 1_000), at(1_500));
         assert_eq!(clock.next(1_000).wall_ms(), 1_500);
-        clock.merge_decided(at(9_000));
+        clock.merge_committed(at(9_000));
         assert_eq!(clock.grant(at(9_000), 1_000), at(9_000), "a committed time is not in the future");
         assert_eq!(clock.newest_seen(), at(9_000));
     }
 
     #[test]
-    fn a_session_may_come_with_what_the_clock_knows_already() {
+    fn session_time_up_to_the_clock_is_accepted() {
         let mut clock = Clock::default();
         assert!(!clock.merge_session(at(1_501), 1_000));
         clock.merge_witnessed(at(9_000));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn no_log_follows_an_operation_into_the_future_and_later_operations_are_newer_all_the_same() {
+    fn future_tentative_write_orders_later_writes_but_not_the_log() {
         let mut clock = Clock::default();
         clock.merge_operation(at(9_000), 1_000);
         assert!(clock.next_operation(1_001) > at(9_000));
@@ -196,9 +196,9 @@ mod tests {
     }
 
     #[test]
-    fn operations_of_a_node_that_guesses_the_time_are_no_reason_to_believe_its_guess() {
+    fn writes_at_an_estimated_time_do_not_advance_the_clock() {
         let mut clock = Clock::default();
-        clock.merge_decided(at(1_000));
+        clock.merge_committed(at(1_000));
         clock.set_wall_guessed(true);
         let taken = clock.next_operation(3_600_000);
         clock.merge_operation(taken, 3_600_000);

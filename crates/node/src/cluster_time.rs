@@ -32,12 +32,12 @@ const TOLERANCE_US: i64 = MAX_CLOCK_OFFSET_MS as i64 * 1_000;
 /// How long the clocks of a majority must differ from the anchor before it follows them.
 const STEP_AFTER: Duration = Duration::from_secs(5);
 /// How long a starting node waits for readings from a majority. Then it uses those that it has.
-const START_PATIENCE: Duration = Duration::from_millis(600);
+const STARTUP_TIMEOUT: Duration = Duration::from_millis(600);
 /// How long a leader waits before it uses only the local clock. Other nodes may be up and not have
 /// replied yet.
-const ALONE_PATIENCE: Duration = Duration::from_secs(3);
+const SINGLE_CLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a peer's clock reading stays valid.
-const READING_LASTS: Duration = Duration::from_secs(3);
+const READING_TTL: Duration = Duration::from_secs(3);
 /// How long logs must be ahead of this node's time before they advance it. A process that was
 /// paused after reading its clocks sees entries from the pause, and finds at its next reading that
 /// they are not ahead.
@@ -48,7 +48,7 @@ const SLOWER_BY: i64 = 10;
 const STRIKES: u32 = 5;
 /// A wrong clock must be correct for this long to recover, so one that jumps back and forth stays
 /// marked as wrong.
-const CALM: Duration = Duration::from_secs(3);
+const RECOVERY_PERIOD: Duration = Duration::from_secs(3);
 
 /// The source of this node's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ struct Peer {
     newest: Timestamp,
     /// When the peer sent its newest reading, by its own clock. This node echoes the value.
     sent_ns: u64,
-    heard: Mono,
+    received_at: Mono,
     /// The peer's wall clock minus this node's monotonic clock, and the error bound: half a round
     /// trip.
     shown_us: Option<(i64, i64)>,
@@ -77,19 +77,19 @@ struct Peer {
 
 /// The health of one clock, or of the agreement of a majority.
 #[derive(Clone, Copy, Debug, Default)]
-struct Record {
+struct ClockHealth {
     strikes: u32,
     last_strike: Mono,
     is_wrong: bool,
     ahead_ms: i64,
 }
 
-impl Record {
+impl ClockHealth {
     /// Records one comparison. Returns whether `is_wrong` changed.
-    fn look(&mut self, is_off: bool, now: Mono) -> bool {
+    fn observe(&mut self, is_off: bool, now: Mono) -> bool {
         if is_off {
             (self.strikes, self.last_strike) = (self.strikes.saturating_add(1), now);
-        } else if now - self.last_strike >= CALM {
+        } else if now - self.last_strike >= RECOVERY_PERIOD {
             self.strikes = 0;
         }
         let was_wrong = self.is_wrong;
@@ -136,8 +136,8 @@ pub struct ClusterTime {
     echoes_since: Mono,
     step: Step,
     peers: BTreeMap<NodeId, Peer>,
-    clocks: BTreeMap<NodeId, Record>,
-    dispute: Record,
+    clocks: BTreeMap<NodeId, ClockHealth>,
+    dispute: ClockHealth,
 }
 
 impl ClusterTime {
@@ -160,33 +160,33 @@ impl ClusterTime {
             step: Step::default(),
             peers: BTreeMap::new(),
             clocks: BTreeMap::new(),
-            dispute: Record::default(),
+            dispute: ClockHealth::default(),
         }
     }
 
     /// Returns `now` with the wall time replaced by cluster time. `newest` is the newest timestamp
     /// seen in any log.
-    pub fn tell(&mut self, now: Now, newest: Timestamp) -> Now {
+    pub fn adjust(&mut self, now: Now, newest: Timestamp) -> Now {
         self.own_us = own_us(now);
         self.is_known = self.basis != Basis::Nothing;
         self.is_known_for_logs = match self.basis {
             Basis::Nothing => false,
-            Basis::Guess(1) => now.mono - self.started >= ALONE_PATIENCE,
+            Basis::Guess(1) => now.mono - self.started >= SINGLE_CLOCK_TIMEOUT,
             Basis::Guess(_) | Basis::Majority => true,
         };
         let is_near = self.own_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64;
-        let mut told_ms = wall_ms(now.mono, if is_near { self.own_us } else { self.anchor_us });
+        let mut adjusted_ms = wall_ms(now.mono, if is_near { self.own_us } else { self.anchor_us });
         // Two clocks that agree with the majority may be this far apart, and a leader may use
         // either.
-        if newest.wall_ms() <= told_ms + 2 * MAX_CLOCK_OFFSET_MS {
+        if newest.wall_ms() <= adjusted_ms + 2 * MAX_CLOCK_OFFSET_MS {
             self.behind_since = None;
         } else if now.mono - *self.behind_since.get_or_insert(now.mono) >= BEHIND_FOR {
             self.behind_since = None;
-            self.step = Step { from_ms: told_ms, to_ms: newest.wall_ms() };
-            told_ms = newest.wall_ms();
-            self.anchor_us = us(told_ms) - mono_us(now.mono);
+            self.step = Step { from_ms: adjusted_ms, to_ms: newest.wall_ms() };
+            adjusted_ms = newest.wall_ms();
+            self.anchor_us = us(adjusted_ms) - mono_us(now.mono);
         }
-        Now { mono: now.mono, wall_ms: told_ms }
+        Now { mono: now.mono, wall_ms: adjusted_ms }
     }
 
     /// Whether the time that `adjust` last returned is as reliable as it can be. Until then the
@@ -210,7 +210,7 @@ impl ClusterTime {
         let echo = self.peers.get(&peer).map(|peer| Echo {
             incarnation: peer.incarnation,
             sent_ns: peer.sent_ns,
-            kept_ns: now.0.saturating_sub(peer.heard.0),
+            kept_ns: now.0.saturating_sub(peer.received_at.0),
         });
         ClockReading { wall_ms: wall_ms(now, self.own_us), sent_ns: now.0, echo }
     }
@@ -222,18 +222,18 @@ impl ClusterTime {
     }
 
     /// Records the clock reading in a peer's announcement.
-    pub fn heard(&mut self, node: NodeId, announce: &Announce, now: Mono) {
+    pub fn record_reading(&mut self, node: NodeId, announce: &Announce, now: Mono) {
         let Announce { incarnation, reading, clock: newest, .. } = *announce;
-        let way_us = reading
+        let delay_us = reading
             .echo
             .filter(|echo| echo.incarnation == self.incarnation && echo.sent_ns >= self.echoes_since.0)
             .and_then(|echo| now.0.checked_sub(echo.sent_ns)?.checked_sub(echo.kept_ns))
             .map(|ns| i64::try_from(ns / 2_000).unwrap_or(i64::MAX / 4));
         let shown_us =
-            way_us.map(|way_us| ((us(reading.wall_ms) - mono_us(now)).saturating_add(way_us), way_us));
+            delay_us.map(|delay_us| ((us(reading.wall_ms) - mono_us(now)).saturating_add(delay_us), delay_us));
         let before = self.peers.get(&node).filter(|peer| peer.incarnation == incarnation);
         let shown_us = shown_us.or_else(|| before.and_then(|peer| peer.shown_us));
-        self.peers.insert(node, Peer { incarnation, newest, sent_ns: reading.sent_ns, heard: now, shown_us });
+        self.peers.insert(node, Peer { incarnation, newest, sent_ns: reading.sent_ns, received_at: now, shown_us });
     }
 
     /// The time that some log has reached according to at least two peers. A majority of a log's
@@ -248,53 +248,53 @@ impl ClusterTime {
     }
 
     /// Compares the clocks and returns events for any changes. Called with each announcement.
-    pub fn look(&mut self, now: Mono, members: usize, newest: Timestamp) -> Vec<Event> {
+    pub fn compare_clocks(&mut self, now: Mono, members: usize, newest: Timestamp) -> Vec<Event> {
         let passed_us = mono_us(now) - mono_us(self.looked);
         self.looked = now;
-        self.peers.retain(|_, peer| now - peer.heard <= READING_LASTS);
+        self.peers.retain(|_, peer| now - peer.received_at <= READING_TTL);
         let others = self.peers.iter().filter_map(|(node, peer)| {
             let (shown_us, error_us) = peer.shown_us?;
             Some((shown_us, error_us, *node))
         });
-        let mut shown: Vec<(i64, i64, NodeId)> = others.chain([(self.own_us, 0, self.me)]).collect();
-        shown.sort_unstable();
+        let mut offsets: Vec<(i64, i64, NodeId)> = others.chain([(self.own_us, 0, self.me)]).collect();
+        offsets.sort_unstable();
         // Of two clocks, use the earlier: a key that expires late is less harmful than one that
         // expires early.
-        let median_us = shown[(shown.len() - 1) / 2].0;
+        let median_us = offsets[(offsets.len() - 1) / 2].0;
         let is_off = |shown_us: i64, error_us: i64| {
             shown_us.abs_diff(median_us) > TOLERANCE_US.saturating_add(error_us) as u64
         };
         let majority = members / 2 + 1;
-        let agreeing = shown.iter().filter(|(shown_us, error_us, _)| !is_off(*shown_us, *error_us)).count();
+        let agreeing = offsets.iter().filter(|(shown_us, error_us, _)| !is_off(*shown_us, *error_us)).count();
         let agrees = agreeing >= majority;
-        let mut news = Vec::new();
+        let mut events = Vec::new();
         if agrees {
-            self.follow(median_us, passed_us, newest, &mut news);
+            self.follow(median_us, passed_us, newest, &mut events);
         } else {
-            self.make_do(&shown, newest);
+            self.follow_without_majority(&offsets, newest);
         }
         if agrees {
-            for (shown_us, error_us, node) in &shown {
+            for (shown_us, error_us, node) in &offsets {
                 let record = self.clocks.entry(*node).or_default();
                 let ahead_ms = (shown_us - median_us) / 1_000;
                 let off = is_off(*shown_us, *error_us);
                 if off {
                     record.ahead_ms = ahead_ms;
                 }
-                if record.look(off, now) {
+                if record.observe(off, now) {
                     let (node, is_own, is_wrong) = (*node, *node == self.me, record.is_wrong);
-                    news.push(Event::ClockJudged { node, is_own, is_wrong, ahead_ms: record.ahead_ms });
+                    events.push(Event::ClockChecked { node, is_own, is_wrong, ahead_ms: record.ahead_ms });
                 }
             }
         }
-        if self.dispute.look(shown.len() >= majority && !agrees, now) {
-            news.push(Event::ClocksDisputed { disputed: self.dispute.is_wrong });
+        if self.dispute.observe(offsets.len() >= majority && !agrees, now) {
+            events.push(Event::ClocksDisputed { disputed: self.dispute.is_wrong });
         }
-        news
+        events
     }
 
     /// Moves the anchor to the time on which a majority agrees.
-    fn follow(&mut self, agreed_us: i64, passed_us: i64, newest: Timestamp, news: &mut Vec<Event>) {
+    fn follow(&mut self, agreed_us: i64, passed_us: i64, newest: Timestamp, events: &mut Vec<Event>) {
         let now = self.looked;
         let is_near = agreed_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64;
         // A majority replaces a guess at once.
@@ -316,7 +316,7 @@ impl ClusterTime {
             false => Step::default(),
         };
         (self.anchor_us, self.strays_since) = (agreed_us, None);
-        news.push(Event::TimeStepped { by_ms });
+        events.push(Event::TimeStepped { by_ms });
     }
 
     /// Moves the anchor immediately. If logs already use it, a forward move is recorded as a step,
@@ -331,20 +331,20 @@ impl ClusterTime {
 
     /// Without a majority, the anchor keeps running and follows the local clock as long as that
     /// does not jump. A starting node uses the earliest clock that is not behind the logs.
-    fn make_do(&mut self, shown: &[(i64, i64, NodeId)], newest: Timestamp) {
+    fn follow_without_majority(&mut self, offsets: &[(i64, i64, NodeId)], newest: Timestamp) {
         let now = self.looked;
         self.strays_since = None;
         let guesses = match self.basis {
-            Basis::Nothing => now - self.started >= START_PATIENCE,
-            Basis::Guess(of) => shown.len() > of,
+            Basis::Nothing => now - self.started >= STARTUP_TIMEOUT,
+            Basis::Guess(of) => offsets.len() > of,
             Basis::Majority => false,
         };
         if guesses {
             let is_possible =
                 |shown_us: &i64| wall_ms(now, *shown_us) + MAX_CLOCK_OFFSET_MS >= newest.wall_ms();
-            let earliest = shown.iter().map(|(shown_us, ..)| *shown_us).find(is_possible);
+            let earliest = offsets.iter().map(|(shown_us, ..)| *shown_us).find(is_possible);
             self.replace_guess(earliest.unwrap_or(self.anchor_us));
-            self.basis = Basis::Guess(shown.len());
+            self.basis = Basis::Guess(offsets.len());
         } else if self.own_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64 {
             self.anchor_us = self.own_us;
         }
@@ -393,32 +393,32 @@ mod tests {
     const TRUTH_MS: i64 = 1_700_000_000_000;
 
     /// Nodes that send each other their clocks' readings every 100 ms. A reading travels for
-    /// `way_ms`.
+    /// `delay_ms`.
     struct Nodes {
         members: usize,
-        way_ms: u64,
+        delay_ms: u64,
         at_ms: u64,
         /// How far each wall clock is from the true time.
         off_ms: Vec<i64>,
         starts: Vec<Incarnation>,
         times: Vec<Option<ClusterTime>>,
         newest: Timestamp,
-        underway: Vec<(u64, (usize, Incarnation), usize, ClockReading)>,
-        news: Vec<(usize, Event)>,
+        in_flight: Vec<(u64, (usize, Incarnation), usize, ClockReading)>,
+        events: Vec<(usize, Event)>,
     }
 
     impl Nodes {
         fn new(off_ms: &[i64]) -> Nodes {
             let mut nodes = Nodes {
                 members: off_ms.len(),
-                way_ms: 1,
+                delay_ms: 1,
                 at_ms: 0,
                 off_ms: off_ms.to_vec(),
                 starts: vec![Incarnation(0); off_ms.len()],
                 times: off_ms.iter().map(|_| None).collect(),
                 newest: Timestamp::ZERO,
-                underway: Vec::new(),
-                news: Vec::new(),
+                in_flight: Vec::new(),
+                events: Vec::new(),
             };
             (0..off_ms.len()).for_each(|node| nodes.start(node));
             nodes
@@ -440,7 +440,7 @@ mod tests {
         fn off(&mut self, node: usize) -> i64 {
             let now = self.now(node);
             let time = self.times[node].as_mut().expect("the node is running");
-            time.tell(now, self.newest).wall_ms as i64 - TRUTH_MS - self.at_ms as i64
+            time.adjust(now, self.newest).wall_ms as i64 - TRUTH_MS - self.at_ms as i64
         }
 
         fn pass(&mut self, ms: u64) {
@@ -448,12 +448,12 @@ mod tests {
             while self.at_ms < until {
                 self.at_ms += 1;
                 let at_ms = self.at_ms;
-                let arrived: Vec<_> = self.underway.extract_if(.., |word| word.0 <= at_ms).collect();
+                let arrived: Vec<_> = self.in_flight.extract_if(.., |message| message.0 <= at_ms).collect();
                 for (_, (from, start), to, reading) in arrived {
                     let now = self.now(to).mono;
                     let Some(time) = &mut self.times[to] else { continue };
                     let announce = Announce { incarnation: start, reading, ..Announce::default() };
-                    time.heard(NodeId(from as u64 + 1), &announce, now);
+                    time.record_reading(NodeId(from as u64 + 1), &announce, now);
                 }
                 if !self.at_ms.is_multiple_of(100) {
                     continue;
@@ -461,13 +461,13 @@ mod tests {
                 for node in 0..self.times.len() {
                     let now = self.now(node);
                     let Some(time) = &mut self.times[node] else { continue };
-                    time.tell(now, self.newest);
-                    let news = time.look(now.mono, self.members, self.newest);
-                    self.news.extend(news.into_iter().map(|event| (node, event)));
+                    time.adjust(now, self.newest);
+                    let events = time.compare_clocks(now.mono, self.members, self.newest);
+                    self.events.extend(events.into_iter().map(|event| (node, event)));
                     for to in (0..self.members).filter(|to| *to != node) {
                         let reading = time.reading_for(NodeId(to as u64 + 1), now.mono);
                         let from = (node, self.starts[node]);
-                        self.underway.push((self.at_ms + self.way_ms, from, to, reading));
+                        self.in_flight.push((self.at_ms + self.delay_ms, from, to, reading));
                     }
                 }
             }
@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_jumps_in_either_direction_and_back_is_nobodys_time() {
+    fn single_clock_jump_is_ignored() {
         for off_ms in [HOUR_MS, -HOUR_MS, 50 * 365 * 24 * HOUR_MS, -50 * 365 * 24 * HOUR_MS] {
             let mut nodes = Nodes::new(&[20, 0, -20]);
             nodes.pass(2_000);
@@ -496,17 +496,17 @@ mod tests {
             nodes.pass(4_000);
             assert!((0..3).all(|by| !nodes.is_wrong(2, by)));
             assert_eq!(
-                nodes.news.len(),
+                nodes.events.len(),
                 6,
                 "each node reports the fault once and the recovery once: {:?}",
-                nodes.news
+                nodes.events
             );
             assert_eq!(nodes.off(2), 0);
         }
     }
 
     #[test]
-    fn a_clock_that_jumps_to_and_fro_is_wrong_all_the_time_and_is_reported_once() {
+    fn flapping_clock_stays_wrong_and_is_reported_once() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
         nodes.pass(2_000);
         for round in 0..100 {
@@ -515,11 +515,11 @@ mod tests {
             assert!((0..3).all(|node| nodes.off(node).abs() <= 5));
         }
         assert!(nodes.is_wrong(1, 0));
-        assert_eq!(nodes.news.len(), 3, "{:?}", nodes.news);
+        assert_eq!(nodes.events.len(), 3, "{:?}", nodes.events);
     }
 
     #[test]
-    fn a_node_that_starts_with_a_wrong_clock_takes_the_others_time_before_it_says_that_it_knows_it() {
+    fn node_with_a_wrong_clock_adopts_majority_time_at_startup() {
         for off_ms in [HOUR_MS, -HOUR_MS] {
             let mut nodes = Nodes::new(&[0, 0, 0]);
             nodes.pass(2_000);
@@ -536,19 +536,19 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_was_told_before_it_was_known_stays_unknown() {
+    fn estimated_time_stays_unknown_until_the_next_adjustment() {
         let at = |ms: u64| Now { mono: Mono(ms * 1_000_000), wall_ms: TRUTH_MS as u64 + ms };
         let ahead = Now { wall_ms: (TRUTH_MS + HOUR_MS) as u64, ..at(0) };
         let mut time = ClusterTime::new(NodeId(1), Incarnation(1), ahead);
-        assert_eq!(time.tell(at(100), Timestamp::ZERO).wall_ms, ahead.wall_ms + 100);
-        time.look(at(100).mono, 1, Timestamp::ZERO);
+        assert_eq!(time.adjust(at(100), Timestamp::ZERO).wall_ms, ahead.wall_ms + 100);
+        time.compare_clocks(at(100).mono, 1, Timestamp::ZERO);
         assert!(!time.is_known(), "the time returned for this step was an estimate");
-        assert_eq!(time.tell(at(101), Timestamp::ZERO), at(101));
+        assert_eq!(time.adjust(at(101), Timestamp::ZERO), at(101));
         assert!(time.is_known());
     }
 
     #[test]
-    fn a_node_that_hears_nobody_waits_longer_before_a_log_goes_by_its_clock() {
+    fn isolated_node_waits_longer_before_logs_use_its_clock() {
         let mut nodes = Nodes::new(&[HOUR_MS, 0, 0]);
         (nodes.times[1], nodes.times[2]) = (None, None);
         let known = |nodes: &Nodes| {
@@ -564,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn when_a_majority_corrects_a_guess_that_logs_went_by_the_time_between_has_not_passed() {
+    fn correcting_an_estimate_used_by_logs_is_a_step() {
         let mut nodes = Nodes::new(&[0, HOUR_MS, HOUR_MS]);
         nodes.times[2] = None;
         nodes.pass(2_000);
@@ -578,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn when_most_clocks_go_forward_together_time_follows_within_seconds_and_says_what_did_not_pass() {
+    fn majority_jump_steps_time_forward_within_seconds() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
         nodes.pass(2_000);
         nodes.off_ms = vec![HOUR_MS, HOUR_MS, 0];
@@ -594,18 +594,18 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_slept_after_its_look_at_the_clocks_is_not_taken_along() {
+    fn paused_process_does_not_step_its_time() {
         let at = |ms: u64| Now { mono: Mono(ms * 1_000_000), wall_ms: TRUTH_MS as u64 + ms };
         let mut time = ClusterTime::new(NodeId(1), Incarnation(1), at(0));
-        time.look(at(100).mono, 1, Timestamp::ZERO);
+        time.compare_clocks(at(100).mono, 1, Timestamp::ZERO);
         let others_went_on = Timestamp::from_wall_ms(at(20_000).wall_ms);
-        assert_eq!(time.tell(at(7_000), others_went_on), at(7_000));
-        assert_eq!(time.tell(at(20_001), others_went_on), at(20_001));
+        assert_eq!(time.adjust(at(7_000), others_went_on), at(7_000));
+        assert_eq!(time.adjust(at(20_001), others_went_on), at(20_001));
         assert_eq!(time.newest_step(), Step::default());
     }
 
     #[test]
-    fn a_log_that_is_ahead_takes_time_along_and_time_runs_slower_until_the_clocks_have_caught_up() {
+    fn log_ahead_advances_time_which_then_slews_back() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
         nodes.newest = Timestamp::from_wall_ms((TRUTH_MS + HOUR_MS) as u64);
         nodes.pass(10_000);
@@ -622,7 +622,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_clocks_neither_is_a_majority_so_time_goes_on_as_it_was() {
+    fn two_disagreeing_clocks_leave_time_unchanged() {
         let mut nodes = Nodes::new(&[0, 0]);
         nodes.pass(2_000);
         nodes.off_ms[0] = HOUR_MS;
@@ -637,7 +637,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_node_follows_its_clock_but_not_for_a_moment() {
+    fn single_node_follows_only_lasting_clock_jumps() {
         let mut nodes = Nodes::new(&[0]);
         nodes.pass(200);
         assert!(nodes.times[0].as_ref().expect("the node is running").is_known());
@@ -652,28 +652,28 @@ mod tests {
     }
 
     #[test]
-    fn words_that_take_long_make_no_clock_wrong() {
+    fn network_delay_marks_no_clock_as_wrong() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
-        nodes.way_ms = 1_000;
+        nodes.delay_ms = 1_000;
         nodes.pass(20_000);
-        assert!(nodes.news.is_empty(), "{:?}", nodes.news);
+        assert!(nodes.events.is_empty(), "{:?}", nodes.events);
         assert!(nodes.times.iter().flatten().all(ClusterTime::is_known));
         assert!((0..3).all(|node| nodes.off(node) == 0));
     }
 
     #[test]
-    fn what_one_peer_alone_says_of_a_log_is_no_fact() {
+    fn log_time_needs_two_witnesses() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
         let time = nodes.times[0].as_mut().expect("the node is running");
         for (node, newest) in [(2, 900), (3, 5), (3, 7)] {
             let announce = Announce { clock: Timestamp(newest), ..Announce::default() };
-            time.heard(NodeId(node), &announce, Mono(0));
+            time.record_reading(NodeId(node), &announce, Mono(0));
         }
         assert_eq!(time.witnessed(), Timestamp(7));
     }
 
     #[test]
-    fn a_node_that_is_cut_off_does_not_follow_a_jump() {
+    fn partitioned_node_ignores_a_clock_jump() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
         nodes.pass(2_000);
         (nodes.times[1], nodes.times[2]) = (None, None);

@@ -1,6 +1,6 @@
 //! The settings of a core. They do not change while it runs.
 
-use crate::consensus::Pace;
+use crate::consensus::RaftTimeouts;
 use crate::planted::Planted;
 use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
@@ -16,7 +16,7 @@ pub struct Config {
     /// The cluster ID and node ID from the data directory, and the incarnation number.
     pub identity: Identity,
     /// The bootstrap set of the cluster.
-    pub founding: BootstrapSet,
+    pub bootstrap_set: BootstrapSet,
     /// This node, with its current addresses.
     pub member: Member,
     /// The number of workers, from 1 to `MAX_CORES`.
@@ -32,7 +32,7 @@ pub struct Config {
     /// The time between two ticks of every group.
     pub tick: Duration,
     /// Election and heartbeat timeouts, in ticks.
-    pub pace: Pace,
+    pub pace: RaftTimeouts,
     /// The time between two announcements to each peer.
     pub announce_interval: Duration,
     /// A peer from which nothing arrives for this long counts as silent.
@@ -44,7 +44,7 @@ pub struct Config {
     pub lease: bool,
     /// A read round without a response is restarted after this long, and a late response is
     /// ignored. So this must exceed any round trip with which a leader can be elected.
-    pub round_patience: Duration,
+    pub read_round_timeout: Duration,
     /// A leader appends an empty entry once it has seen a time newer than its shard's last entry
     /// for this long. It requests gc floor promises at most this often.
     pub safe_time_interval: Duration,
@@ -80,10 +80,10 @@ pub struct Config {
 
 impl Config {
     /// The default settings.
-    pub fn new(identity: Identity, founding: BootstrapSet, member: Member, seed: u64) -> Config {
+    pub fn new(identity: Identity, bootstrap_set: BootstrapSet, member: Member, seed: u64) -> Config {
         Config {
             identity,
-            founding,
+            bootstrap_set,
             member,
             cores: 1,
             seed,
@@ -91,12 +91,12 @@ impl Config {
             disk_reserve_bytes: DISK_RESERVE_BYTES,
             stall: Duration::from_secs(1),
             tick: Duration::from_millis(25),
-            pace: Pace { election_timeout_ticks: 12, heartbeat_ticks: 2 },
+            pace: RaftTimeouts { election_timeout_ticks: 12, heartbeat_ticks: 2 },
             announce_interval: Duration::from_millis(100),
             silence: Duration::from_millis(1_000),
             settle: Duration::from_secs(3),
             lease: true,
-            round_patience: Duration::from_millis(600),
+            read_round_timeout: Duration::from_millis(600),
             safe_time_interval: Duration::from_millis(100),
             moves_replicas: true,
             reports_usage: true,

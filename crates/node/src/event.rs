@@ -70,14 +70,14 @@ pub enum Event {
         bytes: u64,
     },
     /// This node has rejected a frame or message of a peer.
-    PeerRefused {
+    PeerRejected {
         /// The peer.
         node: NodeId,
         /// The human-readable reason.
         why: String,
     },
     /// The clocks of a majority contradict one node's wall clock, or no longer do.
-    ClockJudged {
+    ClockChecked {
         /// The node with that clock.
         node: NodeId,
         /// Whether it is this node.
@@ -148,7 +148,7 @@ pub enum Event {
         node: NodeId,
     },
     /// A local replica has been rebuilt from its peers and participates again.
-    ReplicaReborn {
+    ReplicaRebuilt {
         /// The group.
         group: GroupId,
         /// The last entry that it contains.
@@ -170,7 +170,7 @@ pub enum Event {
     },
     /// A group has permanently lost its quorum. This node has force-recovered it from its local
     /// state.
-    GroupRefounded {
+    GroupForceRecovered {
         /// The group.
         group: GroupId,
         /// The last entry that this node had.

@@ -37,7 +37,7 @@ use proto::subscribers::Subscription;
 use storage::disk::{DiskJob, JobId, JobResult};
 
 use crate::event::Event;
-use crate::siblings::messages::Mail;
+use crate::siblings::messages::WorkerBatch;
 
 /// An input, from the driver to the core.
 #[derive(Debug)]
@@ -97,7 +97,7 @@ pub enum Input {
     /// next flush.
     Busy(Busy),
     /// Messages from another worker of this node.
-    Mail(Mail),
+    WorkerBatch(WorkerBatch),
     /// A disk job ended.
     DiskDone {
         /// The job.
@@ -126,12 +126,12 @@ pub enum Input {
     },
     /// Keeps a point-in-time snapshot of all local shards, for a backup. It is released unless this
     /// input is repeated within `BACKUP_LEASE_MS`.
-    Cut {
+    KeepPointInTime {
         /// The time.
         at: Timestamp,
     },
     /// The backup as of this time has ended.
-    EndCut {
+    ReleasePointInTime {
         /// The time.
         at: Timestamp,
     },
@@ -222,11 +222,11 @@ pub enum Output {
         frame: Bytes,
     },
     /// Deliver messages to another worker of this node, after all earlier ones.
-    Mail {
+    WorkerBatch {
         /// The core.
         to: CoreId,
-        /// For `Input::Mail`.
-        mail: Mail,
+        /// For `Input::WorkerBatch`.
+        batch: WorkerBatch,
     },
     /// Run a job and return its result as `Input::DiskDone`.
     Disk(DiskJob),

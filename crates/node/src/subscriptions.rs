@@ -10,7 +10,7 @@
 
 use crate::io::Output;
 use crate::resources::outbox::Outbox;
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::types::glob;
 use bytes::Bytes;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId, RequestId};
@@ -22,19 +22,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A node that has not replied within this time is left out.
-const PATIENCE: Duration = Duration::from_millis(300);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A client and its worker. The first worker tracks the subscribers of all workers, the others only
 /// their own.
 type Client = (CoreId, ConnectionId);
 /// The client request that started a broadcast.
-pub(crate) type Asker = (CoreId, ConnectionId, RequestId);
+pub(crate) type Requester = (CoreId, ConnectionId, RequestId);
 
 /// A broadcast that waits for replies.
 #[derive(Debug)]
-struct Sent {
+struct Broadcast {
     order: ToSubscribers,
-    asker: Option<Asker>,
+    requester: Option<Requester>,
     missing: BTreeSet<NodeId>,
     replies: Vec<Reply>,
     until: Mono,
@@ -46,7 +46,7 @@ pub(crate) struct Subscriptions {
     subscribers: BTreeMap<Subscription, BTreeSet<Client>>,
     by_connection: BTreeMap<Client, BTreeSet<Subscription>>,
     patterns: usize,
-    orders: BTreeMap<u64, Sent>,
+    broadcasts: BTreeMap<u64, Broadcast>,
     last: u64,
     /// The newest request of each node that was executed here.
     newest: BTreeMap<NodeId, (Incarnation, u64)>,
@@ -87,9 +87,9 @@ impl Subscriptions {
     }
 
     /// Executes a request for the clients of this node.
-    fn carry_out(&self, order: &ToSubscribers, outbox: &mut Outbox, out: &mut Vec<Output>) -> Reply {
+    fn execute(&self, order: &ToSubscribers, outbox: &mut Outbox, out: &mut Vec<Output>) -> Reply {
         match order {
-            ToSubscribers::Publish(publication) => Reply::Int(self.hand_out(publication, outbox, out) as i64),
+            ToSubscribers::Publish(publication) => Reply::Int(self.deliver(publication, outbox, out) as i64),
             ToSubscribers::Channels { pattern, is_sharded } => {
                 let channels = self.subscribers.keys().filter_map(|subscription| match subscription {
                     Subscription::Channel(channel) if !is_sharded => Some(channel),
@@ -120,7 +120,7 @@ impl Subscriptions {
     /// Delivers a message to this worker's subscribers. A sibling with subscribers receives it once
     /// and looks them up again, because a client may just have unsubscribed. Returns the total
     /// number of receivers.
-    pub(crate) fn hand_out(
+    pub(crate) fn deliver(
         &self,
         publication: &Publication,
         outbox: &mut Outbox,
@@ -130,15 +130,15 @@ impl Subscriptions {
         let (channel_word, message_word) = (Reply::Bulk(channel.clone()), Reply::Bulk(message.clone()));
         let mut receivers = 0;
         let me = outbox.coordinator().core();
-        let mut told = BTreeSet::new();
+        let mut notified = BTreeSet::new();
         let mut push = |clients: &BTreeSet<Client>, words: Vec<Reply>| {
             receivers += clients.len();
             let mut to = Vec::new();
             for (core, connection) in clients {
                 if *core == me {
                     to.push(*connection);
-                } else if told.insert(*core) {
-                    outbox.post(*core, Letter::Publish(publication.clone()));
+                } else if notified.insert(*core) {
+                    outbox.post(*core, WorkerMessage::Publish(publication.clone()));
                 }
             }
             out.push(Output::Push { to, message: Reply::Push(words) });
@@ -162,32 +162,32 @@ impl Subscriptions {
 
     /// Executes a request here and sends it to `others`. Returns the reply if there are no other
     /// nodes to wait for.
-    pub(crate) fn order(
+    pub(crate) fn broadcast(
         &mut self,
         order: ToSubscribers,
-        asker: Option<Asker>,
+        requester: Option<Requester>,
         others: BTreeSet<NodeId>,
         (incarnation, now): (Incarnation, Mono),
         outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> Option<Reply> {
-        let reply = self.carry_out(&order, outbox, out);
+        let reply = self.execute(&order, outbox, out);
         if others.is_empty() {
-            return Some(shown(&order, gathered(vec![reply])));
+            return Some(client_reply(&order, merge_replies(vec![reply])));
         }
         self.last += 1;
         for node in &others {
             let step = SubscribersStep::Request(order.clone());
             outbox.send(*node, Message::Subscribers { incarnation, number: self.last, step });
         }
-        let sent = Sent { order, asker, missing: others, replies: vec![reply], until: now + PATIENCE };
-        self.orders.insert(self.last, sent);
+        let sent = Broadcast { order, requester, missing: others, replies: vec![reply], until: now + REPLY_TIMEOUT };
+        self.broadcasts.insert(self.last, sent);
         None
     }
 
     /// Executes another node's request and returns the reply. Returns `None` for a duplicate, or if
     /// a later request arrived first.
-    pub(crate) fn ordered(
+    pub(crate) fn execute_remote(
         &mut self,
         from: NodeId,
         incarnation: Incarnation,
@@ -201,13 +201,13 @@ impl Subscriptions {
             return None;
         }
         *newest = (incarnation, number);
-        Some(self.carry_out(order, outbox, out))
+        Some(self.execute(order, outbox, out))
     }
 
     /// Records another node's reply. If it was the last one, returns the requester and the merged
     /// reply.
-    pub(crate) fn told(&mut self, from: NodeId, number: u64, reply: Reply) -> Option<(Asker, Reply)> {
-        let sent = self.orders.get_mut(&number)?;
+    pub(crate) fn reply_received(&mut self, from: NodeId, number: u64, reply: Reply) -> Option<(Requester, Reply)> {
+        let sent = self.broadcasts.get_mut(&number)?;
         if sent.missing.remove(&from) {
             sent.replies.push(reply);
         }
@@ -217,14 +217,14 @@ impl Subscriptions {
     /// Extends the timeout of broadcasts that wait for a busy node, so that their counts are
     /// complete.
     pub(crate) fn wait_for(&mut self, node: NodeId, now: Mono) {
-        for sent in self.orders.values_mut().filter(|sent| sent.missing.contains(&node)) {
-            sent.until = now + PATIENCE;
+        for sent in self.broadcasts.values_mut().filter(|sent| sent.missing.contains(&node)) {
+            sent.until = now + REPLY_TIMEOUT;
         }
     }
 
     /// Completes the next broadcast that has timed out.
-    pub(crate) fn overdue(&mut self, now: Mono) -> Option<(Asker, Reply)> {
-        while let Some((number, _)) = self.orders.first_key_value().filter(|(_, sent)| now >= sent.until) {
+    pub(crate) fn overdue(&mut self, now: Mono) -> Option<(Requester, Reply)> {
+        while let Some((number, _)) = self.broadcasts.first_key_value().filter(|(_, sent)| now >= sent.until) {
             let number = *number;
             if let Some(answer) = self.end(number) {
                 return Some(answer);
@@ -233,9 +233,9 @@ impl Subscriptions {
         None
     }
 
-    fn end(&mut self, number: u64) -> Option<(Asker, Reply)> {
-        let sent = self.orders.remove(&number)?;
-        Some((sent.asker?, shown(&sent.order, gathered(sent.replies))))
+    fn end(&mut self, number: u64) -> Option<(Requester, Reply)> {
+        let sent = self.broadcasts.remove(&number)?;
+        Some((sent.requester?, client_reply(&sent.order, merge_replies(sent.replies))))
     }
 }
 
@@ -253,7 +253,7 @@ fn of_channel(channel: &Bytes, is_sharded: bool) -> Subscription {
 }
 
 /// Merges the replies of all nodes: numbers are summed by position, and names are deduplicated.
-fn gathered(replies: Vec<Reply>) -> Reply {
+fn merge_replies(replies: Vec<Reply>) -> Reply {
     let mut replies = replies.into_iter();
     let first = replies.next().unwrap_or(Reply::Int(0));
     replies.fold(first, |all, more| match (all, more) {
@@ -263,7 +263,7 @@ fn gathered(replies: Vec<Reply>) -> Reply {
                 && one.len() == other.len()
                 && !one.is_empty() =>
         {
-            Reply::Array(one.into_iter().zip(other).map(|(one, other)| gathered(vec![one, other])).collect())
+            Reply::Array(one.into_iter().zip(other).map(|(one, other)| merge_replies(vec![one, other])).collect())
         }
         (Reply::Array(one), Reply::Array(other)) => {
             let names = one.into_iter().chain(other).filter_map(|name| match name {
@@ -277,7 +277,7 @@ fn gathered(replies: Vec<Reply>) -> Reply {
 }
 
 /// Converts the merged reply to the form that the client expects.
-fn shown(order: &ToSubscribers, all: Reply) -> Reply {
+fn client_reply(order: &ToSubscribers, all: Reply) -> Reply {
     match (order, all) {
         (ToSubscribers::Count { channels, .. }, Reply::Array(counts)) => {
             Reply::Map(channels.iter().map(|channel| Reply::Bulk(channel.clone())).zip(counts).collect())
@@ -298,7 +298,7 @@ mod tests {
     fn publish(subscriptions: &Subscriptions, channel: &'static str, is_sharded: bool) -> (i64, usize) {
         let mut out = Vec::new();
         let publication = Publication { channel: name(channel), message: name("m"), is_sharded };
-        match subscriptions.carry_out(&ToSubscribers::Publish(publication), &mut Outbox::default(), &mut out)
+        match subscriptions.execute(&ToSubscribers::Publish(publication), &mut Outbox::default(), &mut out)
         {
             Reply::Int(receivers) => (receivers, out.len()),
             other => panic!("{other:?}"),
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_goes_to_its_channel_and_to_patterns_and_to_nobody_who_has_left() {
+    fn message_reaches_current_channel_and_pattern_subscribers() {
         let mut subscriptions = Subscriptions::default();
         let (one, two) = ((CoreId::FIRST, ConnectionId(1)), (CoreId::FIRST, ConnectionId(2)));
         subscriptions.set(one, Subscription::Channel(name("news")), true);
@@ -339,24 +339,24 @@ mod tests {
     }
 
     #[test]
-    fn answers_of_several_nodes_become_one() {
+    fn replies_of_several_nodes_are_merged() {
         let numbers =
             |numbers: &[i64]| Reply::Array(numbers.iter().map(|number| Reply::Int(*number)).collect());
         let names =
             |names: &[&'static str]| Reply::Array(names.iter().map(|name| Reply::bulk(*name)).collect());
-        assert_eq!(gathered(vec![Reply::Int(2), Reply::Int(3)]), Reply::Int(5));
-        assert_eq!(gathered(vec![numbers(&[1, 0]), numbers(&[2, 5])]), numbers(&[3, 5]));
-        assert_eq!(gathered(vec![names(&["a", "b"]), names(&["b", "c"])]), names(&["a", "b", "c"]));
-        assert_eq!(gathered(vec![names(&[]), names(&["c"])]), names(&["c"]));
+        assert_eq!(merge_replies(vec![Reply::Int(2), Reply::Int(3)]), Reply::Int(5));
+        assert_eq!(merge_replies(vec![numbers(&[1, 0]), numbers(&[2, 5])]), numbers(&[3, 5]));
+        assert_eq!(merge_replies(vec![names(&["a", "b"]), names(&["b", "c"])]), names(&["a", "b", "c"]));
+        assert_eq!(merge_replies(vec![names(&[]), names(&["c"])]), names(&["c"]));
     }
 
     #[test]
-    fn an_order_that_comes_twice_or_late_is_not_carried_out() {
+    fn duplicate_or_late_request_is_ignored() {
         let mut subscriptions = Subscriptions::default();
         let order = ToSubscribers::Patterns;
         let mut is_taken = |start, number| {
             subscriptions
-                .ordered(
+                .execute_remote(
                     NodeId(2),
                     Incarnation(start),
                     number,

@@ -73,7 +73,7 @@ fn one_wrong_clock_deletes_nothing_and_stops_nothing_while_it_is_off_and_afterwa
         is_right(&mut cluster, "in the end");
         let id = NodeId(wrong as u64 + 1);
         for (by, event) in &cluster.clock_events {
-            let Event::ClockJudged { node, is_own, .. } = event else { panic!("{event:?}") };
+            let Event::ClockChecked { node, is_own, .. } = event else { panic!("{event:?}") };
             assert_eq!((*node, *is_own), (id, *by == wrong));
         }
         assert!(cluster.clock_events.len() <= 8, "once each: {:?}", cluster.clock_events);

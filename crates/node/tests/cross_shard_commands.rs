@@ -137,7 +137,7 @@ fn copy_waits_for_the_dependencies_of_its_source() {
         cluster.cores[1]
             .as_ref()
             .expect("the node is running")
-            .where_key(b"b")
+            .locate_key(b"b")
             .local
             .is_some_and(|local| local.present)
     });
@@ -148,7 +148,7 @@ fn copy_waits_for_the_dependencies_of_its_source() {
             .cores
             .iter()
             .flatten()
-            .any(|core| core.where_key(b"c").local.is_some_and(|local| local.present))
+            .any(|core| core.locate_key(b"c").local.is_some_and(|local| local.present))
     };
     assert!(!is_there(&cluster), "its cause is not resolved");
     is_held.set(false);

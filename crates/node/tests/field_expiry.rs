@@ -34,7 +34,7 @@ fn a_field_expires_on_time_and_the_last_one_deletes_its_hash() {
     cluster.start(2);
     cluster.ready();
     let has_it = |cluster: &Cluster| {
-        cluster.cores[2].iter().any(|core| core.where_key(b"b").local.is_some_and(|local| local.present))
+        cluster.cores[2].iter().any(|core| core.locate_key(b"b").local.is_some_and(|local| local.present))
     };
     cluster.until("it is filled", has_it);
     cluster.until("it expires without being read", |cluster| !has_it(cluster));

@@ -85,7 +85,7 @@ fn rebuild_third_unheard_by_second(cluster: &mut Cluster) {
         if let Message::Consensus { group: SHARD, message, .. } = message
             && to == 1
         {
-            message.commit = message.commit.min(view.decided);
+            message.commit = message.commit.min(view.committed);
         }
     }));
     rebuild_third(cluster);

@@ -5,7 +5,7 @@
 //! cluster cannot produce those on demand.
 
 use bytes::Bytes;
-use node::consensus::{Birth, Pace, Replica, founding_point};
+use node::consensus::{InitialState, RaftTimeouts, Replica, bootstrap_point};
 use proto::ids::{GroupId, LogIndex, ReplicaId, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
 
@@ -33,14 +33,14 @@ pub(crate) fn message(kind: ConsensusKind, term: u64) -> ConsensusMessage {
 /// Replica 2 of five. It has received messages from the leader of term 2 for longer than an
 /// election timeout, the last one a moment ago.
 pub(crate) fn follower() -> Replica {
-    let mut replica = Replica::new(Birth {
+    let mut replica = Replica::new(InitialState {
         group: GroupId(1),
         replica: ReplicaId(2),
         seed: 1,
-        point: founding_point((1..=5).map(ReplicaId).collect()),
+        point: bootstrap_point((1..=5).map(ReplicaId).collect()),
         hard_state: Default::default(),
         entries: Vec::new(),
-        pace: Pace { election_timeout_ticks: TIMEOUT, heartbeat_ticks: 2 },
+        pace: RaftTimeouts { election_timeout_ticks: TIMEOUT, heartbeat_ticks: 2 },
     });
     for _ in 0..=TIMEOUT {
         replica.tick();

@@ -3,7 +3,7 @@
 //! The test drives bare replicas, because it must choose the moment at which one write completes.
 
 use bytes::Bytes;
-use node::consensus::{Birth, Pace, Reconfiguration, Replica, founding_point};
+use node::consensus::{InitialState, RaftTimeouts, Reconfiguration, Replica, bootstrap_point};
 use proto::ids::{GroupId, ReplicaId};
 use proto::peer::{ConsensusMessage, EntryKind};
 use std::collections::BTreeMap;
@@ -19,14 +19,14 @@ impl Group {
     fn new() -> Group {
         let voters = [1, 2, 3].map(ReplicaId);
         let start = |replica| {
-            Replica::new(Birth {
+            Replica::new(InitialState {
                 group: GroupId(1),
                 replica,
                 seed: 42,
-                point: founding_point(voters.to_vec()),
+                point: bootstrap_point(voters.to_vec()),
                 hard_state: HardState::default(),
                 entries: Vec::new(),
-                pace: Pace { election_timeout_ticks: 12, heartbeat_ticks: 2 },
+                pace: RaftTimeouts { election_timeout_ticks: 12, heartbeat_ticks: 2 },
             })
         };
         Group { replicas: voters.map(|id| (id, start(id))).into(), messages: Vec::new() }

@@ -3,15 +3,15 @@
 
 use crate::cluster::Cluster;
 use metadata::state::Change;
-use node::core::inspect::info_stats::Figures;
+use node::core::inspect::info_stats::InfoStats;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use proto::ids::NodeId;
 use proto::outcome::Lookups;
 use proto::reply::Reply;
 
-fn figures(cluster: &Cluster, at: usize) -> Figures {
-    WholeNode(vec![cluster.cores[at].as_ref().expect("the node is running")]).figures(cluster.now)
+fn figures(cluster: &Cluster, at: usize) -> InfoStats {
+    WholeNode(vec![cluster.cores[at].as_ref().expect("the node is running")]).info_stats(cluster.now)
 }
 
 #[test]

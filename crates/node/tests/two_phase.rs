@@ -4,7 +4,7 @@ use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use node::core::Core;
-use node::group::point_in_time::Cut;
+use node::group::point_in_time::PointInTimeSnapshot;
 use node::io::Input;
 use node::state_machine::StateMachine;
 use proto::command::{Command, Request};
@@ -308,7 +308,7 @@ fn a_session_that_has_seen_one_part_sees_them_all() {
 fn kept(core: &Core, key: &str, at: Timestamp) -> i64 {
     let map = &core.metadata().map;
     let place = map.placement(map.shard_of(slot_of(key.as_bytes()))).expect("there is one");
-    let Some(Cut::Kept(kept)) = core.cut_of(place.shard, at) else { panic!("{key} is not kept") };
+    let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(place.shard, at) else { panic!("{key} is not kept") };
     let mut machine = StateMachine::shard(place.first_slot, place.last_slot.0 - place.first_slot.0 + 1);
     assert!(machine.restore(kept.content.slots.iter().cloned().collect(), &kept.content.tables));
     let item = machine.as_shard().and_then(|shard| shard.state.get(key.as_bytes()));
@@ -327,14 +327,14 @@ fn a_backup_holds_whole_transactions() {
         let at = cluster.cores[0]
             .as_ref()
             .expect("the node is running")
-            .time_for_cut(Duration::from_millis(20 + delay));
-        (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
+            .next_point_in_time(Duration::from_millis(20 + delay));
+        (0..3).for_each(|node| cluster.inputs.push_back((node, Input::KeepPointInTime { at })));
         for client in 0..30 {
             cluster.send_by(client % 3, ConnectionId(client as u64 + 1), transaction(vec![], &ADD));
             cluster.pass(3);
         }
         let all =
-            |core: &Core| (0..4).all(|shard| matches!(core.cut_of(ShardId(shard), at), Some(Cut::Kept(_))));
+            |core: &Core| (0..4).all(|shard| matches!(core.point_in_time_of(ShardId(shard), at), Some(PointInTimeSnapshot::Kept(_))));
         cluster.until("all is kept", |cluster| cluster.cores.iter().flatten().all(all));
         for core in cluster.cores.iter().flatten() {
             let values = KEYS.map(|key| kept(core, key, at));

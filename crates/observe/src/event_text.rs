@@ -38,7 +38,7 @@ pub fn describe(event: &Event) -> (Level, String) {
         Event::ReplicaGone { group } => {
             (Level::INFO, format!("removed the replica of {}: it moved to other nodes", name(*group)))
         }
-        Event::GroupRefounded { group, index, uncertain } => (
+        Event::GroupForceRecovered { group, index, uncertain } => (
             Level::WARN,
             format!(
                 "forced recovery of {} from this node's replica at index {index}: later entries are lost, and {uncertain} of the recovered entries may never have been acknowledged",
@@ -53,25 +53,25 @@ pub fn describe(event: &Event) -> (Level, String) {
             (Level::WARN, format!("the direct link to node {node} is down; relaying through node {via}"))
         }
         Event::Relayed { bytes } => (Level::TRACE, format!("relayed a frame of {bytes} bytes")),
-        Event::PeerRefused { node, why } => (Level::WARN, format!("rejected a message from node {node}: {why}")),
-        Event::ClockJudged { is_own: true, is_wrong: true, ahead_ms, .. } => (
+        Event::PeerRejected { node, why } => (Level::WARN, format!("rejected a message from node {node}: {why}")),
+        Event::ClockChecked { is_own: true, is_wrong: true, ahead_ms, .. } => (
             Level::WARN,
             format!(
                 "this machine's clock is {} the majority's: this node uses the majority's time and leads no shard until its clock is correct; synchronize it (NTP)",
                 apart(*ahead_ms)
             ),
         ),
-        Event::ClockJudged { is_own: true, is_wrong: false, .. } => {
+        Event::ClockChecked { is_own: true, is_wrong: false, .. } => {
             (Level::INFO, "this machine's clock is correct again".to_owned())
         }
-        Event::ClockJudged { node, is_wrong: true, ahead_ms, .. } => (
+        Event::ClockChecked { node, is_wrong: true, ahead_ms, .. } => (
             Level::WARN,
             format!(
                 "the clock of node {node} is {} the majority's: node {node} leads no shard until its clock is correct; synchronize it (NTP)",
                 apart(*ahead_ms)
             ),
         ),
-        Event::ClockJudged { node, is_wrong: false, .. } => {
+        Event::ClockChecked { node, is_wrong: false, .. } => {
             (Level::INFO, format!("the clock of node {node} is correct again"))
         }
         Event::ClocksDisputed { disputed: true } => (
@@ -122,7 +122,7 @@ pub fn describe(event: &Event) -> (Level, String) {
             Level::INFO,
             format!("adding the empty replica of {} on node {node} to its group", name(*group)),
         ),
-        Event::ReplicaReborn { group, index, fetched_slots, kept_slots } => (
+        Event::ReplicaRebuilt { group, index, fetched_slots, kept_slots } => (
             Level::INFO,
             format!(
                 "rebuilt {} at index {index}: {fetched_slots} slots fetched, {kept_slots} reused",
@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn a_wrong_clock_message_names_its_node() {
         let message = |is_own, ahead_ms| {
-            describe(&Event::ClockJudged { node: NodeId(3), is_own, is_wrong: true, ahead_ms }).1
+            describe(&Event::ClockChecked { node: NodeId(3), is_own, is_wrong: true, ahead_ms }).1
         };
         assert!(
             message(false, 3_600_000).starts_with("the clock of node 3 is 3600.0 s ahead of the majority's")

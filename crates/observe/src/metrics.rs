@@ -284,13 +284,13 @@ impl Metrics {
                 self.relayed_frames.inc();
                 self.relayed_bytes.inc_by(*bytes);
             }
-            Event::PeerRefused { .. } => drop(self.refused_peer_messages.inc()),
-            Event::ClockJudged { node, is_wrong, .. } => {
+            Event::PeerRejected { .. } => drop(self.refused_peer_messages.inc()),
+            Event::ClockChecked { node, is_wrong, .. } => {
                 self.clock_wrong.get_or_create(&NodeLabels { node: node.0 }).set(i64::from(*is_wrong));
             }
             Event::SnapshotWritten { .. } => drop(self.snapshots_written.inc()),
             Event::SnapshotInstalled { .. } => drop(self.snapshots_installed.inc()),
-            Event::ReplicaReborn { .. } => drop(self.snapshots_installed.inc()),
+            Event::ReplicaRebuilt { .. } => drop(self.snapshots_installed.inc()),
             Event::SnapshotOffered { .. }
             | Event::RebuildBegun { .. }
             | Event::RebuildWanted { .. }
@@ -298,7 +298,7 @@ impl Metrics {
             | Event::ReplicaWanted { .. }
             | Event::ReplicaGone { .. }
             | Event::MovePlanned { .. }
-            | Event::GroupRefounded { .. }
+            | Event::GroupForceRecovered { .. }
             | Event::MemoryLimit { .. }
             | Event::Rerouted { .. }
             | Event::ClocksDisputed { .. }

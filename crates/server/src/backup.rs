@@ -344,7 +344,7 @@ pub fn restore(
     let restored = restore::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
     drop(disk);
     restored.map_err(|error| match error {
-        RestoreError::Folder(why) => {
+        RestoreError::DataDir(why) => {
             ServerError::new(format!("cannot restore into {}: {why}", data.display()))
         }
         RestoreError::State(error) => error,

@@ -12,20 +12,20 @@ use proto::ids::LogIndex;
 
 impl Replica {
     /// Drops the applied entries that every replica has.
-    pub(super) fn drop_what_all_have(&mut self) {
+    pub(super) fn compact_replicated(&mut self) {
         let Some(raft) = self.raft.as_ref().filter(|raft| raft.store().bytes() > 0) else { return };
         if self.last_view.leads {
             let matched = raft.raft.prs().iter().map(|(_, progress)| LogIndex(progress.matched));
-            self.all_have = matched.fold(self.last_view.decided, LogIndex::min);
+            self.replicated_everywhere = matched.fold(self.last_view.committed, LogIndex::min);
         }
-        self.compact(self.all_have.min(self.last_view.applied));
+        self.compact(self.replicated_everywhere.min(self.last_view.applied));
     }
 
     /// The payloads in memory that are committed and not yet applied.
     pub fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
-        let View { decided, applied, .. } = self.last_view;
-        let raft = self.raft.as_ref().filter(|_| decided > applied);
-        raft.into_iter().flat_map(move |raft| raft.store().unapplied(decided))
+        let View { committed, applied, .. } = self.last_view;
+        let raft = self.raft.as_ref().filter(|_| committed > applied);
+        raft.into_iter().flat_map(move |raft| raft.store().unapplied(committed))
     }
 
     /// The lowest log index that an active follower still needs from memory. `None` if this replica

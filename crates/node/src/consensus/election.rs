@@ -12,7 +12,7 @@
 //!
 //! `group::leadership` chooses the preferred replica.
 
-use super::{Pace, Replica};
+use super::{RaftTimeouts, Replica};
 use crate::marks::{Mark, reached};
 use proto::ids::{GroupId, NodeId, ReplicaId, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
@@ -57,16 +57,16 @@ impl Replica {
 
     /// Ticks the library, with our own timeout (rule 4).
     pub(super) fn tick_election(&mut self) {
-        self.deaf_ticks = self.deaf_ticks.saturating_sub(1);
-        let birth = &self.birth;
+        self.vote_hold_ticks = self.vote_hold_ticks.saturating_sub(1);
+        let initial = &self.initial;
         let timeout_ticks = election_timeout_ticks(
-            birth.seed,
-            birth.group,
-            birth.replica,
+            initial.seed,
+            initial.group,
+            initial.replica,
             self.last_view.term,
             self.attempts,
             self.preferred,
-            birth.pace,
+            initial.pace,
         );
         let ticked = self.guard(|raft| {
             raft.raft.set_randomized_election_timeout(timeout_ticks);
@@ -82,7 +82,7 @@ impl Replica {
             reached(Mark::ElectionBegun);
             self.attempts += 1;
         } else if has_just_asked && self.is_first_election() {
-            self.stand();
+            self.campaign();
         }
         if self.last_view.leader.0 != 0 {
             self.attempts = 0;
@@ -95,20 +95,20 @@ impl Replica {
             return None;
         }
         let raft = &self.raft.as_ref()?.raft;
-        let stands = raft.state == StateRole::PreCandidate;
+        let is_campaigning = raft.state == StateRole::PreCandidate;
         let is_free = raft.state == StateRole::Follower && raft.election_elapsed >= raft.election_timeout();
-        if !(stands || is_free) || !raft.promotable() || message.term.0 != raft.term + 1 {
+        if !(is_campaigning || is_free) || !raft.promotable() || message.term.0 != raft.term + 1 {
             return None;
         }
         match (self.last_term(), self.last_view.last).cmp(&(message.log_term, message.index)) {
             Ordering::Greater => Some(Contest::NewerLog),
-            Ordering::Equal if stands && self.id() < from => Some(Contest::Tie),
+            Ordering::Equal if is_campaigning && self.id() < from => Some(Contest::Tie),
             _ => None,
         }
     }
 
     /// Requests pre-votes from all voters. The election timeout keeps running.
-    pub(super) fn stand(&mut self) {
+    pub(super) fn campaign(&mut self) {
         self.guard(|raft| raft.campaign().is_ok());
     }
 
@@ -127,7 +127,7 @@ fn election_timeout_ticks(
     term: Term,
     attempt: u64,
     preferred: bool,
-    pace: Pace,
+    pace: RaftTimeouts,
 ) -> usize {
     let mut bytes = [0; 36];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());

@@ -33,12 +33,12 @@ use storage::log::HardState;
 use tail::Tail;
 
 pub use admit::Inadmissible;
-pub use forced_recovery::alone;
+pub use forced_recovery::sole_voter_changes;
 pub use view::View;
 
 /// The timeouts of a replica, in ticks of the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub struct RaftTimeouts {
     /// A replica campaigns after this many ticks without a message from a leader. The actual
     /// timeout is randomized between one and two times this.
     pub election_timeout_ticks: usize,
@@ -48,7 +48,7 @@ pub struct Pace {
 
 /// The state from which a replica starts.
 #[derive(Clone, Debug)]
-pub struct Birth {
+pub struct InitialState {
     /// The group. Election timeouts depend on it.
     pub group: GroupId,
     /// This replica.
@@ -62,7 +62,7 @@ pub struct Birth {
     /// The durable entries above the point.
     pub entries: Vec<ConsensusEntry>,
     /// Its timeouts.
-    pub pace: Pace,
+    pub pace: RaftTimeouts,
 }
 
 /// The work that one round of the library asks for, in our own types. The group sends the messages
@@ -103,16 +103,16 @@ impl Work {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reconfiguration {
     /// Makes this replica a learner.
-    Follow(ReplicaId),
+    AddLearner(ReplicaId),
     /// Makes this replica a voter.
-    Vote(ReplicaId),
+    AddVoter(ReplicaId),
     /// Removes this replica.
     Remove(ReplicaId),
 }
 
 /// The library's state of one replica, and the state that the library does not track.
 pub struct Replica {
-    birth: Birth,
+    initial: InitialState,
     raft: Option<RawNode<Tail>>,
     /// Elections that this replica has started since it last had a leader. This keeps two replicas
     /// from drawing the same timeout forever.
@@ -121,7 +121,7 @@ pub struct Replica {
     /// (rule 8). A leader's lease may depend on that. The library withholds votes only while it has
     /// a leader. It has none after a restart, and it forgets its leader when a late response with a
     /// higher term arrives for an election that is over.
-    deaf_ticks: usize,
+    vote_hold_ticks: usize,
     /// Whether this replica is the group's preferred leader. If so, it draws short timeouts.
     preferred: bool,
     frozen: Option<raft::Ready>,
@@ -129,29 +129,29 @@ pub struct Replica {
     poisoned: Option<String>,
     /// Whether this leader has a newer commit index than its followers, and no message in flight
     /// carries it.
-    untold: bool,
+    commit_unsent: bool,
     /// Every replica has the committed entries up to here (`compaction`).
-    all_have: LogIndex,
+    replicated_everywhere: LogIndex,
     last_view: View,
 }
 
 impl Replica {
     /// Starts a replica from its durable state (rule 2: `commit = max(stored, applied)`, not above
     /// the last index).
-    pub fn new(mut birth: Birth) -> Replica {
-        let tail = Tail::new(&mut birth);
-        let applied = birth.point.index.0;
+    pub fn new(mut initial: InitialState) -> Replica {
+        let tail = Tail::new(&mut initial);
+        let applied = initial.point.index.0;
         let mut replica = Replica {
-            deaf_ticks: birth.pace.election_timeout_ticks,
-            birth,
+            vote_hold_ticks: initial.pace.election_timeout_ticks,
+            initial,
             raft: None,
             attempts: 0,
             preferred: false,
             frozen: None,
             transferring: None,
             poisoned: None,
-            untold: false,
-            all_have: LogIndex(0),
+            commit_unsent: false,
+            replicated_everywhere: LogIndex(0),
             last_view: View::default(),
         };
         replica.start(tail, applied);
@@ -160,9 +160,9 @@ impl Replica {
 
     fn start(&mut self, tail: Tail, applied: u64) {
         let config = Config {
-            id: self.birth.replica.0,
-            election_tick: self.birth.pace.election_timeout_ticks,
-            heartbeat_tick: self.birth.pace.heartbeat_ticks,
+            id: self.initial.replica.0,
+            election_tick: self.initial.pace.election_timeout_ticks,
+            heartbeat_tick: self.initial.pace.heartbeat_ticks,
             applied,
             max_size_per_msg: 1024 * 1024,
             max_inflight_msgs: 256,
@@ -186,7 +186,7 @@ impl Replica {
 
     /// This replica's ID.
     pub fn id(&self) -> ReplicaId {
-        self.birth.replica
+        self.initial.replica
     }
 
     /// The state of this replica. Cheap.
@@ -236,7 +236,7 @@ impl Replica {
         if self.frozen() {
             return;
         }
-        self.drop_what_all_have();
+        self.compact_replicated();
         self.tick_election();
         self.transferring = self
             .transferring
@@ -250,16 +250,16 @@ impl Replica {
             return Ok(());
         };
         admit::check(raft, from, &message)?;
-        if self.deaf_ticks > 0 && admit::asks_unforced_vote(&message) {
+        if self.vote_hold_ticks > 0 && admit::asks_unforced_vote(&message) {
             reached(Mark::VoteAskedOfTheNewlyStarted);
             return Ok(());
         }
         if message.kind == ConsensusKind::Heartbeat {
-            self.all_have = message.index;
+            self.replicated_everywhere = message.index;
         }
         let contest = self.contest(from, &message);
         if contest == Some(Contest::Tie) {
-            self.stand();
+            self.campaign();
             return Ok(());
         }
         let is_forced = admit::forces_vote(&message);
@@ -273,7 +273,7 @@ impl Replica {
         let is_lost = |raft: &RawNode<Tail>| {
             raft.raft.state == StateRole::Follower && raft.raft.leader_id == INVALID_ID
         };
-        let message = translate::message_in(from, self.birth.replica, message);
+        let message = translate::message_in(from, self.initial.replica, message);
         let forgotten = self.guard(|raft| {
             let before = promised(raft);
             // The library rejects stale messages. They count as lost.
@@ -282,11 +282,11 @@ impl Replica {
         });
         if let Some(ticks) = forgotten.flatten() {
             reached(Mark::LeaderForgotten);
-            self.deaf_ticks = self.deaf_ticks.max(ticks);
+            self.vote_hold_ticks = self.vote_hold_ticks.max(ticks);
         }
         // The library rejects the request first, because the rejection carries the commit index.
         if contest == Some(Contest::NewerLog) {
-            self.stand();
+            self.campaign();
         }
         Ok(())
     }
@@ -298,7 +298,7 @@ impl Replica {
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgSnapshot);
         message.from = from.0;
-        message.to = self.birth.replica.0;
+        message.to = self.initial.replica.0;
         message.term = term.0;
         message.set_snapshot(translate::snapshot_out(point));
         if self.frozen.is_none() {
@@ -316,26 +316,26 @@ impl Replica {
         }
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.birth.replica.0;
+        message.from = self.initial.replica.0;
         message.set_entries(entries.into_iter().map(translate::proposal).collect::<Vec<_>>().into());
         let proposed = self.guard(|raft| raft.step(message).is_ok()).unwrap_or(false);
-        self.untold &= !proposed; // the appends carry the commit index
+        self.commit_unsent &= !proposed; // the appends carry the commit index
         proposed
     }
 
     /// Whether the followers lack the newest commit index.
-    pub fn untold(&self) -> bool {
-        self.untold && self.last_view.leads
+    pub fn commit_unsent(&self) -> bool {
+        self.commit_unsent && self.last_view.leads
     }
 
     /// Sends the commit index to the followers. The core calls this when no proposal is in flight
     /// that would carry it.
-    pub fn tell_decided(&mut self) {
-        if self.untold() && self.frozen.is_none() {
+    pub fn broadcast_commit(&mut self) {
+        if self.commit_unsent() && self.frozen.is_none() {
             reached(Mark::DecisionToldByItself);
             self.guard(|raft| raft.raft.bcast_append());
         }
-        self.untold = false;
+        self.commit_unsent = false;
     }
 
     /// Proposes a membership change. Without steps, it leaves a joint configuration.
@@ -365,7 +365,7 @@ impl Replica {
 
     /// Whether a majority knows that the entry with this index is committed. `false` if this
     /// replica does not lead.
-    pub fn is_widely_known(&self, index: LogIndex) -> bool {
+    pub fn is_commit_known_to_quorum(&self, index: LogIndex) -> bool {
         let Some(raft) = self.raft.as_ref().filter(|_| self.last_view.leads) else { return false };
         let knows = |(id, progress): (&u64, &raft::Progress)| {
             let is_here = *id == raft.raft.id && raft.raft.raft_log.committed >= index.0;
@@ -475,7 +475,7 @@ impl Replica {
         for (_, message) in
             work.now.iter_mut().filter(|(_, message)| message.kind == ConsensusKind::Heartbeat)
         {
-            message.index = self.all_have;
+            message.index = self.replicated_everywhere;
         }
         if let Some((ready, entries)) = restore {
             // A restored log begins above the snapshot. Entries of the same `Ready` follow it.
@@ -552,7 +552,7 @@ impl Replica {
         self.frozen = None;
         self.transferring = None;
         self.poisoned = None;
-        self.deaf_ticks = self.birth.pace.election_timeout_ticks;
+        self.vote_hold_ticks = self.initial.pace.election_timeout_ticks;
         self.start(tail, applied.0);
     }
 
@@ -584,13 +584,13 @@ impl Replica {
         let Some(raft) = &self.raft else { return };
         let inner = &raft.raft;
         let leads = inner.state == StateRole::Leader;
-        self.untold |= leads && inner.raft_log.committed > self.last_view.decided.0;
+        self.commit_unsent |= leads && inner.raft_log.committed > self.last_view.committed.0;
         self.last_view = View::of(inner);
     }
 }
 
 /// The state of a new group, identical on every initial member: index 1, term 1, no entries.
-pub fn founding_point(voters: Vec<ReplicaId>) -> SnapshotPoint {
+pub fn bootstrap_point(voters: Vec<ReplicaId>) -> SnapshotPoint {
     SnapshotPoint {
         index: LogIndex(1),
         term: Term(1),

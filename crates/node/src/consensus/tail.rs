@@ -6,7 +6,7 @@
 //! snapshot, it gets only the metadata of the applied state. `group::snapshot_transfer` sends the
 //! content.
 
-use super::{Birth, translate};
+use super::{InitialState, translate};
 use proto::ids::{LogIndex, Term};
 use proto::peer::{Configuration, SnapshotPoint};
 use raft::eraftpb::{Entry, HardState as RaftHardState, Snapshot};
@@ -39,17 +39,17 @@ fn weight(entry: &Entry) -> usize {
 
 impl Tail {
     /// Moves the entries out of `initial`, which the replica keeps for its lifetime.
-    pub(super) fn new(birth: &mut Birth) -> Tail {
+    pub(super) fn new(initial: &mut InitialState) -> Tail {
         let mut tail = Tail {
             hard_state: RaftHardState::default(),
-            compacted: (birth.point.index.0, birth.point.term.0),
+            compacted: (initial.point.index.0, initial.point.term.0),
             entries: VecDeque::new(),
             bytes: 0,
-            applied: birth.point.clone(),
+            applied: initial.point.clone(),
             snapshots_allowed: true,
         };
-        tail.append(std::mem::take(&mut birth.entries).into_iter().map(translate::entry_out).collect());
-        tail.set_durable_hard_state(birth.hard_state);
+        tail.append(std::mem::take(&mut initial.entries).into_iter().map(translate::entry_out).collect());
+        tail.set_durable_hard_state(initial.hard_state);
         tail
     }
 

@@ -202,8 +202,8 @@ pub(super) fn reconfiguration(steps: &[Reconfiguration], is_joint: bool) -> Conf
     }
     let single = |step: &Reconfiguration| {
         let (kind, replica) = match step {
-            Reconfiguration::Follow(replica) => (ConfChangeType::AddLearnerNode, replica),
-            Reconfiguration::Vote(replica) => (ConfChangeType::AddNode, replica),
+            Reconfiguration::AddLearner(replica) => (ConfChangeType::AddLearnerNode, replica),
+            Reconfiguration::AddVoter(replica) => (ConfChangeType::AddNode, replica),
             Reconfiguration::Remove(replica) => (ConfChangeType::RemoveNode, replica),
         };
         let mut single = ConfChangeSingle::default();

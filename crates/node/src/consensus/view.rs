@@ -18,7 +18,7 @@ pub struct View {
     /// The leader known to this replica; 0 if there is none.
     pub leader: ReplicaId,
     /// The commit index known to this replica.
-    pub decided: LogIndex,
+    pub committed: LogIndex,
     /// The last applied entry.
     pub applied: LogIndex,
     /// The last entry of the log, durable or not.
@@ -37,7 +37,7 @@ impl View {
             leads,
             serves: leads && raft.apply_to_current_term() && raft.lead_transferee.is_none(),
             leader: ReplicaId(if is_forgotten { INVALID_ID } else { raft.leader_id }),
-            decided: LogIndex(raft.raft_log.committed),
+            committed: LogIndex(raft.raft_log.committed),
             applied: LogIndex(raft.raft_log.applied),
             last: LogIndex(raft.raft_log.last_index()),
         }
@@ -46,26 +46,26 @@ impl View {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Birth, Pace, Replica};
+    use super::super::{InitialState, RaftTimeouts, Replica};
     use bytes::Bytes;
     use proto::ids::{GroupId, LogIndex, ReplicaId, Term};
     use proto::peer::{Configuration, ConsensusKind, ConsensusMessage, SnapshotPoint};
     use storage::log::HardState;
 
     #[test]
-    fn a_replica_without_a_vote_forgets_a_leader_that_is_silent() {
+    fn learner_forgets_a_silent_leader() {
         let (leader, learner) = (ReplicaId(1), ReplicaId(2));
         let configuration =
             Configuration { voters: vec![leader], learners: vec![learner], ..Configuration::default() };
         let point = SnapshotPoint { index: LogIndex(1), term: Term(1), configuration };
-        let mut replica = Replica::new(Birth {
+        let mut replica = Replica::new(InitialState {
             group: GroupId(1),
             replica: learner,
             seed: 1,
             point,
             hard_state: HardState::default(),
             entries: Vec::new(),
-            pace: Pace { election_timeout_ticks: 10, heartbeat_ticks: 2 },
+            pace: RaftTimeouts { election_timeout_ticks: 10, heartbeat_ticks: 2 },
         });
         let beat = ConsensusMessage {
             kind: ConsensusKind::Heartbeat,

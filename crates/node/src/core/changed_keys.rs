@@ -3,8 +3,8 @@
 
 use crate::core::Core;
 use crate::io::{Input, Output};
-use crate::resources::changed_keys::anything;
-use crate::siblings::messages::Letter;
+use crate::resources::changed_keys::all_keys_changed;
+use crate::siblings::messages::WorkerMessage;
 use proto::changed_keys::{Change, ChangedKeysStep};
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
@@ -16,9 +16,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How often this node asks for the changes of a shard that it does not replicate.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A replica drops its change history after this long without a request for it.
-const REMEMBERED_FOR: Duration = Duration::from_secs(5);
+const HISTORY_TTL: Duration = Duration::from_secs(5);
 
 impl Core {
     /// Starts or stops reporting changed keys to the clients of a worker.
@@ -32,7 +32,7 @@ impl Core {
             let here = self.groups.iter().map(|(id, group)| (*id, group.machine.last()));
             let times = here.chain(changed.elsewhere.iter().map(|(id, known)| (*id, known.up_to)));
             if core != self.layout.me {
-                self.outbox.post(core, Letter::FollowedSince(times.collect()));
+                self.outbox.post(core, WorkerMessage::FollowedSince(times.collect()));
             }
         } else if changed.followers.remove(&core) && changed.followers.is_empty() {
             changed.elsewhere.clear();
@@ -47,7 +47,7 @@ impl Core {
 
     /// Handles changes reported by a sibling.
     pub(super) fn changed_at_sibling(&mut self, news: Vec<(GroupId, Change)>) {
-        self.hand_changes_out(&news);
+        self.emit_changes(&news);
         for (id, change) in news {
             let (since, newest) = self.changed.at_siblings.entry(id).or_default();
             newest.push_back(change);
@@ -59,7 +59,7 @@ impl Core {
         }
     }
 
-    fn hand_changes_out(&mut self, news: &[(GroupId, Change)]) {
+    fn emit_changes(&mut self, news: &[(GroupId, Change)]) {
         self.out.push(Output::Changed { changes: news.iter().map(|(_, change)| change.clone()).collect() });
     }
 
@@ -105,37 +105,37 @@ impl Core {
     pub(super) fn state_replaced(&mut self, id: GroupId) {
         let last = self.groups.get(&id).map(|group| group.machine.last());
         if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
-            self.changed.note(id, anything(at));
+            self.changed.note(id, all_keys_changed(at));
             self.changed.complete(id, at);
         }
     }
 
     /// Reports the new changes.
-    pub(super) fn tell_changes(&mut self) {
-        if self.changed.news_up_to.is_empty() {
+    pub(super) fn report_changes(&mut self) {
+        if self.changed.pending_up_to.is_empty() {
             return;
         }
-        let news = std::mem::take(&mut self.changed.news);
-        let times = std::mem::take(&mut self.changed.news_up_to);
+        let news = std::mem::take(&mut self.changed.pending);
+        let times = std::mem::take(&mut self.changed.pending_up_to);
         for core in self.changed.followers.clone() {
             let is_here = core == self.layout.me;
             match is_here {
                 _ if news.is_empty() => {}
-                true => self.hand_changes_out(&news),
-                false => self.outbox.post(core, Letter::Changed(news.clone())),
+                true => self.emit_changes(&news),
+                false => self.outbox.post(core, WorkerMessage::Changed(news.clone())),
             }
             match is_here {
                 true => self.changed.reported(times.clone()),
-                false => self.outbox.post(core, Letter::ChangedUpTo(times.clone())),
+                false => self.outbox.post(core, WorkerMessage::ChangedUpTo(times.clone())),
             }
         }
     }
 
     /// Polls remote shards for changes, and asks leaders to remove expired keys. Called once per
     /// tick.
-    pub(super) fn look_at_changes(&mut self) {
+    pub(super) fn poll_changes(&mut self) {
         let now = self.now.mono;
-        self.changed.remembered.retain(|_, remembered| now - remembered.asked < REMEMBERED_FOR);
+        self.changed.remembered.retain(|_, remembered| now - remembered.asked < HISTORY_TTL);
         if !self.changed.is_followed() && self.changed.remembered.is_empty() {
             return;
         }
@@ -156,7 +156,7 @@ impl Core {
         let shards = self.routing.map().shards.iter().map(|placement| placement.shard.group());
         for id in shards.filter(|id| self.layout.has(*id) && !self.groups.contains_key(id)) {
             let known = self.changed.elsewhere.entry(id).or_default();
-            if now - known.asked < ASK_AGAIN && known.up_to >= known.awaited {
+            if now - known.asked < RETRY_INTERVAL && known.up_to >= known.awaited {
                 continue;
             }
             known.asked = now;
@@ -182,7 +182,7 @@ impl Core {
                 let Some(shard) = self.groups.get(&id).and_then(|group| group.machine.as_shard()) else {
                     return;
                 };
-                let step = self.changed.told(id, after, shard.state.last(), self.now.mono);
+                let step = self.changed.changes_after(id, after, shard.state.last(), self.now.mono);
                 self.outbox.send(from, Message::ChangedKeys { group: id, step });
             }
             ChangedKeysStep::Reply { after, up_to, changes } => {
@@ -192,7 +192,7 @@ impl Core {
                     let up_to = known.up_to.max(up_to);
                     known.up_to = up_to;
                     self.changed.complete(id, up_to);
-                    self.changed.news.extend(changes.into_iter().map(|change| (id, change)));
+                    self.changed.pending.extend(changes.into_iter().map(|change| (id, change)));
                 }
             }
         }

@@ -9,7 +9,7 @@ use crate::core::Core;
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
 use crate::group::state_digests::{DigestContext, Digests};
 use crate::group::{Group, GroupContext};
-use crate::resources::disk_health::{DiskContext, DiskHealth, growth_refusal};
+use crate::resources::disk_health::{DiskContext, DiskHealth, growth_rejection};
 use crate::tentative::{Groups, Tentative, TentativeContext};
 use proto::ids::GroupId;
 
@@ -38,7 +38,7 @@ impl Core {
             scripts: &mut self.scripts,
             protocol: self.routing.protocol(),
             tentative: &self.tentative,
-            told: self.told,
+            key_events: self.key_events,
             changed: &mut self.changed,
             planted: self.config.planted,
             stepped_at: self.stepped_at,
@@ -74,7 +74,7 @@ impl Core {
             time: &self.time,
             clock: &mut self.clock,
             takes_entries: !self.disk_health.is_out(),
-            refusal: growth_refusal(self.memory.is_full(), &self.disk_health),
+            refusal: growth_rejection(self.memory.is_full(), &self.disk_health),
             log: &mut self.log,
             outbox: &mut self.outbox,
             events: &mut self.events,
@@ -99,7 +99,7 @@ impl Core {
     ) -> R {
         let mut ctx = RebuildContext {
             now: self.now.mono,
-            folder: self.folder.number,
+            data_dir: self.data_dir.number,
             routing: &self.routing,
             tentative: &self.tentative,
             planted: self.config.planted,
@@ -134,7 +134,7 @@ impl Core {
         let mut ctx = DiskContext {
             now: self.now.mono,
             config: &self.config,
-            log: self.log.keeper(),
+            log: self.log.owned_mut(),
             events: &mut self.events,
         };
         body(&mut self.disk_health, &mut ctx)

@@ -14,7 +14,7 @@ use crate::group::reading::SMALL_EFFORT;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use crate::siblings::direct_read::{DirectRead, Found};
+use crate::siblings::direct_read::{DirectRead, DirectReadResult};
 use crate::state_machine::query;
 use crate::state_machine::types::effort::effort;
 use proto::command::{Command, InSession, Request};
@@ -27,7 +27,7 @@ impl Core {
     /// Handles a client's request.
     pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
         if self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
-            self.take_long_way(connection, request, body);
+            self.take_slow_path(connection, request, body);
         } else {
             self.arrived.push((connection, request, body));
         }
@@ -35,16 +35,16 @@ impl Core {
 
     /// Passes the queued requests to the coordinator, before another input about a connection is
     /// handled.
-    pub(super) fn pass_on_arrived(&mut self) {
+    pub(super) fn forward_queued_requests(&mut self) {
         for (connection, request, body) in std::mem::take(&mut self.arrived) {
-            self.take_long_way(connection, request, body);
+            self.take_slow_path(connection, request, body);
         }
     }
 
     /// At the start of a flush, serves the queued requests that qualify for the fast path and
     /// passes the rest to the coordinator.
-    pub(super) fn answer_arrived(&mut self) {
-        self.prefetch_arrived();
+    pub(super) fn serve_queued_requests(&mut self) {
+        self.prefetch_queued();
         let mut arrived = std::mem::take(&mut self.arrived);
         self.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
@@ -54,7 +54,7 @@ impl Core {
                 }
                 direct => match direct.and_then(|(direct, read)| self.read_directly(direct, read)) {
                     Some(found) => self.answer_directly(connection, request, body.wants_token, found),
-                    None => self.take_long_way(connection, request, body),
+                    None => self.take_slow_path(connection, request, body),
                 },
             }
         }
@@ -93,7 +93,7 @@ impl Core {
         &self,
         DirectRead { group: id, level, session }: DirectRead,
         read: &Read,
-    ) -> Option<Found> {
+    ) -> Option<DirectReadResult> {
         let group = self.groups.get(&id)?;
         let shard = group.machine.as_shard()?;
         let is_stale = self.config.planted.is(Planted::LeaseByAnEarlierClock);
@@ -121,7 +121,7 @@ impl Core {
         let age_ms =
             if level == Level::Linearizable { 0 } else { self.now.wall_ms.saturating_sub(safe.wall_ms()) };
         let certificate = Certificate { version: answered.version, as_of, served_by: self.me };
-        Some(Found { reply: answered.reply, certificate, level, session, age_ms, lookups: answered.lookups })
+        Some(DirectReadResult { reply: answered.reply, certificate, level, session, age_ms, lookups: answered.lookups })
     }
 
     pub(super) fn answer_directly(
@@ -129,9 +129,9 @@ impl Core {
         connection: ConnectionId,
         request: RequestId,
         wants_token: bool,
-        found: Found,
+        found: DirectReadResult,
     ) {
-        let Found { reply, certificate, level, session, age_ms, lookups } = found;
+        let DirectReadResult { reply, certificate, level, session, age_ms, lookups } = found;
         let token = self.coordinator.record_direct_read(connection, session, lookups, wants_token);
         let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
         self.out.push(Output::Answer {

@@ -47,9 +47,9 @@ use crate::config::Config;
 use crate::coordinator::Coordinator;
 use crate::core::disk::batching::Batching;
 use crate::core::disk::jobs::Purpose;
-use crate::core::disk::point_in_time::WantedCuts;
+use crate::core::disk::point_in_time::PointInTimeLeases;
 use crate::core::disk::sealing::Handovers;
-use crate::core::members::membership::Comings;
+use crate::core::members::membership::ReplicaChanges;
 use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::{CoreState, HeldFrames};
 use crate::core::sibling_reads::SiblingReads;
@@ -71,7 +71,7 @@ use crate::resources::outbox::Outbox;
 use crate::resources::peers::Peers;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::StateMachine;
 use crate::subscriptions::Subscriptions;
 use crate::tentative::Tentative;
@@ -92,14 +92,14 @@ use storage::state::Remains;
 
 /// The maximum time that a stopping node waits for leadership transfers and client requests to
 /// finish.
-const STOP_PATIENCE: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node keeps running after its last leadership is gone, so that its messages
 /// still reach its peers.
 const STOP_LINGER: Duration = Duration::from_millis(100);
 /// The number of elements that one flush may visit for large reads. The last read may exceed it.
-const EFFORT_PER_DRAIN: usize = 16_384;
+const EFFORT_PER_FLUSH: usize = 16_384;
 /// The flush interval while deleted data remains to be freed.
-const FREE_AGAIN_AFTER: Duration = Duration::from_millis(1);
+const FREE_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The deterministic state machine of one worker.
 pub struct Core {
@@ -123,12 +123,12 @@ pub struct Core {
     lease: LeaseTerms,
     groups: GroupMap<Group>,
     /// The number and setup phase of this node's data directory.
-    folder: Folder,
+    data_dir: Folder,
     /// The replicas that have lost their state. Their groups are not among `groups`.
     rebuilding: RebuildingReplicas,
     digests: Digests,
-    comings: Comings,
-    wanted_cuts: WantedCuts,
+    replica_changes: ReplicaChanges,
+    point_in_time_leases: PointInTimeLeases,
     /// How often a leader has referred to entries that a local replica acknowledged but does not
     /// have.
     proofs_of_loss: u32,
@@ -139,7 +139,7 @@ pub struct Core {
     /// Those of `unsealed` with entries that a client or a leader waits for.
     awaited: GroupSet,
     /// Groups whose leader here has not sent its followers the newest commit index.
-    untold: GroupSet,
+    commit_unsent: GroupSet,
     /// Groups with large reads that are left for the next flush.
     postponed: GroupSet,
     /// How many more elements this flush may visit for large reads.
@@ -162,7 +162,7 @@ pub struct Core {
     /// This node's copy of the cluster metadata, and the log index to which it corresponds.
     metadata: MetadataState,
     /// The cluster's keyspace notification setting.
-    told: KeyEvents,
+    key_events: KeyEvents,
     metadata_index: LogIndex,
     snapshots: Snapshots,
     transfers: SnapshotTransfers,
@@ -192,17 +192,17 @@ impl Core {
             Input::Tick => {}
             Input::Request { connection, request, body } => self.request(connection, request, body),
             Input::ConnectionClosed { connection } => {
-                self.pass_on_arrived();
+                self.forward_queued_requests();
                 self.release_behind(connection);
                 self.coordinator.close(connection);
                 self.unsubscribe_all(connection);
             }
             Input::Unblock { connection, with_error } => {
-                self.pass_on_arrived();
+                self.forward_queued_requests();
                 self.coordinator.unblock(connection, with_error, now.mono);
             }
             Input::StopWaiting { connection } => {
-                self.pass_on_arrived();
+                self.forward_queued_requests();
                 let is_held_back = self.sibling_reads.stop_waiting(connection);
                 self.coordinator.stop_waiting(connection, is_held_back, now.mono);
             }
@@ -215,29 +215,29 @@ impl Core {
             Input::Busy(busy) => self.busy(busy),
             Input::DiskDone { job, result } => self.disk_done(job, result),
             Input::DiskSpace { free_bytes } => self.disk_health.report(free_bytes),
-            Input::Mail(mail) => self.take_mail(now, mail),
+            Input::WorkerBatch(batch) => self.receive_worker_batch(now, batch),
             Input::Change { .. } | Input::RecoverMetadata { .. } if !self.layout.is_first() => {
                 self.pass_on(CoreId::FIRST, input)
             }
-            Input::Change { change } => self.order(&change),
+            Input::Change { change } => self.request_change(&change),
             Input::FollowChanges { is_on } => {
-                self.outbox.post_to_all(|| Letter::Follows(is_on));
+                self.outbox.post_to_all(|| WorkerMessage::Follows(is_on));
                 self.follow_changes(self.layout.me, is_on);
             }
             Input::AwaitChanges { group, up_to } => self.await_changes(group, up_to),
             Input::Admin { to, message } => self.send_admin(to, message),
             Input::RecoverMetadata { lost } => self.recover_metadata(&lost),
-            Input::Cut { at } => {
-                self.outbox.post_to_all(|| Letter::Cut(at));
-                self.cut(at);
+            Input::KeepPointInTime { at } => {
+                self.outbox.post_to_all(|| WorkerMessage::KeepPointInTime(at));
+                self.keep_point_in_time(at);
             }
-            Input::EndCut { at } => {
-                self.outbox.post_to_all(|| Letter::EndCut(at));
-                self.end_cut(at);
+            Input::ReleasePointInTime { at } => {
+                self.outbox.post_to_all(|| WorkerMessage::ReleasePointInTime(at));
+                self.release_point_in_time(at);
             }
             Input::Stop => {
                 if self.layout.is_first() {
-                    self.outbox.post_to_all(|| Letter::Input(Box::new(Input::Stop)));
+                    self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Stop)));
                 }
                 self.stopping.get_or_insert(now.mono);
                 self.announce_soon = true;
@@ -252,7 +252,7 @@ impl Core {
 
     /// Processes everything that follows from the inputs since the last flush, and returns the
     /// outputs.
-    pub fn drain(&mut self, now: Now) -> Vec<Output> {
+    pub fn flush(&mut self, now: Now) -> Vec<Output> {
         self.set_now(now);
         if !self.fatal {
             // This comes first, before anything else can end a lease that held at `now`.
@@ -260,30 +260,30 @@ impl Core {
             // A flush that only rechecks leases gets no new budget for large reads, so that other
             // inputs run first.
             if leased.is_empty() {
-                self.effort = EFFORT_PER_DRAIN;
+                self.effort = EFFORT_PER_FLUSH;
                 self.dirty.extend(&mut self.postponed);
             }
             for id in leased {
-                self.with_group(id, |group, ctx| group.judge_leased(ctx));
+                self.with_group(id, |group, ctx| group.recheck_lease(ctx));
                 if self.groups.get(&id).is_some_and(|group| !group.leader_state.reads.is_empty()) {
                     self.dirty.insert(id);
                 }
             }
             self.credit_busy_time();
-            self.answer_arrived();
+            self.serve_queued_requests();
             self.timers();
             self.settle();
-            if !self.untold.is_empty() && self.is_idle() {
-                self.tell_decided();
+            if !self.commit_unsent.is_empty() && self.is_idle() {
+                self.broadcast_commit();
             }
-            self.tell_changes();
+            self.report_changes();
             self.seal();
             self.outbox.flush(now, &mut self.out);
             self.free_some();
         }
         self.out.extend(self.events.drain(..).map(Output::Event));
         if !self.layout.is_alone() {
-            self.send_mail();
+            self.send_worker_batches();
         }
         std::mem::take(&mut self.out)
     }
@@ -294,7 +294,7 @@ impl Core {
             return self.now.mono;
         }
         let next = self.next_tick.min(self.next_announce);
-        let next = if self.remains.is_empty() { next } else { next.min(self.now.mono + FREE_AGAIN_AFTER) };
+        let next = if self.remains.is_empty() { next } else { next.min(self.now.mono + FREE_INTERVAL) };
         let next = self.coordinator.next_deadline().map_or(next, |deadline| deadline.min(next));
         if self.log.has_queued() && !self.is_syncing() {
             next.min(self.batching.deadline(self.waiters()))
@@ -310,9 +310,9 @@ impl Core {
 
     fn set_now(&mut self, now: Now) {
         assert!(now.mono >= self.now.mono, "the monotonic clock went back");
-        let told = self.time.tell(now, self.clock.newest());
+        let adjusted = self.time.adjust(now, self.clock.newest());
         self.clock.set_wall_guessed(!self.time.is_known_for_logs());
-        self.now = if self.config.planted.is(Planted::TimeByOwnClock) { now } else { told };
+        self.now = if self.config.planted.is(Planted::TimeByOwnClock) { now } else { adjusted };
         self.coordinator.wall_ms = self.now.wall_ms;
     }
 
@@ -342,7 +342,7 @@ impl Core {
             moved |= self.coordinator.resume_blocked(self.now.mono, &self.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;
-                self.order_subscribers(order, Some((self.layout.me, connection, request)));
+                self.broadcast_to_subscribers(order, Some((self.layout.me, connection, request)));
             }
             let answers = self.coordinator.take_replies(self.now.mono, &self.routing);
             self.out.reserve(answers.len());
@@ -363,7 +363,7 @@ impl Core {
         }
         self.transfers.send(&mut self.outbox);
         if self.layout.is_first()
-            && let Some(ops) = self.log.keeper().maintenance()
+            && let Some(ops) = self.log.owned_mut().maintenance()
         {
             self.job(Lane::Bulk, ops, Purpose::LogMaintenance);
         }
@@ -377,10 +377,10 @@ impl Core {
     /// Leaders send their followers the commit index if no append has carried it
     /// (`docs/internals/consensus.md`, rule 6). This happens at the end of an idle flush and at
     /// each tick.
-    fn tell_decided(&mut self) {
-        for id in std::mem::take(&mut self.untold) {
+    fn broadcast_commit(&mut self) {
+        for id in std::mem::take(&mut self.commit_unsent) {
             let Some(group) = self.groups.get_mut(&id) else { continue };
-            group.replica().tell_decided();
+            group.replica().broadcast_commit();
             self.pump(id);
         }
     }
@@ -415,8 +415,8 @@ impl Core {
         let steps = std::mem::take(&mut group.steps);
         let wanted = std::mem::take(&mut group.snapshots_wanted);
         let hashed = std::mem::take(&mut group.hashed);
-        if group.replica_ref().untold() {
-            self.untold.insert(id);
+        if group.replica_ref().commit_unsent() {
+            self.commit_unsent.insert(id);
         }
         if view.leader.0 != 0 {
             self.learn_leader(id, view.term, view.leader.node());
@@ -436,7 +436,7 @@ impl Core {
             }
         }
         for publication in published {
-            self.order_subscribers(ToSubscribers::Publish(publication), None);
+            self.broadcast_to_subscribers(ToSubscribers::Publish(publication), None);
         }
         wanted.into_iter().for_each(|wanted| self.offer_snapshot(id, wanted));
         if id == GroupId::METADATA {
@@ -490,10 +490,10 @@ impl Core {
     fn tick(&mut self) {
         let now = self.now.mono;
         if self.layout.is_first() {
-            self.look_at_links();
+            self.update_links();
         }
-        self.look_at_orders();
-        self.look_at_changes();
+        self.expire_broadcasts();
+        self.poll_changes();
         self.coordinator.timers(now, &self.routing);
         for (group, to) in self.transfers.tick(now) {
             self.report_transfer(group, to, false);
@@ -501,7 +501,7 @@ impl Core {
         for (id, group) in self.groups.iter_mut() {
             group.replica().set_preferred(self.leadership.preferred(*id) == Some(self.me));
             group.replica().tick();
-            group.leader_state.reads.retry(now, self.config.round_patience);
+            group.leader_state.reads.retry(now, self.config.read_round_timeout);
             group.safe_reads.drop_overdue(now);
             // Sessions never read the cluster metadata.
             if group.view().serves && *id != GroupId::METADATA {
@@ -516,23 +516,23 @@ impl Core {
         let with_transactions: Vec<GroupId> =
             self.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();
         for id in with_transactions {
-            self.with_group(id, |group, ctx| group.look_at_transactions(now, ctx));
+            self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
         }
         self.memory.begin_count();
         self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
         let change = self.memory.end_count().filter(|_| self.layout.is_first());
         self.events.extend(change.map(|reached| Event::MemoryLimit { reached }));
-        self.look_at_the_disk();
+        self.check_disk();
         self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
-        self.forget_condemned();
+        self.quarantine_diverged();
         self.with_digests(|digests, ctx| digests.compare(ctx));
         self.with_tentative(|tentative, ctx| tentative.tick(ctx));
-        self.tell_decided();
-        self.look_at_snapshots();
-        self.go_past_cuts();
+        self.broadcast_commit();
+        self.drive_snapshots();
+        self.advance_point_in_time();
         self.stop_if_done();
         if self.layout.is_first() {
-            self.show_view();
+            self.broadcast_view();
         }
     }
 
@@ -555,7 +555,7 @@ impl Core {
         }
         let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= STOP_LINGER);
         let is_last = !self.layout.is_first() || self.cores[1..].iter().all(|core| core.has_stopped);
-        if lingered && is_last || now - since > STOP_PATIENCE {
+        if lingered && is_last || now - since > STOP_TIMEOUT {
             self.stopped = true;
             self.out.push(Output::Stopped);
         }

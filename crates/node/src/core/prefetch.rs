@@ -11,11 +11,11 @@ use proto::ops::{Read, StringRead};
 use storage::state::prefetch;
 
 /// More keys would evict the first ones from the cache before they are used.
-const MOST_KEYS: usize = 256;
+const MAX_PREFETCH_KEYS: usize = 256;
 
 impl Core {
     /// Prefetches the keys of the queued reads that this worker will serve.
-    pub(super) fn prefetch_arrived(&self) {
+    pub(super) fn prefetch_queued(&self) {
         let keys = self.arrived.iter().filter_map(|(_, _, body)| {
             let Command::Read { slot, read } = &body.command else { return None };
             let group = self.groups.get(&self.routing.shard_of(*slot).group())?;
@@ -24,7 +24,7 @@ impl Core {
             }
             Some((&group.machine.as_shard()?.state, key_of(read)?))
         });
-        prefetch(keys.take(MOST_KEYS));
+        prefetch(keys.take(MAX_PREFETCH_KEYS));
     }
 
     /// Prefetches the keys of the entries that the next pumps apply.
@@ -36,7 +36,7 @@ impl Core {
                 keys.map(move |key| (state, key))
             },
         );
-        prefetch(keys.take(MOST_KEYS));
+        prefetch(keys.take(MAX_PREFETCH_KEYS));
     }
 }
 

@@ -9,8 +9,8 @@
 use crate::coordinator::stop_waiting::clear_timeout;
 use crate::core::Core;
 use crate::marks::{Mark, reached};
-use crate::siblings::direct_read::{DirectRead, Found};
-use crate::siblings::messages::Letter;
+use crate::siblings::direct_read::{DirectRead, DirectReadResult};
+use crate::siblings::messages::WorkerMessage;
 use proto::command::{Command, Request};
 use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};
 use proto::ops::Read;
@@ -20,22 +20,22 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug, Default)]
 pub(super) struct SiblingReads {
     /// Indexed by worker.
-    asked: Vec<Asked>,
-    connections: BTreeMap<ConnectionId, Away>,
+    queue: Vec<SiblingQueue>,
+    connections: BTreeMap<ConnectionId, ConnectionReads>,
     /// Reads from siblings, which wait for the next clock reading.
     pub(super) arrived: Vec<(CoreId, Vec<(DirectRead, Read)>)>,
 }
 
 /// The reads for one sibling, which replies in order.
 #[derive(Debug, Default)]
-struct Asked {
+struct SiblingQueue {
     unsent: Vec<(DirectRead, Read)>,
     unanswered: VecDeque<(ConnectionId, RequestId, Request)>,
 }
 
 /// A connection with reads at siblings.
 #[derive(Debug, Default)]
-struct Away {
+struct ConnectionReads {
     reads: usize,
     /// See `bit_of`.
     groups: u64,
@@ -57,18 +57,18 @@ impl SiblingReads {
 
     /// Whether no request of this connection may begin now.
     pub(super) fn hold_back(&self, connection: ConnectionId) -> bool {
-        self.connections.get(&connection).is_some_and(Away::holds_back)
+        self.connections.get(&connection).is_some_and(ConnectionReads::holds_back)
     }
 
     /// Makes the held-back requests non-blocking (`Input::StopWaiting`). Returns whether one of
     /// them would have blocked.
     pub(super) fn stop_waiting(&mut self, connection: ConnectionId) -> bool {
-        let behind = self.connections.get_mut(&connection).into_iter().flat_map(|away| &mut away.behind);
+        let behind = self.connections.get_mut(&connection).into_iter().flat_map(|remote| &mut remote.behind);
         behind.fold(false, |any, (_, body)| any | clear_timeout(body))
     }
 }
 
-impl Away {
+impl ConnectionReads {
     fn holds_back(&self) -> bool {
         self.was_sent_back || !self.behind.is_empty()
     }
@@ -76,12 +76,12 @@ impl Away {
 
 impl Core {
     /// Passes a request to the coordinator, as soon as it cannot overtake a read at a sibling.
-    pub(super) fn take_long_way(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
-        if let Some(away) = self.sibling_reads.connections.get_mut(&connection) {
-            let is_apart = matches!(body.command, Command::Read { slot, .. } if away.groups & bit_of(self.routing.shard_of(slot).group()) == 0);
-            if away.holds_back() || !is_apart {
+    pub(super) fn take_slow_path(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
+        if let Some(remote) = self.sibling_reads.connections.get_mut(&connection) {
+            let is_apart = matches!(body.command, Command::Read { slot, .. } if remote.groups & bit_of(self.routing.shard_of(slot).group()) == 0);
+            if remote.holds_back() || !is_apart {
                 reached(Mark::RequestBehindSiblingRead);
-                return away.behind.push((request, body));
+                return remote.behind.push((request, body));
             }
         }
         self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
@@ -92,41 +92,41 @@ impl Core {
         read: (DirectRead, Read),
         request: (ConnectionId, RequestId, Request),
     ) {
-        let SiblingReads { asked, connections, .. } = &mut self.sibling_reads;
-        let away = connections.entry(request.0).or_default();
-        away.reads += 1;
-        away.groups |= bit_of(read.0.group);
-        asked.resize_with(self.layout.count(), Asked::default);
-        let asked = &mut asked[self.layout.core_of(read.0.group).index()];
-        asked.unsent.push(read);
-        asked.unanswered.push_back(request);
+        let SiblingReads { queue, connections, .. } = &mut self.sibling_reads;
+        let remote = connections.entry(request.0).or_default();
+        remote.reads += 1;
+        remote.groups |= bit_of(read.0.group);
+        queue.resize_with(self.layout.count(), SiblingQueue::default);
+        let queue = &mut queue[self.layout.core_of(read.0.group).index()];
+        queue.unsent.push(read);
+        queue.unanswered.push_back(request);
     }
 
     /// Sends this worker's new reads, and serves those from its siblings.
     pub(super) fn exchange_reads(&mut self) {
-        for (asked, core) in
-            self.sibling_reads.asked.iter_mut().zip(0..).filter(|(asked, _)| !asked.unsent.is_empty())
+        for (queue, core) in
+            self.sibling_reads.queue.iter_mut().zip(0..).filter(|(queue, _)| !queue.unsent.is_empty())
         {
-            self.outbox.post(CoreId(core), Letter::Reads(std::mem::take(&mut asked.unsent)));
+            self.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
         }
         for (core, reads) in std::mem::take(&mut self.sibling_reads.arrived) {
             let found = reads.iter().map(|(direct, read)| self.read_directly(*direct, read)).collect();
-            self.outbox.post(core, Letter::Found(found));
+            self.outbox.post(core, WorkerMessage::ReadResults(found));
         }
     }
 
     /// Handles a sibling's results for the oldest reads sent to it.
-    pub(super) fn found_at_sibling(&mut self, core: CoreId, all: Vec<Option<Found>>) {
+    pub(super) fn found_at_sibling(&mut self, core: CoreId, all: Vec<Option<DirectReadResult>>) {
         self.out.reserve(all.len());
         for found in all {
-            let SiblingReads { asked, connections, .. } = &mut self.sibling_reads;
+            let SiblingReads { queue, connections, .. } = &mut self.sibling_reads;
             let (connection, request, body) =
-                asked[core.index()].unanswered.pop_front().expect("each result has a pending read");
-            let Some(away) = connections.get_mut(&connection) else { continue };
-            away.reads -= 1;
-            away.was_sent_back |= found.is_none();
-            let is_last = away.reads == 0;
-            match found.filter(|_| !away.was_sent_back) {
+                queue[core.index()].unanswered.pop_front().expect("each result has a pending read");
+            let Some(remote) = connections.get_mut(&connection) else { continue };
+            remote.reads -= 1;
+            remote.was_sent_back |= found.is_none();
+            let is_last = remote.reads == 0;
+            match found.filter(|_| !remote.was_sent_back) {
                 Some(found) => self.answer_directly(connection, request, body.wants_token, found),
                 None => {
                     reached(Mark::SiblingReadSentBack);
@@ -141,8 +141,8 @@ impl Core {
 
     /// Starts a connection's held-back requests, once its reads have returned or it has closed.
     pub(super) fn release_behind(&mut self, connection: ConnectionId) {
-        let Some(away) = self.sibling_reads.connections.remove(&connection) else { return };
-        for (request, body) in away.behind {
+        let Some(remote) = self.sibling_reads.connections.remove(&connection) else { return };
+        for (request, body) in remote.behind {
             self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
         }
     }

@@ -1,8 +1,8 @@
 //! Routes Pub/Sub requests to the subscribers of all nodes, and their replies to the requester.
 
 use crate::core::Core;
-use crate::siblings::messages::Letter;
-use crate::subscriptions::Asker;
+use crate::siblings::messages::WorkerMessage;
+use crate::subscriptions::Requester;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId};
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -13,7 +13,7 @@ impl Core {
     /// Subscribes or unsubscribes a client of this worker.
     pub(super) fn subscribe(&mut self, connection: ConnectionId, subscription: Subscription, is_on: bool) {
         if !self.layout.is_first() {
-            self.outbox.post(CoreId::FIRST, Letter::Subscribe(connection, subscription.clone(), is_on));
+            self.outbox.post(CoreId::FIRST, WorkerMessage::Subscribe(connection, subscription.clone(), is_on));
         }
         self.subscriptions.set((self.layout.me, connection), subscription, is_on);
     }
@@ -26,17 +26,17 @@ impl Core {
     }
 
     /// Replies to the client that started a broadcast.
-    pub(super) fn tell_asker(&mut self, asker @ (core, connection, request): Asker, reply: Reply) {
+    pub(super) fn reply_to_requester(&mut self, requester @ (core, connection, request): Requester, reply: Reply) {
         match core == self.layout.me {
             true => self.coordinator.told((connection, request), reply),
-            false => self.outbox.post(core, Letter::Told(asker, reply)),
+            false => self.outbox.post(core, WorkerMessage::BroadcastReply(requester, reply)),
         }
     }
 
     /// Broadcasts a request to this node and all reachable nodes.
-    pub(super) fn order_subscribers(&mut self, order: ToSubscribers, asker: Option<Asker>) {
+    pub(super) fn broadcast_to_subscribers(&mut self, order: ToSubscribers, requester: Option<Requester>) {
         if !self.layout.is_first() {
-            return self.outbox.post(CoreId::FIRST, Letter::Order(order, asker));
+            return self.outbox.post(CoreId::FIRST, WorkerMessage::Broadcast(order, requester));
         }
         let now = self.now.mono;
         let is_reached = |node: &&NodeId| {
@@ -46,9 +46,9 @@ impl Core {
         };
         let others = self.metadata.members.keys().filter(is_reached).copied().collect();
         let times = (self.config.identity.incarnation, now);
-        let answer = self.subscriptions.order(order, asker, others, times, &mut self.outbox, &mut self.out);
-        if let (Some(reply), Some(asker)) = (answer, asker) {
-            self.tell_asker(asker, reply);
+        let answer = self.subscriptions.broadcast(order, requester, others, times, &mut self.outbox, &mut self.out);
+        if let (Some(reply), Some(requester)) = (answer, requester) {
+            self.reply_to_requester(requester, reply);
         }
     }
 
@@ -62,7 +62,7 @@ impl Core {
     ) {
         match step {
             SubscribersStep::Request(order) => {
-                let reply = self.subscriptions.ordered(
+                let reply = self.subscriptions.execute_remote(
                     from,
                     incarnation,
                     number,
@@ -76,8 +76,8 @@ impl Core {
                 }
             }
             SubscribersStep::Reply(reply) if incarnation == self.config.identity.incarnation => {
-                if let Some((asker, reply)) = self.subscriptions.told(from, number, reply) {
-                    self.tell_asker(asker, reply);
+                if let Some((requester, reply)) = self.subscriptions.reply_received(from, number, reply) {
+                    self.reply_to_requester(requester, reply);
                 }
             }
             SubscribersStep::Reply(_) => {}
@@ -85,9 +85,9 @@ impl Core {
     }
 
     /// Completes the broadcasts that have timed out.
-    pub(super) fn look_at_orders(&mut self) {
-        while let Some((asker, reply)) = self.subscriptions.overdue(self.now.mono) {
-            self.tell_asker(asker, reply);
+    pub(super) fn expire_broadcasts(&mut self) {
+        while let Some((requester, reply)) = self.subscriptions.overdue(self.now.mono) {
+            self.reply_to_requester(requester, reply);
         }
     }
 }

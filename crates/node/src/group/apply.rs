@@ -11,16 +11,16 @@ use proto::peer::{ConsensusEntry, EntryKind};
 impl Group {
     pub(super) fn apply(&mut self, committed: Vec<ConsensusEntry>, ctx: &mut GroupContext<'_>) {
         let Some((index, term)) = committed.last().map(|entry| (entry.index, entry.term)) else { return };
-        self.machine.set_key_events(ctx.told);
+        self.machine.set_key_events(ctx.key_events);
         for entry in committed {
             self.applied_count += 1;
             let data = if entry.kind == EntryKind::Normal { &entry.data[..] } else { &[] };
             if ctx.planted.is(Planted::ExpiryByReplicaClock) {
                 self.machine.expire_by(ctx.now.wall_ms);
             }
-            let cut_is_late = ctx.planted.is(Planted::CutTooLate);
-            if !cut_is_late {
-                self.keep_cut(entry.index, data, ctx);
+            let is_capture_late = ctx.planted.is(Planted::CutTooLate);
+            if !is_capture_late {
+                self.capture_point_in_time(entry.index, data, ctx);
             }
             let (is_followed, has_waiting) = (ctx.changed.are_wanted(self.id), !self.waiting_pops.is_empty());
             self.machine.note_touched((is_followed || has_waiting).then(Touched::default));
@@ -30,15 +30,15 @@ impl Group {
                 ctx.changed.touched(self.id, self.machine.last(), &touched);
             }
             self.waiting_pops.touched(touched.keys);
-            self.count_left_out(data, &applied);
+            self.count_missing_write(data, &applied);
             let published = self.machine.take_published();
             // The leader of an earlier term may already have published the messages of its own
             // entries.
             if self.led == Some(entry.term) {
                 self.published.extend(published);
             }
-            if cut_is_late {
-                self.keep_cut(entry.index, data, ctx);
+            if is_capture_late {
+                self.capture_point_in_time(entry.index, data, ctx);
             }
             let expired = self.machine.take_expired();
             self.expired_keys += if self.led.is_some() { expired } else { 0 };
@@ -58,7 +58,7 @@ impl Group {
             if entry.kind != EntryKind::Normal {
                 self.replica.0.apply_configuration_change(&entry);
             }
-            self.tell(applied, ctx);
+            self.notify(applied, ctx);
             if entry.index.0.is_multiple_of(EVERY_ENTRIES) {
                 self.hashed.push((entry.index, self.machine.digest()));
             }
@@ -66,7 +66,7 @@ impl Group {
         self.applied = (index, term);
         self.growing.applied(Some(index), ctx.memory);
         self.growing.count(self.machine.bytes(), ctx.memory);
-        ctx.clock.merge_decided(self.machine.last());
+        ctx.clock.merge_committed(self.machine.last());
         self.replica.0.applied(index, term);
     }
 }

@@ -53,7 +53,7 @@ pub struct PendingRead {
     pub read: Read,
     /// The wall time in milliseconds against which expiry is checked. It is set when the read is
     /// first attempted.
-    pub judged_at_ms: Option<u64>,
+    pub expiry_time_ms: Option<u64>,
     /// The read may take longer than a lease lasts, and would then run twice. So a round proves it.
     pub is_slow: bool,
 }
@@ -67,7 +67,7 @@ impl PendingRead {
         deadline: Mono,
         read: Read,
     ) -> PendingRead {
-        let (after_write, dots, judged_at_ms) = (0, Dots::NONE, None);
+        let (after_write, dots, expiry_time_ms) = (0, Dots::NONE, None);
         PendingRead {
             coordinator,
             incarnation,
@@ -76,7 +76,7 @@ impl PendingRead {
             dots,
             deadline,
             read,
-            judged_at_ms,
+            expiry_time_ms,
             is_slow: false,
         }
     }
@@ -208,7 +208,7 @@ impl Reads {
 
     /// Proves the waiting reads by the lease, if it holds. They need only what is committed by now.
     /// Reads that wait for a round arrived earlier, and are proven with them.
-    pub fn use_lease(&mut self, now: Mono, term: Term, decided: LogIndex, terms: LeaseTerms) {
+    pub fn use_lease(&mut self, now: Mono, term: Term, committed: LogIndex, terms: LeaseTerms) {
         if self.waiting.is_empty() {
             return;
         }
@@ -220,7 +220,7 @@ impl Reads {
         for reads in earlier.chain([&mut self.waiting]) {
             for read in reads.extract_if(.., |read| !read.is_slow) {
                 reached(Mark::ReadByLease);
-                self.proven.push(ProvenRead { read, index: decided, valid_until: Some(until) });
+                self.proven.push(ProvenRead { read, index: committed, valid_until: Some(until) });
             }
         }
         self.rounds.retain(|round| !round.reads.is_empty());
@@ -238,7 +238,7 @@ impl Reads {
 
     /// Checks the held replies against a new clock reading. Returns those that may be sent, with
     /// their coordinators. A read whose lease has expired waits for a round.
-    pub fn judge(&mut self, now: Mono) -> Vec<(CoordinatorId, Message)> {
+    pub fn release_held(&mut self, now: Mono) -> Vec<(CoordinatorId, Message)> {
         let mut good = Vec::with_capacity(self.held.len());
         for Held { read, answer, until } in self.held.drain(..) {
             if now < until {
@@ -264,8 +264,8 @@ impl Reads {
 
     /// Restarts rounds that have had no response within `timeout`. Drops reads past their deadline,
     /// because their coordinator has already replied to the client.
-    pub fn retry(&mut self, now: Mono, patience: Duration) {
-        for round in self.rounds.extract_if(.., |round| now - round.sent > patience) {
+    pub fn retry(&mut self, now: Mono, timeout: Duration) {
+        for round in self.rounds.extract_if(.., |round| now - round.sent > timeout) {
             reached(Mark::ReadRoundRepeated);
             self.waiting.extend(round.reads);
         }
@@ -344,7 +344,7 @@ mod tests {
             dots: Dots::NONE,
             deadline: Mono(u64::MAX),
             read: Read::String(StringRead::Get { key: Bytes::from_static(b"k") }),
-            judged_at_ms: None,
+            expiry_time_ms: None,
             is_slow: false,
         }
     }
@@ -425,12 +425,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_under_a_lease_is_said_if_the_lease_still_holds_at_the_next_look() {
+    fn lease_read_is_sent_only_if_the_lease_still_holds() {
         let mut reads = Reads::default();
         reads.hold(read(), answer(), Mono(100));
         reads.hold(read(), answer(), Mono(50));
         assert!(reads.needs_lease_recheck() && reads.len() == 2);
-        assert_eq!(reads.judge(Mono(99)).len(), 1);
+        assert_eq!(reads.release_held(Mono(99)).len(), 1);
         assert!(!reads.needs_lease_recheck());
         assert!(reads.wants_round(), "the other one must be proven again");
         let round = reads.begin_round(Mono(99));
@@ -438,7 +438,7 @@ mod tests {
         assert_eq!(reads.take_answerable(LogIndex(7), |_| true).len(), 1);
         reads.hold(read(), answer(), Mono(1_000));
         reads.give_up_lease(Term(2));
-        assert!(reads.judge(Mono(100)).is_empty(), "no reply is sent under a lease that was given up");
+        assert!(reads.release_held(Mono(100)).is_empty(), "no reply is sent under a lease that was given up");
         assert_eq!(reads.give_up().len(), 1);
         reads.hold(read(), answer(), Mono(1_000));
         assert_eq!(reads.give_up().len(), 1, "leadership is gone");
@@ -446,28 +446,28 @@ mod tests {
     }
 
     #[test]
-    fn whatever_proves_a_read_proves_all_that_came_earlier() {
-        let numbered = |id| PendingRead { id, ..read() };
+    fn proof_covers_all_earlier_reads() {
+        let with_id = |id| PendingRead { id, ..read() };
         let answered = |reads: &mut Reads| {
             let proven = reads.take_answerable(LogIndex(7), |_| true);
             proven.iter().map(|proven| proven.read.id).collect::<Vec<_>>()
         };
         let mut reads = Reads::default();
         let rounds = [1, 2, 3].map(|id| {
-            reads.add(numbered(id));
+            reads.add(with_id(id));
             reads.begin_round(Mono(id))
         });
         reads.proven(rounds[1], LogIndex(7), Term(2), LEASE);
         assert_eq!(answered(&mut reads), [1, 2]);
         reads.proven(rounds[0], LogIndex(7), Term(2), LEASE);
-        reads.add(numbered(4));
+        reads.add(with_id(4));
         reads.use_lease(Mono(9), Term(2), LogIndex(7), LEASE);
         assert_eq!(answered(&mut reads), [3, 4], "also by the lease");
         assert!(reads.is_empty());
     }
 
     #[test]
-    fn a_round_without_answer_begins_again() {
+    fn round_without_a_response_is_restarted() {
         let mut reads = Reads::default();
         reads.add(read());
         let first = reads.begin_round(Mono(0));

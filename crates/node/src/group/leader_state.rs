@@ -34,19 +34,19 @@ const BATCH_BYTES: usize = 4 * 1024 * 1024;
 
 /// Why a write that grows the data is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum GrowthRejection {
     /// The memory limit is reached.
     ForMemory,
     /// The disk is nearly full.
     ForDisk,
 }
 
-impl Refusal {
+impl GrowthRejection {
     /// The failure that the client receives.
     pub fn failure(self) -> Failure {
         match self {
-            Refusal::ForMemory => Failure::out_of_memory(),
-            Refusal::ForDisk => Failure::disk_full(),
+            GrowthRejection::ForMemory => Failure::out_of_memory(),
+            GrowthRejection::ForDisk => Failure::disk_full(),
         }
     }
 }
@@ -62,7 +62,7 @@ pub enum Proposal {
         /// After this moment the write is proposed as `EntryAction::Nothing`.
         deadline: Mono,
         /// If set, a rejection for this reason is proposed instead of the write.
-        refused: Option<Refusal>,
+        refused: Option<GrowthRejection>,
     },
     /// Removes up to this many expired items, when very many keys expire together.
     Expire(u32),
@@ -204,7 +204,7 @@ impl LeaderState {
     pub fn accept(
         &mut self,
         forward: ForwardedWrite,
-        refused: Option<Refusal>,
+        refused: Option<GrowthRejection>,
         mark: u64,
         now: Mono,
     ) -> Acceptance {
@@ -289,11 +289,11 @@ impl LeaderState {
     /// Proposes to admit a rebuilt replica. Returns `false` if this leadership has already proposed
     /// that.
     pub fn propose_admitted(&mut self, replica: ReplicaId, rebuild: Rebuild, base: u64) -> bool {
-        let is_news = self.rebuilds.insert(replica, rebuild) != Some(rebuild);
-        if is_news {
+        let is_new = self.rebuilds.insert(replica, rebuild) != Some(rebuild);
+        if is_new {
             self.push(Proposal::Admitted(replica, rebuild, base));
         }
-        is_news
+        is_new
     }
 
     /// Proposes to close an origin of which no node holds an unresolved write.
@@ -388,7 +388,7 @@ impl LeaderState {
         &mut self,
         now: Mono,
         mut stamp: impl FnMut() -> Timestamp,
-        mut judge: impl FnMut(usize, &ForwardedWrite) -> (Room, Option<EntryAction>),
+        mut check: impl FnMut(usize, &ForwardedWrite) -> (Room, Option<EntryAction>),
     ) -> (Vec<Bytes>, Vec<Proposal>) {
         let (mut entries, mut taken, mut bytes) = (Vec::new(), Vec::new(), 0);
         while let Some(next) = self.proposals.front_mut() {
@@ -400,14 +400,14 @@ impl LeaderState {
             if let Proposal::Write { forward, deadline, refused: refused @ None } = next
                 && now < *deadline
             {
-                let (room, done) = judge(entries.len(), forward);
+                let (room, done) = check(entries.len(), forward);
                 program = done.map(|done| std::mem::replace(&mut forward.action, done));
                 match room {
-                    Room::There => {}
-                    Room::Unsure => break,
-                    Room::Missing => {
+                    Room::Available => {}
+                    Room::Unknown => break,
+                    Room::Exhausted => {
                         reached(Mark::WriteRefusedForMemory);
-                        *refused = Some(Refusal::ForMemory);
+                        *refused = Some(GrowthRejection::ForMemory);
                     }
                 }
             }
@@ -489,8 +489,8 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
             (encode(&LogEntry::Metadata { proposed, change: change.clone() }), Proposal::Metadata(change))
         }
         Proposal::Admitted(replica, rebuild, base) => {
-            let Rebuild { nonce, folder } = rebuild;
-            let entry = LogEntry::Admitted { proposed, replica, nonce, data_dir: folder, base };
+            let Rebuild { nonce, data_dir } = rebuild;
+            let entry = LogEntry::Admitted { proposed, replica, nonce, data_dir: folder: data_dir, base };
             (encode(&entry), Proposal::Admitted(replica, rebuild, base))
         }
         Proposal::Closed(origin) => {
@@ -515,8 +515,8 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
         Proposal::Write { forward, deadline, refused } => {
             let ForwardedWrite { position, deadline_ms, session, client, action } = forward;
             let action = match (refused, action) {
-                (Some(Refusal::ForMemory), _) => EntryAction::RejectOutOfMemory,
-                (Some(Refusal::ForDisk), _) => EntryAction::RejectDiskFull,
+                (Some(GrowthRejection::ForMemory), _) => EntryAction::RejectOutOfMemory,
+                (Some(GrowthRejection::ForDisk), _) => EntryAction::RejectDiskFull,
                 (
                     None,
                     action @ (EntryAction::Apply(_) | EntryAction::Read(_) | EntryAction::Together(_)),
@@ -564,12 +564,12 @@ mod tests {
     }
 
     #[test]
-    fn writes_of_one_front_are_accepted_in_their_order_only() {
+    fn writes_of_a_coordinator_are_accepted_only_in_order() {
         let mut leader_state = LeaderState::default();
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Gap { after: 0 });
         assert_eq!(leader_state.accept(forward(1, 0), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Accepted);
-        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
+        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
         assert_eq!(entries.len(), 2);
         assert_eq!(
             leader_state.accept(forward(2, 1), None, 0, Mono(0)),
@@ -580,7 +580,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delayed_write_of_an_earlier_start_does_not_make_a_newer_ones_be_accepted_twice() {
+    fn write_of_an_earlier_incarnation_causes_no_duplicate() {
         let mut leader_state = LeaderState::default();
         let delayed = forward(1, 0);
         let mut newer = forward(1, 0);
@@ -588,17 +588,17 @@ mod tests {
         assert_eq!(leader_state.accept(newer.clone(), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(delayed, None, 0, Mono(0)), Acceptance::Stale);
         assert_eq!(leader_state.accept(newer, None, 0, Mono(0)), Acceptance::Accepted);
-        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
+        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
         assert_eq!(entries.len(), 1, "the duplicate is not proposed again");
     }
 
     #[test]
-    fn a_reader_that_asks_again_and_again_gets_one_empty_entry_at_the_time_that_it_needs() {
+    fn repeated_time_requests_produce_one_empty_entry() {
         let mut leader_state = LeaderState::default();
         leader_state.want_time(Timestamp(5));
         leader_state.want_time(Timestamp(7));
         let (entries, _) =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| (Room::There, None));
+            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| (Room::Available, None));
         assert_eq!(entries.len(), 1);
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!(entry, LogEntry::Empty { proposed: Timestamp(7) });
@@ -609,7 +609,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_follows_the_newest_time_after_the_interval_and_rests_then() {
+    fn idle_shard_catches_up_once_after_the_interval() {
         let mut leader_state = LeaderState::default();
         let interval = Duration::from_nanos(100);
         leader_state.keep_up(Timestamp(5), Timestamp(5), Mono(0), interval);
@@ -618,7 +618,7 @@ mod tests {
         assert!(!leader_state.proposals_wait());
         leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(110), interval);
         let (entries, _) =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| (Room::There, None));
+            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| (Room::Available, None));
         assert_eq!(entries.len(), 1);
         for now in [111, 300, 900] {
             leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(now), interval);
@@ -627,17 +627,17 @@ mod tests {
     }
 
     #[test]
-    fn one_entry_at_a_time_removes_what_is_due_and_it_goes_first() {
+    fn one_expire_entry_is_in_flight_and_goes_first() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         leader_state.expire(Timestamp(5), 7);
         leader_state.expire(Timestamp(5), 7);
-        let (entries, taken) = leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::There, None));
+        let (entries, taken) = leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None));
         let first: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!((entries.len(), first), (2, LogEntry::Expire { proposed: Timestamp(9), most: 7 }));
         leader_state.put_back(taken);
         leader_state.expire(Timestamp(9), 7);
-        assert_eq!(leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::There, None)).0.len(), 2);
+        assert_eq!(leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None)).0.len(), 2);
         leader_state.expire(Timestamp(8), 7);
         assert!(!leader_state.proposals_wait());
         leader_state.expire(Timestamp(9), 7);
@@ -649,18 +649,18 @@ mod tests {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         let (entries, _) =
-            leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| (Room::There, None));
+            leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| (Room::Available, None));
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert!(matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. }));
     }
 
     #[test]
-    fn a_write_for_which_there_is_no_room_is_proposed_as_a_refusal_also_if_it_waits_again() {
+    fn rejected_write_stays_a_rejection_when_put_back() {
         let mut leader_state = LeaderState::default();
-        leader_state.accept(forward(1, 0), Some(Refusal::ForMemory), 0, Mono(0));
+        leader_state.accept(forward(1, 0), Some(GrowthRejection::ForMemory), 0, Mono(0));
         for _ in 0..2 {
             let (entries, taken) =
-                leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
+                leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
             let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
             assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
             leader_state.put_back(taken);
@@ -668,10 +668,10 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_proposed_goes_back_when_leadership_is_lost() {
+    fn queued_writes_are_returned_when_leadership_is_lost() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
-        let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
+        let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
         leader_state.put_back(taken);
         assert_eq!(
             leader_state.give_up(),

@@ -121,12 +121,12 @@ mod tests {
     /// If two nodes used different plans, they would transfer the metadata group back and forth
     /// forever.
     #[test]
-    fn the_plan_uses_the_current_replicas_of_the_metadata_group() {
-        let founder = |number: u16| {
+    fn plan_uses_the_current_metadata_replicas() {
+        let initial_member = |number: u16| {
             let at = Address::new("127.0.0.1", number);
             BootstrapNode { id: u128::from(number), peer: at.clone(), resp: at.clone(), http: at }
         };
-        let members = (1..=4).map(founder).collect();
+        let members = (1..=4).map(initial_member).collect();
         let (cluster, token_key) = (ClusterId([0; 16]), [0; 32]);
         let set = BootstrapSet { cluster, token_key, members, replicas: 3, shards: 1 };
         let routing = Routing::new(&MetadataState::genesis(&set));

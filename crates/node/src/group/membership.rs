@@ -119,7 +119,7 @@ impl Group {
 
     /// Checks whether an unassigned replica may be deleted. If so, returns this leader's applied
     /// index.
-    pub(crate) fn may_go(&mut self, replica: ReplicaId) -> Option<LogIndex> {
+    pub(crate) fn permit_removal(&mut self, replica: ReplicaId) -> Option<LogIndex> {
         let view = self.view();
         let in_force = self.replica_ref().configuration();
         if !view.serves || !in_force.voters_outgoing.is_empty() || in_force.has(replica) {
@@ -135,7 +135,7 @@ impl Group {
                 needed
             }
         };
-        let is_known = self.applied() >= needed && self.replica_ref().is_widely_known(needed);
+        let is_known = self.applied() >= needed && self.replica_ref().is_commit_known_to_quorum(needed);
         is_known.then(|| self.applied())
     }
 }
@@ -161,7 +161,7 @@ fn next_step(
     planted: Planted,
 ) -> Step {
     if let Some(new) = goal.iter().find(|wanted| !seats.has(*wanted)) {
-        return Step::Learners(Reconfiguration::Follow(new));
+        return Step::Learners(Reconfiguration::AddLearner(new));
     }
     if let Some(old) = seats.learners.iter().find(|learner| !goal.has(**learner)) {
         return Step::Learners(Reconfiguration::Remove(*old));
@@ -184,8 +184,8 @@ fn next_step(
     let new = goal.voters.iter().filter(|voter| !seats.voters.contains(voter));
     let old = seats.voters.iter().filter(|voter| !goal.voters.contains(voter));
     let leaves = |voter: &ReplicaId| match goal.learners.contains(voter) {
-        true => Reconfiguration::Follow(*voter),
+        true => Reconfiguration::AddLearner(*voter),
         false => Reconfiguration::Remove(*voter),
     };
-    Step::Voters(new.map(|voter| Reconfiguration::Vote(*voter)).chain(old.map(leaves)).collect())
+    Step::Voters(new.map(|voter| Reconfiguration::AddVoter(*voter)).chain(old.map(leaves)).collect())
 }

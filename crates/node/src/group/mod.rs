@@ -42,11 +42,11 @@ use crate::group::leader_reads::LeaseTerms;
 use crate::group::leader_state::LeaderState;
 use crate::group::persist::Unpersisted;
 use crate::group::replica_reads::SafeReads;
-use crate::group::snapshot_transfer::{Complete, WantedSnapshot};
+use crate::group::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
 use crate::group::waiting_pops::WaitingPops;
 use crate::planted::Planted;
 use crate::resources::changed_keys::ChangedKeys;
-use crate::resources::memory::{Growing, Memory};
+use crate::resources::memory::{GroupGrowth, Memory};
 use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
@@ -96,7 +96,7 @@ pub struct GroupContext<'a> {
     /// The unresolved tentative writes of this node.
     pub tentative: &'a Tentative,
     /// The cluster's keyspace notification setting.
-    pub told: KeyEvents,
+    pub key_events: KeyEvents,
     /// Changed keys, for client-side caching.
     pub changed: &'a mut ChangedKeys,
     /// A planted bug, to prove that a checker finds it.
@@ -120,7 +120,7 @@ pub struct Group {
     /// State digests at the indexes at which every replica computes one.
     pub hashed: Vec<(LogIndex, u128)>,
     /// A received snapshot that was offered to the library.
-    pub received: Option<Complete>,
+    pub received: Option<CompleteSnapshot>,
     /// A received snapshot whose log entry is durable. The core installs its content.
     pub restored: Option<SnapshotPoint>,
     /// Entries applied since this node started, for the status.
@@ -130,14 +130,14 @@ pub struct Group {
     /// Entries applied since the simulator last took them; `None` outside of it.
     pub recorded: Option<Vec<AppliedEntry>>,
     /// The point-in-time snapshots that backups have requested.
-    pub cuts: Vec<point_in_time::Cut>,
+    pub point_in_time_snapshots: Vec<point_in_time::PointInTimeSnapshot>,
     /// The blocked clients, if this replica is the leader.
     pub waiting_pops: WaitingPops,
     /// Pub/Sub messages of applied transactions, if this replica is the leader.
     pub published: Vec<Publication>,
     /// Cross-shard transaction messages for the leaders of other groups.
     pub steps: Vec<(GroupId, TwoPhaseStep)>,
-    growing: Growing,
+    growing: GroupGrowth,
     /// Whether large reads wait for the next flush because this one has no effort left.
     pub postponed: bool,
     replica: ReplicaBox,
@@ -155,7 +155,7 @@ pub enum Logged {
     /// Nothing.
     Nothing,
     /// Work for which no client or peer waits.
-    Unhurried,
+    Deferred,
     /// Work for which a client or a peer waits.
     Awaited,
 }
@@ -191,11 +191,11 @@ impl Group {
             applied_count: 0,
             expired_keys: 0,
             recorded: None,
-            cuts: Vec::new(),
+            point_in_time_snapshots: Vec::new(),
             waiting_pops: WaitingPops::default(),
             published: Vec::new(),
             steps: Vec::new(),
-            growing: Growing::default(),
+            growing: GroupGrowth::default(),
             postponed: false,
             replica: ReplicaBox(replica),
             unpersisted: VecDeque::new(),
@@ -254,7 +254,7 @@ impl Group {
         }
         let Err(why) = self.replica.0.step(from, message) else { return false };
         let sentence = format!("a Raft message for group {}: {why}", self.id);
-        ctx.events.push(Event::PeerRefused { node: from.node(), why: sentence });
+        ctx.events.push(Event::PeerRejected { node: from.node(), why: sentence });
         why == Inadmissible::Forgotten
     }
 
@@ -284,7 +284,7 @@ impl Group {
             let mut worked = false;
             while let Some(work) = self.replica.0.take_work() {
                 worked = true;
-                logged = logged.max(self.carry_out(work, ctx));
+                logged = logged.max(self.execute_work(work, ctx));
             }
             self.answer_reads(ctx);
             if !worked {

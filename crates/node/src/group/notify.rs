@@ -10,7 +10,7 @@ use proto::two_phase::TwoPhaseStep;
 
 impl Group {
     /// Sends the result of an applied entry.
-    pub(super) fn tell(&mut self, applied: Applied, ctx: &mut GroupContext<'_>) {
+    pub(super) fn notify(&mut self, applied: Applied, ctx: &mut GroupContext<'_>) {
         let me = ctx.outbox.me();
         match applied {
             Applied::Write { position, outcome, dots, .. }
@@ -39,7 +39,7 @@ impl Group {
             }
             Applied::Read { position, read } if self.led.is_some() || position.coordinator.node() == me => {
                 let StateMachine::Shard(shard) = &self.machine else { return };
-                if let Some(answer) = reading::at_its_place(self.id, shard, position, &read, me) {
+                if let Some(answer) = reading::serve_at_entry(self.id, shard, position, &read, me) {
                     ctx.outbox.answer(position.coordinator, answer);
                 }
             }

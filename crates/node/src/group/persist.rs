@@ -26,7 +26,7 @@ pub(super) struct Unpersisted {
 }
 
 impl Group {
-    pub(super) fn carry_out(&mut self, work: Work, ctx: &mut GroupContext<'_>) -> Logged {
+    pub(super) fn execute_work(&mut self, work: Work, ctx: &mut GroupContext<'_>) -> Logged {
         let (needs_log, logged) = (work.needs_log(), self.urgency(&work));
         self.send_all(work.now, ctx);
         for (to, point) in work.snapshots {
@@ -91,7 +91,7 @@ impl Group {
             && work.restore.is_none();
         match work.needs_log() {
             false => Logged::Nothing,
-            true if is_background => Logged::Unhurried,
+            true if is_background => Logged::Deferred,
             true => Logged::Awaited,
         }
     }

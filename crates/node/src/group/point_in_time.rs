@@ -18,18 +18,18 @@ use proto::peer::SnapshotPoint;
 
 /// The progress of a point-in-time snapshot.
 #[derive(Clone, Debug)]
-pub enum Cut {
+pub enum PointInTimeSnapshot {
     /// The group waits for the first entry after the time.
     Wanted(Timestamp),
     /// The group was already past the time, or a received snapshot moved it past.
     Missed(Timestamp),
     /// The state as of the time.
-    Kept(Box<KeptState>),
+    Kept(Box<CapturedState>),
 }
 
 /// The state of a group as of one time.
 #[derive(Clone, Debug)]
-pub struct KeptState {
+pub struct CapturedState {
     /// The time.
     pub at: Timestamp,
     /// The last entry in it, and the configuration of the group.
@@ -40,28 +40,28 @@ pub struct KeptState {
     pub resolved_later: u64,
 }
 
-impl Cut {
+impl PointInTimeSnapshot {
     /// The requested time.
     pub fn at(&self) -> Timestamp {
         match self {
-            Cut::Wanted(at) | Cut::Missed(at) => *at,
-            Cut::Kept(kept) => kept.at,
+            PointInTimeSnapshot::Wanted(at) | PointInTimeSnapshot::Missed(at) => *at,
+            PointInTimeSnapshot::Kept(kept) => kept.at,
         }
     }
 }
 
 impl Group {
     /// Requests the state at this time. The request is missed if the group is already past it.
-    pub(crate) fn want_cut(&mut self, at: Timestamp) {
-        if self.cuts.iter().all(|cut| cut.at() != at) {
-            self.cuts.push(if self.machine.last() > at { Cut::Missed(at) } else { Cut::Wanted(at) });
+    pub(crate) fn request_point_in_time(&mut self, at: Timestamp) {
+        if self.point_in_time_snapshots.iter().all(|snapshot| snapshot.at() != at) {
+            self.point_in_time_snapshots.push(if self.machine.last() > at { PointInTimeSnapshot::Missed(at) } else { PointInTimeSnapshot::Wanted(at) });
         }
     }
 
     /// Captures the state for each request whose time is before the next entry.
-    pub(super) fn keep_cut(&mut self, next: LogIndex, data: &[u8], ctx: &GroupContext<'_>) {
-        for position in 0..self.cuts.len() {
-            let Cut::Wanted(at) = self.cuts[position] else { continue };
+    pub(super) fn capture_point_in_time(&mut self, next: LogIndex, data: &[u8], ctx: &GroupContext<'_>) {
+        for position in 0..self.point_in_time_snapshots.len() {
+            let PointInTimeSnapshot::Wanted(at) = self.point_in_time_snapshots[position] else { continue };
             let comes = match ctx.planted.is(Planted::CutByOwnClock) {
                 true => Timestamp::from_wall_ms(ctx.now.wall_ms),
                 false => self.machine.time_of(data),
@@ -71,17 +71,17 @@ impl Group {
                 let index = LogIndex(next.0 - 1);
                 let point = SnapshotPoint { index, ..self.point() };
                 let content = self.machine.freeze();
-                let kept = KeptState { at, point, content, resolved_later: 0 };
-                self.cuts[position] = Cut::Kept(Box::new(kept));
+                let kept = CapturedState { at, point, content, resolved_later: 0 };
+                self.point_in_time_snapshots[position] = PointInTimeSnapshot::Kept(Box::new(kept));
             }
         }
     }
 
     /// Counts an entry that resolved a tentative write, in each captured snapshot that is later
     /// than the write.
-    pub(super) fn count_left_out(&mut self, data: &[u8], applied: &Applied) {
-        for cut in &mut self.cuts {
-            if let Cut::Kept(kept) = cut
+    pub(super) fn count_missing_write(&mut self, data: &[u8], applied: &Applied) {
+        for snapshot in &mut self.point_in_time_snapshots {
+            if let PointInTimeSnapshot::Kept(kept) = snapshot
                 && let Applied::Tentative { verdict: Verdict::Applied | Verdict::Superseded(_), .. } = applied
                 && let Ok(LogEntry::Tentative { operation, .. }) = postcard::from_bytes(data)
                 && operation.time <= kept.at
@@ -92,10 +92,10 @@ impl Group {
     }
 
     /// Marks pending requests as missed, because a received snapshot has replaced the state.
-    pub(crate) fn miss_cut(&mut self) {
-        for cut in &mut self.cuts {
-            if let Cut::Wanted(at) = *cut {
-                *cut = Cut::Missed(at);
+    pub(crate) fn miss_point_in_time(&mut self) {
+        for snapshot in &mut self.point_in_time_snapshots {
+            if let PointInTimeSnapshot::Wanted(at) = *snapshot {
+                *snapshot = PointInTimeSnapshot::Missed(at);
             }
         }
     }

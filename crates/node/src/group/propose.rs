@@ -21,7 +21,7 @@ impl Group {
         let comes = || state.next_expiry_ms().is_some_and(|next| next <= at_ms);
         let most = ctx.expired_at_once;
         let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
-        let is_told = ctx.told.is_enabled() && ctx.told.contains(KeyEvents::EXPIRED);
+        let is_told = ctx.key_events.is_enabled() && ctx.key_events.contains(KeyEvents::EXPIRED);
         // A queued proposal removes them itself.
         let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };
         let has_due_fields = state.next_field_expiry_ms().is_some_and(|next| next <= at_ms);
@@ -50,7 +50,7 @@ impl Group {
                 now.mono,
                 || clock.next(now.wall_ms),
                 |entries, forward| {
-                    let StateMachine::Shard(shard) = machine else { return (Room::There, None) };
+                    let StateMachine::Shard(shard) = machine else { return (Room::Available, None) };
                     let mut room = |action: &EntryAction| match action {
                         EntryAction::Apply(write) => growing.room_for(self.id, &shard.state, [write], memory),
                         EntryAction::Together(transaction) => {
@@ -62,7 +62,7 @@ impl Group {
                         EntryAction::Commit(part) => {
                             growing.room_for(self.id, &shard.state, part.transaction.writes(), memory)
                         }
-                        _ => Room::There,
+                        _ => Room::Available,
                     };
                     let copy = sandbox.take().filter(|sandbox| sandbox.is_after(entries));
                     let is_first = entries == 0 && is_quiet;
@@ -70,14 +70,14 @@ impl Group {
                     let (done, mut copy) = match &forward.action {
                         EntryAction::Run(program) => {
                             let Some(mut copy) = copy.or_else(|| is_first.then(fresh)) else {
-                                return (Room::Unsure, None);
+                                return (Room::Unknown, None);
                             };
                             let done = copy.run(program, scripts, None);
                             (Some(EntryAction::Together(Box::new(done))), Some(copy))
                         }
                         action => match work_limit::check(&shard.state, action, is_first, fresh) {
                             Verdict::Propose => (None, copy),
-                            Verdict::Wait => return (Room::Unsure, None),
+                            Verdict::Wait => return (Room::Unknown, None),
                             Verdict::Replace(rejection) => (Some(EntryAction::Together(rejection)), None),
                         },
                     };
@@ -89,8 +89,8 @@ impl Group {
                     // only when it is applied, and so is whether a watched key has changed. No
                     // later script runs until then.
                     let is_certain = forward.client.is_none() && !forward.action.may_do_nothing();
-                    sandbox = copy.filter(|_| room == Room::There && is_certain);
-                    (room, done.filter(|_| room == Room::There))
+                    sandbox = copy.filter(|_| room == Room::Available && is_certain);
+                    (room, done.filter(|_| room == Room::Available))
                 },
             );
             if entries.is_empty() {

@@ -29,7 +29,7 @@ pub(crate) const SMALL_EFFORT: usize = 256;
 const SLOW_EFFORT: usize = 65_536;
 
 /// Serves a read that was sent on a coordinator's write channel, from the state at its entry.
-pub(super) fn at_its_place(
+pub(super) fn serve_at_entry(
     group: GroupId,
     shard: &ShardMachine,
     position: ChannelPosition,
@@ -59,7 +59,7 @@ impl Group {
         let view = self.view();
         view.serves
             && !self.replica.0.frozen()
-            && self.applied.0 >= view.decided
+            && self.applied.0 >= view.committed
             && self.leader_state.reads.has_lease(now, view.term)
     }
 
@@ -73,11 +73,11 @@ impl Group {
         let reads = &mut self.leader_state.reads;
         let is_stale = ctx.planted.is(Planted::LeaseByAnEarlierClock);
         let now = if is_stale { ctx.stepped_at } else { ctx.now.mono };
-        reads.use_lease(now, view.term, view.decided, ctx.lease);
+        reads.use_lease(now, view.term, view.committed, ctx.lease);
         if reads.wants_round() {
             let number = reads.begin_round(ctx.now.mono);
             if ctx.planted.is(Planted::ReadWithoutRound) {
-                reads.proven(number, view.decided, view.term, ctx.lease);
+                reads.proven(number, view.committed, view.term, ctx.lease);
             }
             self.replica.0.read_index(number);
         }
@@ -101,16 +101,16 @@ impl Group {
         for mut proven in ready {
             let safe = shard.state.last();
             let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
-            let judged_at_ms = *proven.read.judged_at_ms.get_or_insert(wall_ms);
-            if safe.wall_ms() < judged_at_ms
+            let expiry_time_ms = *proven.read.expiry_time_ms.get_or_insert(wall_ms);
+            if safe.wall_ms() < expiry_time_ms
                 && crate::state_machine::query::needs_empty_entry(
                     &shard.state,
-                    judged_at_ms,
+                    expiry_time_ms,
                     &proven.read.read,
                 )
             {
                 reached(Mark::ReadAwaitsExpiry);
-                self.leader_state.want_time(Timestamp::from_wall_ms(judged_at_ms));
+                self.leader_state.want_time(Timestamp::from_wall_ms(expiry_time_ms));
                 self.leader_state.reads.put_back(proven);
                 continue;
             }
@@ -121,7 +121,7 @@ impl Group {
             }
             let answered = crate::state_machine::query::serve_within_limit(
                 shard,
-                judged_at_ms.max(safe.wall_ms()),
+                expiry_time_ms.max(safe.wall_ms()),
                 &proven.read.read,
             );
             let certificate =
@@ -146,10 +146,10 @@ impl Group {
 
     /// Sends the replies that were read under a lease, if a new clock reading shows that the lease
     /// still held.
-    pub fn judge_leased(&mut self, ctx: &mut GroupContext<'_>) {
-        let is_judged = !ctx.planted.is(Planted::LeaseByAnEarlierClock);
-        let now = if is_judged { ctx.now.mono } else { Mono(0) };
-        for (coordinator, answer) in self.leader_state.reads.judge(now) {
+    pub fn recheck_lease(&mut self, ctx: &mut GroupContext<'_>) {
+        let is_rechecked = !ctx.planted.is(Planted::LeaseByAnEarlierClock);
+        let now = if is_rechecked { ctx.now.mono } else { Mono(0) };
+        for (coordinator, answer) in self.leader_state.reads.release_held(now) {
             ctx.outbox.answer(coordinator, answer);
         }
     }

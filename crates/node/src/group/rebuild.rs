@@ -15,10 +15,10 @@
 //!   the snapshot, and a vote for that leader in that term.
 
 use crate::config::Config;
-use crate::consensus::{Birth, Replica};
+use crate::consensus::{InitialState, Replica};
 use crate::event::Event;
 use crate::group::applied_entry::AppliedEntry;
-use crate::group::snapshot_transfer::{Complete, Offer, SnapshotTransfers};
+use crate::group::snapshot_transfer::{CompleteSnapshot, Offer, SnapshotTransfers};
 use crate::group::snapshots::Snapshots;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
@@ -38,14 +38,14 @@ use storage::folder::Folder;
 use storage::log::{HardState, Record};
 
 /// A replica repeats its request after this long.
-const ASK_AGAIN: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The parts of the node that rebuilding may use during one call.
 pub(crate) struct RebuildContext<'a> {
     /// The monotonic clock.
     pub(crate) now: Mono,
     /// The number of this node's data directory.
-    pub(crate) folder: u32,
+    pub(crate) data_dir: u32,
     /// Which nodes replicate a group.
     pub(crate) routing: &'a Routing,
     /// The tentative writes of this node.
@@ -87,7 +87,7 @@ struct ReceivedState {
 }
 
 /// A replica whose rebuild is complete.
-pub(crate) struct Reborn {
+pub(crate) struct RebuiltReplica {
     /// The group, for the core.
     pub(crate) group: Group,
     /// The leader that sent the snapshot.
@@ -117,9 +117,9 @@ impl RebuildingReplicas {
     }
 
     /// The replicas that have not yet received a snapshot.
-    pub(crate) fn unborn(&self) -> impl Iterator<Item = (GroupId, ReplicaId)> + '_ {
-        let unborn = self.replicas.iter().filter(|(_, rebuilding)| rebuilding.received.is_none());
-        unborn.map(|(id, rebuilding)| (*id, rebuilding.replica))
+    pub(crate) fn awaiting_snapshot(&self) -> impl Iterator<Item = (GroupId, ReplicaId)> + '_ {
+        let awaiting_snapshot = self.replicas.iter().filter(|(_, rebuilding)| rebuilding.received.is_none());
+        awaiting_snapshot.map(|(id, rebuilding)| (*id, rebuilding.replica))
     }
 
     /// Cancels the rebuild of a replica that is no longer assigned.
@@ -158,17 +158,17 @@ impl RebuildingReplicas {
     pub(crate) fn ask(&mut self, ctx: &mut RebuildContext<'_>) {
         let me = ctx.outbox.me();
         for (id, rebuilding) in &mut self.replicas {
-            let is_due = rebuilding.asked.is_none_or(|asked| ctx.now - asked >= ASK_AGAIN);
+            let is_due = rebuilding.asked.is_none_or(|asked| ctx.now - asked >= RETRY_INTERVAL);
             if !is_due || rebuilding.received.is_some() || ctx.transfers.receives(*id) {
                 continue;
             }
             rebuilding.asked = Some(ctx.now);
-            let (nonce, folder, base) = (rebuilding.nonce, ctx.folder, ctx.tentative.base(*id, ctx.planted));
+            let (nonce, data_dir, base) = (rebuilding.nonce, ctx.data_dir, ctx.tentative.base(*id, ctx.planted));
             let replica = rebuilding.replica;
             for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
                 ctx.outbox.send(
                     peer,
-                    Message::RebuildWanted { group: *id, replica, nonce, data_dir: folder, base },
+                    Message::RebuildWanted { group: *id, replica, nonce, data_dir: folder: data_dir, base },
                 );
             }
         }
@@ -182,7 +182,7 @@ impl RebuildingReplicas {
             return;
         };
         let is_meant = postcard::from_bytes::<Rebuilds>(rebuilds)
-            .is_ok_and(|rebuilds| rebuilds.name(rebuilding.replica, rebuilding.nonce));
+            .is_ok_and(|rebuilds| rebuilds.has_nonce(rebuilding.replica, rebuilding.nonce));
         if !is_meant {
             let step = SnapshotStep::Finished { transfer: offer.transfer, installed: false };
             return ctx.outbox.send(offer.from, Message::Snapshot { group: id, step });
@@ -193,10 +193,10 @@ impl RebuildingReplicas {
 
     /// The file of the snapshot is durable. Restores the state machine and queues the new hard
     /// state for the log.
-    pub(crate) fn persist(&mut self, ctx: &mut RebuildContext<'_>, id: GroupId, complete: Complete) {
+    pub(crate) fn persist(&mut self, ctx: &mut RebuildContext<'_>, id: GroupId, complete: CompleteSnapshot) {
         let Some(rebuilding) = self.replicas.get_mut(&id) else { return };
         let vote = complete.leader();
-        let Complete { from, transfer, term, point, slots, tables, fetched: fetched_slots } = complete;
+        let CompleteSnapshot { from, transfer, term, point, slots, tables, fetched: fetched_slots } = complete;
         let kept_slots = slots.len() - fetched_slots;
         if !rebuilding.machine.restore(slots, &tables) {
             let step = SnapshotStep::Finished { transfer, installed: false };
@@ -223,13 +223,13 @@ impl RebuildingReplicas {
     }
 
     /// The new state is durable in the log. Returns the replica.
-    pub(crate) fn finish(&mut self, id: GroupId, config: &Config) -> Option<Reborn> {
+    pub(crate) fn finish(&mut self, id: GroupId, config: &Config) -> Option<RebuiltReplica> {
         let Rebuilding { replica, machine, received, .. } = self.replicas.remove(&id)?;
         let ReceivedState { from, transfer, point, hard_state, fetched_slots, kept_slots } = received?;
         // The other replicas send their requests at the next tick.
         self.replicas.values_mut().for_each(|rebuilding| rebuilding.asked = None);
         let (index, term) = (point.index, point.term);
-        let birth = Birth {
+        let initial = InitialState {
             group: id,
             replica,
             seed: config.seed,
@@ -238,28 +238,28 @@ impl RebuildingReplicas {
             entries: Vec::new(),
             pace: config.pace,
         };
-        let mut group = Group::new(id, Replica::new(birth), machine, hard_state, index, (index, term));
+        let mut group = Group::new(id, Replica::new(initial), machine, hard_state, index, (index, term));
         // For the simulator's checkers, a snapshot has replaced this replica's history.
         group.recorded = config
             .record_applied
             .then(|| vec![AppliedEntry { group: id, index, term, data: None, fresh: false, decision: None }]);
-        Some(Reborn { group, from, transfer, fetched_slots, kept_slots })
+        Some(RebuiltReplica { group, from, transfer, fetched_slots, kept_slots })
     }
 
     /// Starts rebuilding a quarantined replica from an empty state machine. If the node stops
     /// before that is done, the replica restarts from its data directory, including its hard state.
-    pub(crate) fn forget(
+    pub(crate) fn restart(
         &mut self,
         (id, replica): (GroupId, ReplicaId),
         machine: StateMachine,
         config: &Config,
-        folder: &Folder,
+        data_dir: &Folder,
     ) {
         self.forgotten += 1;
         // This nonce is unique: the hash covers the incarnation, the group and a counter.
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
         let start = config.identity.incarnation.0;
-        for number in [config.seed, folder.nonce, start, u64::from(id.0), self.forgotten] {
+        for number in [config.seed, data_dir.nonce, start, u64::from(id.0), self.forgotten] {
             hash.update(&number.to_le_bytes());
         }
         self.add(id, replica, machine, hash.digest().max(1));
@@ -268,7 +268,7 @@ impl RebuildingReplicas {
 
 /// The response of a group to a replica's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TakenIn {
+pub(crate) enum Admission {
     /// The request is ignored.
     No,
     /// The leader has proposed the entry with the replica's nonce.
@@ -280,28 +280,28 @@ pub(crate) enum TakenIn {
 impl Group {
     /// Handles a replica's request for readmission. Its origin has no unresolved writes in this
     /// shard up to `base`. Only the leader acts on it.
-    pub(crate) fn take_in(
+    pub(crate) fn admit(
         &mut self,
         replica: ReplicaId,
         rebuild: Rebuild,
         base: u64,
         ctx: &mut GroupContext<'_>,
-    ) -> TakenIn {
+    ) -> Admission {
         // A new replica becomes a learner before it receives a snapshot.
         if !self.view().serves || !self.replica_ref().configuration().has(replica) {
-            return TakenIn::No;
+            return Admission::No;
         }
         let id = self.id();
         let rebuilds = self.machine.rebuilds();
-        if rebuilds.name(replica, rebuild.nonce) {
-            return TakenIn::Applied;
+        if rebuilds.has_nonce(replica, rebuild.nonce) {
+            return Admission::Applied;
         }
-        if rebuild.folder < rebuilds.folder(replica)
+        if rebuild.data_dir < rebuilds.data_dir(replica)
             || !self.leader_state.propose_admitted(replica, rebuild, base)
         {
-            return TakenIn::No;
+            return Admission::No;
         }
         ctx.events.push(Event::RebuildWanted { group: id, node: replica.node() });
-        TakenIn::Proposed
+        Admission::Proposed
     }
 }

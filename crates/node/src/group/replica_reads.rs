@@ -25,9 +25,9 @@ use proto::time::Mono;
 use std::time::Duration;
 
 /// After this long a read no longer waits for an entry that decides an expiry.
-const EXPIRY_PATIENCE: Duration = Duration::from_millis(100);
+const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
 /// After this long a replica asks the leader again for a time.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A read that waits for the safe time.
 #[derive(Clone, Debug)]
@@ -61,7 +61,7 @@ impl WaitingRead {
     /// only once for each read.
     pub fn await_expiry(&mut self, at: Timestamp, now: Mono) {
         crate::marks::reached(crate::marks::Mark::SequentialReadAwaitsExpiry);
-        self.expiry.get_or_insert((at, now + EXPIRY_PATIENCE));
+        self.expiry.get_or_insert((at, now + EXPIRY_TIMEOUT));
     }
 }
 
@@ -123,7 +123,7 @@ impl SafeReads {
         let wanted =
             |waiting: &WaitingRead| waiting.expiry.map_or(waiting.ask_for, |(at, _)| at.max(waiting.ask_for));
         let at = self.waiting.iter().map(wanted).max()?;
-        let asked = self.asked.is_some_and(|(asked, when)| at <= asked && now - when < ASK_AGAIN);
+        let asked = self.asked.is_some_and(|(asked, when)| at <= asked && now - when < RETRY_INTERVAL);
         if asked {
             return None;
         }
@@ -156,7 +156,7 @@ mod tests {
             dots: Dots::NONE,
             deadline: Mono(1_000 * MS),
             read: Read::String(StringRead::Get { key: Bytes::from_static(b"k") }),
-            judged_at_ms: None,
+            expiry_time_ms: None,
             is_slow: false,
         }
     }
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_is_sent_again_waits_once_and_one_that_need_not_wait_finds_room() {
+    fn resent_read_is_queued_once_and_ready_read_bypasses_the_limit() {
         let mut reads = SafeReads::default();
         let (late, safe) = (Timestamp(9), Timestamp(5));
         for id in 0..MAX_WAITING_READS as u64 {
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_asked_once_and_again_after_a_while_or_for_more() {
+    fn time_request_repeats_after_an_interval_or_for_a_later_time() {
         let mut reads = SafeReads::default();
         assert_eq!(reads.to_ask_for(Mono(0)), None);
         reads.add(read(1), Timestamp(4), Timestamp(5), Timestamp::ZERO);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_is_waited_for_only_so_long_and_once() {
+    fn expiry_wait_is_bounded_and_happens_once() {
         let mut waiting =
             WaitingRead { read: read(1), at: Timestamp(5), ask_for: Timestamp(5), expiry: None };
         waiting.await_expiry(Timestamp(9), Mono(0));

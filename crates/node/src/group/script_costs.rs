@@ -26,7 +26,7 @@ const WRITE_UNITS: u64 = 200;
 /// An element that is looked up in, or added to, a collection.
 const ELEMENT_UNITS: u64 = 20;
 /// The registers of one HyperLogLog.
-const SKETCH_UNITS: u64 = 4_000;
+const HYPERLOGLOG_UNITS: u64 = 4_000;
 /// Bytes that are copied, scanned or freed for one unit.
 const BYTES_PER_UNIT: u64 = 32;
 
@@ -131,7 +131,7 @@ fn of_read(state: &ShardState, read: &Read) -> Cost {
             // With a limit the command may stop early.
             combining(state, keys, SetOperation::Intersection) / if *limit == 0 { 1 } else { 32 }
         }
-        Read::Bitmap(BitmapRead::HyperLogLogCount { keys }) => keys.len() as u64 * SKETCH_UNITS,
+        Read::Bitmap(BitmapRead::HyperLogLogCount { keys }) => keys.len() as u64 * HYPERLOGLOG_UNITS,
         // Counting bits is slower than copying them.
         Read::Bitmap(BitmapRead::Count { key, range }) => span(state, key, *range) / 8,
         Read::Bitmap(BitmapRead::Position { key, range, .. }) => {
@@ -163,7 +163,7 @@ fn of_write(state: &ShardState, write: &Write) -> Cost {
             Cost::storing(sorting(state, from, query))
         }
         Write::Bitmap(BitmapWrite::HyperLogLogMerge { keys, .. }) => {
-            Cost::of((1 + keys.len() as u64) * SKETCH_UNITS)
+            Cost::of((1 + keys.len() as u64) * HYPERLOGLOG_UNITS)
         }
         Write::String(StringWrite::IncrByFloat { .. }) | Write::Hash(HashWrite::IncrByFloat { .. }) => {
             Cost::of(WRITE_UNITS)
@@ -224,5 +224,5 @@ fn sorting(state: &ShardState, key: &Bytes, query: &SortQuery) -> u64 {
 
 /// A geospatial search visits the members near its area, whose number is unknown beforehand.
 fn locating(state: &ShardState, key: &Bytes) -> u64 {
-    SKETCH_UNITS / 4 + members(state, key) as u64 / 8
+    HYPERLOGLOG_UNITS / 4 + members(state, key) as u64 / 8
 }

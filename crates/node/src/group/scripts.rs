@@ -152,11 +152,11 @@ impl Sandbox {
             .map(|part| {
                 let reply = match (part, &mut *interpreter) {
                     (Part::Step(step), _) => {
-                        let reply = run.carry_out(step.clone());
+                        let reply = run.run_step(step.clone());
                         work::rejection(run.work).map_or(Ok(reply), Err)?
                     }
                     (Part::Script(script), Some(interpreter)) => {
-                        let (work, mut data) = (run.work, OfScript { run: &mut run, script, calls: 0 });
+                        let (work, mut data) = (run.work, ScriptData { run: &mut run, script, calls: 0 });
                         // The script runs on a copy of the state, so a panic leaves nothing behind.
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
@@ -178,11 +178,11 @@ impl Sandbox {
                 let reply = only.unwrap_or(Reply::Array(replies));
                 (steps, ScriptResult { reply, looked_at })
             }
-            Err(refusal) => {
+            Err(rejection) => {
                 // The copy contains writes that will not take effect, so the next program needs a
                 // new one.
                 run.sandbox.entries = usize::MAX;
-                (Vec::new(), ScriptResult { reply: refusal, looked_at: Vec::new() })
+                (Vec::new(), ScriptResult { reply: rejection, looked_at: Vec::new() })
             }
         };
         Transaction { watches: program.watches.clone(), steps, script: Some(script) }
@@ -223,9 +223,9 @@ impl Run<'_> {
     }
 
     /// Executes a command of a script, and charges it to the budget.
-    fn carry_out_charged(&mut self, step: Step) -> Reply {
-        if let Err(refusal) = self.prepare(&step) {
-            return refusal;
+    fn run_charged(&mut self, step: Step) -> Reply {
+        if let Err(rejection) = self.prepare(&step) {
+            return rejection;
         }
         if !matches!(step, Step::Read(_)) {
             self.effect_bytes += step.weight_bytes();
@@ -276,8 +276,8 @@ impl Run<'_> {
         }
     }
 
-    fn carry_out(&mut self, step: Step) -> Reply {
-        self.prepare(&step).map_or_else(|refusal| refusal, |()| self.execute(step))
+    fn run_step(&mut self, step: Step) -> Reply {
+        self.prepare(&step).map_or_else(|rejection| rejection, |()| self.execute(step))
     }
 
     /// Brings the keys of a step into the sandbox.
@@ -310,12 +310,12 @@ impl Run<'_> {
                 if self.originals.is_some() {
                     let (reply, writes) = apply_split(&mut self.sandbox.state, self.sandbox.at, &write);
                     self.steps
-                        .extend(writes.into_iter().map(|write| Step::Write(as_answered(write, &reply))));
+                        .extend(writes.into_iter().map(|write| Step::Write(with_assigned_id(write, &reply))));
                     return reply;
                 }
                 let reply = self.sandbox.write(&write);
                 if !reply.is_error() {
-                    self.steps.push(Step::Write(as_answered(write, &reply)));
+                    self.steps.push(Step::Write(with_assigned_id(write, &reply)));
                 }
                 reply
             }
@@ -333,7 +333,7 @@ fn names_its_keys(step: &Step) -> bool {
 }
 
 /// Fixes the ID of a stream entry to the one that the script has already seen.
-fn as_answered(mut write: Write, reply: &Reply) -> Write {
+fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
     if let (Write::Stream(StreamWrite::Add { id, .. }), Reply::Bulk(text)) = (&mut write, reply)
         && let Some(answered) = StreamId::parse(text, 0)
     {
@@ -343,7 +343,7 @@ fn as_answered(mut write: Write, reply: &Reply) -> Write {
 }
 
 /// The data as one script of a program sees it.
-struct OfScript<'a, 'b> {
+struct ScriptData<'a, 'b> {
     run: &'a mut Run<'b>,
     script: &'a Script,
     calls: u64,
@@ -351,7 +351,7 @@ struct OfScript<'a, 'b> {
 
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 
-impl OfScript<'_, '_> {
+impl ScriptData<'_, '_> {
     /// Executes a command that has no keys. Returns `None` for a data command.
     fn own(&mut self, argv: &[Bytes]) -> Option<Reply> {
         let Some(row) = lookup(&argv[0]) else {
@@ -368,7 +368,7 @@ impl OfScript<'_, '_> {
             ("publish" | "spublish", [_, channel, message]) => {
                 let (channel, message, is_sharded) =
                     (channel.clone(), message.clone(), row.name == "spublish");
-                Some(self.run.carry_out_charged(Step::Publish(Publication { channel, message, is_sharded })))
+                Some(self.run.run_charged(Step::Publish(Publication { channel, message, is_sharded })))
             }
             ("select", [_, number]) if **number == *self.script.database.number().to_string().as_bytes() => {
                 Some(Reply::OK)
@@ -390,24 +390,24 @@ fn blocks(words: &[Bytes]) -> bool {
 }
 
 /// Converts errors to the texts that Redis returns to scripts, because scripts compare them.
-fn as_scripts_know_it(refusal: Reply) -> Reply {
-    match &refusal {
+fn to_script_error(rejection: Reply) -> Reply {
+    match &rejection {
         Reply::Error(text) if text.starts_with("ERR wrong number of arguments") => {
             Reply::error("ERR Wrong number of args calling Redis command from script")
         }
         Reply::Error(text) if text.starts_with("ERR not supported yet") => Reply::error(NOT_ALLOWED),
-        _ => refusal,
+        _ => rejection,
     }
 }
 
-impl Data for OfScript<'_, '_> {
+impl Data for ScriptData<'_, '_> {
     fn call(&mut self, argv: &[Bytes]) -> Reply {
         if let Some(reply) = self.own(argv) {
             return reply;
         }
         let command = match parse_in(self.script.database, argv) {
             Ok(command) => command,
-            Err(refusal) => return as_scripts_know_it(refusal),
+            Err(rejection) => return to_script_error(rejection),
         };
         if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
             return Reply::error(format!("TRYAGAIN {TOO_EARLY}"));
@@ -426,7 +426,7 @@ impl Data for OfScript<'_, '_> {
             return Reply::error("ERR Write commands are not allowed from read-only scripts.");
         }
         self.calls += 1;
-        self.run.carry_out_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
+        self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
     }
 
     fn time_ms(&self) -> u64 {

@@ -9,7 +9,7 @@
 /// About 20 MB a second.
 pub(super) const PIECES_PER_TICK: u64 = 4;
 /// The WAL may always grow to this size.
-const LEAST_LOG_LIMIT_BYTES: u64 = 128 * 1024 * 1024;
+const MIN_LOG_LIMIT_BYTES: u64 = 128 * 1024 * 1024;
 /// Truncating the WAL requires rewriting all data. So the limit grows with the data, and the cost
 /// per write stays constant. Startup reads the whole WAL, so the limit is only a fraction of the
 /// data.
@@ -22,7 +22,7 @@ const BLOATED_LOG_PER_DATA: u64 = 16;
 
 /// Whether the log is above its limit and far larger than the data, as after `FLUSHALL`.
 pub(crate) fn is_bloated(log_bytes: u64, data_bytes: u64) -> bool {
-    log_bytes > LEAST_LOG_LIMIT_BYTES && log_bytes / BLOATED_LOG_PER_DATA > data_bytes
+    log_bytes > MIN_LOG_LIMIT_BYTES && log_bytes / BLOATED_LOG_PER_DATA > data_bytes
 }
 
 /// How urgently the log needs snapshots.
@@ -41,8 +41,8 @@ impl LogPressure {
     /// The pressure for these WAL and data sizes. `has_room` returns whether the disk has space for
     /// that many more bytes.
     pub(crate) fn of(log_bytes: u64, data_bytes: u64, has_room: impl Fn(u64) -> bool) -> LogPressure {
-        let limit_bytes = LEAST_LOG_LIMIT_BYTES.max(data_bytes / DATA_PER_LOG);
-        let is_short = log_bytes > LEAST_LOG_LIMIT_BYTES && !has_room(limit_bytes + SLACK_BYTES);
+        let limit_bytes = MIN_LOG_LIMIT_BYTES.max(data_bytes / DATA_PER_LOG);
+        let is_short = log_bytes > MIN_LOG_LIMIT_BYTES && !has_room(limit_bytes + SLACK_BYTES);
         if is_short || log_bytes > limit_bytes + SLACK_BYTES {
             LogPressure::High
         } else if log_bytes > limit_bytes {

@@ -36,7 +36,7 @@ const WINDOW_BYTES: u64 = 4 * SNAPSHOT_CHUNK_BYTES as u64;
 /// The maximum bytes that all transfers together send per tick.
 const TICK_BUDGET_BYTES: usize = 4 * 1024 * 1024;
 /// A transfer without progress for this long has failed.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest slot that a peer may send. There is no bound here: the memory limit bounds what a
 /// node can hold.
 const MAX_SLOT_BYTES: u64 = u64::MAX;
@@ -140,7 +140,7 @@ impl Incoming {
 
 /// A received snapshot that is complete.
 #[derive(Debug)]
-pub struct Complete {
+pub struct CompleteSnapshot {
     /// The leader that offered it.
     pub from: NodeId,
     /// The transfer's number there.
@@ -157,7 +157,7 @@ pub struct Complete {
     pub fetched: usize,
 }
 
-impl Complete {
+impl CompleteSnapshot {
     /// The replica ID of the leader that offered it. If the leader's own configuration omits it,
     /// the leader is being removed and its replica number is irrelevant.
     pub fn leader(&self) -> ReplicaId {
@@ -225,7 +225,7 @@ impl SnapshotTransfers {
     }
 
     /// The transfers in progress, for the status.
-    pub fn under_way(&self, now: Mono) -> Vec<TransferStatus> {
+    pub fn in_progress(&self, now: Mono) -> Vec<TransferStatus> {
         let ms = |begun: Mono| u64::try_from((now - begun).as_millis()).unwrap_or(u64::MAX);
         let outgoing = self.outgoing.iter().map(|((group, to), out)| TransferStatus {
             group: *group,
@@ -274,7 +274,7 @@ impl SnapshotTransfers {
     }
 
     /// Handles a follower's list of missing slots, or its acknowledgement.
-    pub fn follower_says(&mut self, group: GroupId, from: NodeId, step: &SnapshotStep, now: Mono) {
+    pub fn follower_progress(&mut self, group: GroupId, from: NodeId, step: &SnapshotStep, now: Mono) {
         let (SnapshotStep::Want { transfer, .. } | SnapshotStep::Received { transfer, .. }) = step else {
             return;
         };
@@ -320,7 +320,7 @@ impl SnapshotTransfers {
         let stale: Vec<GroupId> = self
             .incoming
             .iter()
-            .filter(|(_, incoming)| incoming.writer.is_none() && now - incoming.last_progress > PATIENCE)
+            .filter(|(_, incoming)| incoming.writer.is_none() && now - incoming.last_progress > TRANSFER_TIMEOUT)
             .map(|(group, _)| *group)
             .collect();
         for group in stale {
@@ -329,7 +329,7 @@ impl SnapshotTransfers {
         let failed: Vec<_> = self
             .outgoing
             .iter()
-            .filter(|(_, outgoing)| now - outgoing.last_progress > PATIENCE)
+            .filter(|(_, outgoing)| now - outgoing.last_progress > TRANSFER_TIMEOUT)
             .map(|(key, _)| *key)
             .collect();
         for key in &failed {
@@ -561,9 +561,9 @@ impl SnapshotTransfers {
     }
 
     /// The file of a received snapshot is durable. Returns the snapshot.
-    pub fn complete(&mut self, group: GroupId) -> Option<Complete> {
+    pub fn complete(&mut self, group: GroupId) -> Option<CompleteSnapshot> {
         let incoming = self.incoming.remove(&group)?;
-        Some(Complete {
+        Some(CompleteSnapshot {
             from: incoming.from,
             transfer: incoming.transfer,
             term: incoming.term,

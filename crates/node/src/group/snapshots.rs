@@ -34,7 +34,7 @@ const REST_TICKS: u64 = 8;
 /// The time between two checks for disk space that new snapshots would free.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(30);
 
-struct Taking {
+struct InProgress {
     group: GroupId,
     point: SnapshotPoint,
     writer: SnapshotWriter,
@@ -46,7 +46,7 @@ struct Taking {
 
 /// Groups that need a snapshot so that the WAL can be truncated.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pressing {
+pub struct UrgentSnapshots {
     /// The tentative journal has outgrown the data. Its oldest entry can be dropped once this group
     /// has a snapshot.
     pub outbox: Option<GroupId>,
@@ -57,7 +57,7 @@ pub struct Pressing {
 /// This node's durable snapshots, and the one in progress.
 #[derive(Default)]
 pub struct Snapshots {
-    taking: Option<Taking>,
+    in_progress: Option<InProgress>,
     rest_ticks: u64,
     /// For each group the last entry in its durable snapshot.
     durable: BTreeMap<GroupId, LogIndex>,
@@ -105,7 +105,7 @@ impl Snapshots {
 
     /// The group whose snapshot is being written.
     pub fn group_being_written(&self) -> Option<GroupId> {
-        self.taking.as_ref().map(|taking| taking.group)
+        self.in_progress.as_ref().map(|in_progress| in_progress.group)
     }
 
     /// Begins a snapshot if one is due. The caller then calls `next_piece`. A group whose received
@@ -115,10 +115,10 @@ impl Snapshots {
         groups: &GroupMap<Group>,
         log: &SharedLog,
         min_log_bytes: u64,
-        pressing: Pressing,
+        pressing: UrgentSnapshots,
         occupied: impl Fn(GroupId) -> bool,
     ) -> bool {
-        if self.taking.is_some() {
+        if self.in_progress.is_some() {
             return false;
         }
         let min_log_bytes = min_log_bytes.saturating_mul(self.rest_ticks.max(1));
@@ -142,29 +142,29 @@ impl Snapshots {
         let frozen = group.machine.freeze();
         let writer = SnapshotWriter::new(id, point.clone(), frozen.slots, frozen.tables);
         let data_bytes = group.machine.bytes();
-        self.taking =
-            Some(Taking { group: id, point, writer, data_bytes, is_paused: false, paced_pieces: 0 });
+        self.in_progress =
+            Some(InProgress { group: id, point, writer, data_bytes, is_paused: false, paced_pieces: 0 });
         true
     }
 
     /// A piece is written. Returns whether the next one waits for a tick.
     pub fn pause(&mut self) -> bool {
-        self.taking.as_mut().is_some_and(|taking| {
-            taking.paced_pieces += 1;
-            taking.is_paused =
-                taking.paced_pieces.is_multiple_of(PIECES_PER_TICK) && !taking.writer.has_ended();
-            taking.is_paused
+        self.in_progress.as_mut().is_some_and(|in_progress| {
+            in_progress.paced_pieces += 1;
+            in_progress.is_paused =
+                in_progress.paced_pieces.is_multiple_of(PIECES_PER_TICK) && !in_progress.writer.has_ended();
+            in_progress.is_paused
         })
     }
 
     /// Ends a pause. Returns whether there was one; the caller then calls `next_piece`.
     pub fn resume(&mut self) -> bool {
-        self.taking.as_mut().is_some_and(|taking| std::mem::take(&mut taking.is_paused))
+        self.in_progress.as_mut().is_some_and(|in_progress| std::mem::take(&mut in_progress.is_paused))
     }
 
     /// The next piece to write. `None` when the file is complete; the caller then calls `finished`.
     pub fn next_piece(&mut self) -> Option<Vec<DiskOp>> {
-        let writer = &mut self.taking.as_mut()?.writer;
+        let writer = &mut self.in_progress.as_mut()?.writer;
         let ops = writer.next(SNAPSHOT_CHUNK_BYTES);
         self.remains.absorb(writer.remains());
         ops
@@ -178,17 +178,17 @@ impl Snapshots {
     /// Gives up the snapshot, because there is no space for the file. Returns the operations that
     /// remove the incomplete file.
     pub fn abandon(&mut self) -> Vec<DiskOp> {
-        let Some(mut taking) = self.taking.take() else { return Vec::new() };
-        let ops = taking.writer.abandon();
-        self.remains.absorb(taking.writer.remains());
+        let Some(mut in_progress) = self.in_progress.take() else { return Vec::new() };
+        let ops = in_progress.writer.abandon();
+        self.remains.absorb(in_progress.writer.remains());
         ops
     }
 
     /// The file is durable. Records the snapshot in the log, and returns its group and index.
     pub fn finished(&mut self, log: &mut SharedLog) -> Option<(GroupId, LogIndex)> {
-        let taking = self.taking.take()?;
+        let in_progress = self.in_progress.take()?;
         self.rest_ticks = REST_TICKS;
-        let (group, index) = (taking.group, taking.point.index);
+        let (group, index) = (in_progress.group, in_progress.point.index);
         match index.cmp(&self.durable(group)) {
             Ordering::Greater => {}
             // A received snapshot has the same index, so both have one file name. This file is the
@@ -199,9 +199,9 @@ impl Snapshots {
                 return None;
             }
         }
-        log.push(Record::SnapshotMark { group, index, term: taking.point.term, reset: false });
+        log.push(Record::SnapshotMark { group, index, term: in_progress.point.term, reset: false });
         self.supersede(group, index);
-        self.data_bytes.insert(group, taking.data_bytes);
+        self.data_bytes.insert(group, in_progress.data_bytes);
         Some((group, index))
     }
 

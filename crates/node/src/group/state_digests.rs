@@ -31,25 +31,25 @@ use std::time::Duration;
 /// Every replica of a group hashes its state at each multiple of this many entries.
 pub(crate) const EVERY_ENTRIES: u64 = 1_024;
 /// The number of newest hashes that are kept of each replica.
-const KEPT: usize = 4;
+const MAX_DIGESTS: usize = 4;
 /// How often a node sends its digests, and hashes idle groups.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The newest hash is sent again once in this many rounds, because messages get lost.
-const AGAIN_EVERY_ROUNDS: u64 = 8;
+const RESEND_EVERY_ROUNDS: u64 = 8;
 
 /// An entry, and the hash of the state after it.
 type Point = (LogIndex, u128);
 
 /// The hashes of one group's replicas.
 #[derive(Debug, Default)]
-struct Known {
+struct GroupDigests {
     own: VecDeque<Point>,
     others: BTreeMap<NodeId, VecDeque<Point>>,
-    told: LogIndex,
+    sent: LogIndex,
     /// The last applied entry in the last round.
-    stood: LogIndex,
+    previous_applied: LogIndex,
     /// Differences that were already reported.
-    named: BTreeSet<(NodeId, LogIndex)>,
+    reported: BTreeSet<(NodeId, LogIndex)>,
 }
 
 /// The result of a comparison.
@@ -78,17 +78,17 @@ pub(crate) struct DigestContext<'a> {
 /// The hashes of all groups.
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
-    groups: BTreeMap<GroupId, Known>,
+    groups: BTreeMap<GroupId, GroupDigests>,
     next: Mono,
     rounds: u64,
     /// Local replicas to quarantine as soon as no operation in flight needs them.
-    condemned: BTreeMap<GroupId, LogIndex>,
+    diverged: BTreeMap<GroupId, LogIndex>,
 }
 
 fn keep(points: &mut VecDeque<Point>, point: Point) {
     points.retain(|(index, _)| *index != point.0);
     points.push_back(point);
-    if points.len() > KEPT {
+    if points.len() > MAX_DIGESTS {
         points.pop_front();
     }
 }
@@ -97,26 +97,26 @@ fn at(points: &VecDeque<Point>, index: LogIndex) -> Option<u128> {
     points.iter().find(|(known, _)| *known == index).map(|(_, digest)| *digest)
 }
 
-impl Known {
+impl GroupDigests {
     /// Compares the hashes at one entry. The group has this many `replicas`.
     fn compare(&mut self, index: LogIndex, replicas: usize) -> Vec<Finding> {
         let Some(own) = at(&self.own, index) else { return Vec::new() };
-        let heard: Vec<(NodeId, u128)> = self
+        let peers: Vec<(NodeId, u128)> = self
             .others
             .iter()
             .filter_map(|(node, points)| at(points, index).map(|digest| (*node, digest)))
             .collect();
         let mut findings = Vec::new();
-        for (node, _) in heard.iter().filter(|(_, digest)| *digest != own) {
-            if self.named.insert((*node, index)) {
+        for (node, _) in peers.iter().filter(|(_, digest)| *digest != own) {
+            if self.reported.insert((*node, index)) {
                 findings.push(Finding::Differs { index, node: *node });
             }
         }
-        while self.named.len() > 4 * KEPT * replicas {
-            self.named.pop_first();
+        while self.reported.len() > 4 * MAX_DIGESTS * replicas {
+            self.reported.pop_first();
         }
-        let agree = |digest: u128| heard.iter().filter(|(_, other)| *other == digest).count();
-        if heard.iter().any(|(_, digest)| *digest != own && agree(*digest) > replicas / 2) {
+        let agree = |digest: u128| peers.iter().filter(|(_, other)| *other == digest).count();
+        if peers.iter().any(|(_, digest)| *digest != own && agree(*digest) > replicas / 2) {
             findings.push(Finding::Minority { index });
         }
         findings
@@ -138,7 +138,7 @@ impl Digests {
     }
 
     /// Records a digest from another replica.
-    pub(crate) fn heard(
+    pub(crate) fn record_peer(
         &mut self,
         group: GroupId,
         node: NodeId,
@@ -154,7 +154,7 @@ impl Digests {
     /// Drops all digests of a group whose local replica is removed or rebuilt.
     pub(crate) fn forget(&mut self, group: GroupId) {
         self.groups.remove(&group);
-        self.condemned.remove(&group);
+        self.diverged.remove(&group);
     }
 }
 
@@ -167,40 +167,40 @@ impl Digests {
         }
         self.next = ctx.now + INTERVAL;
         self.rounds += 1;
-        let mut resting = Vec::new();
+        let mut idle = Vec::new();
         for (id, group) in ctx.groups.iter() {
             let known = self.groups.entry(*id).or_default();
             let applied = group.applied();
-            if std::mem::replace(&mut known.stood, applied) == applied
+            if std::mem::replace(&mut known.previous_applied, applied) == applied
                 && applied.0 > 0
                 && at(&known.own, applied).is_none()
                 && !group.replica_ref().frozen()
             {
-                resting.push((*id, applied, group.machine.digest()));
+                idle.push((*id, applied, group.machine.digest()));
             }
         }
-        for (id, index, digest) in resting {
+        for (id, index, digest) in idle {
             self.hashed(ctx, id, index, digest);
         }
-        self.tell(ctx);
+        self.send_digests(ctx);
     }
 
     /// Sends new digests to the other replicas, and periodically resends the newest.
-    fn tell(&mut self, ctx: &mut DigestContext<'_>) {
-        let (again, me) = (self.rounds.is_multiple_of(AGAIN_EVERY_ROUNDS), ctx.outbox.me());
-        let mut told: BTreeMap<NodeId, Vec<StateDigest>> = BTreeMap::new();
+    fn send_digests(&mut self, ctx: &mut DigestContext<'_>) {
+        let (again, me) = (self.rounds.is_multiple_of(RESEND_EVERY_ROUNDS), ctx.outbox.me());
+        let mut outgoing: BTreeMap<NodeId, Vec<StateDigest>> = BTreeMap::new();
         for (id, known) in &mut self.groups {
             let Some((newest, _)) = known.own.back().copied() else { continue };
             for &(index, digest) in &known.own {
-                if index > known.told || (again && index == newest) {
+                if index > known.sent || (again && index == newest) {
                     for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
-                        told.entry(peer).or_default().push(StateDigest { group: *id, index, digest });
+                        outgoing.entry(peer).or_default().push(StateDigest { group: *id, index, digest });
                     }
                 }
             }
-            known.told = newest;
+            known.sent = newest;
         }
-        for (peer, digests) in told {
+        for (peer, digests) in outgoing {
             ctx.outbox.send(peer, Message::StateDigests { digests });
         }
     }
@@ -213,11 +213,11 @@ impl Digests {
     }
 
     /// Another node has sent its hashes.
-    pub(crate) fn told(&mut self, ctx: &mut DigestContext<'_>, from: NodeId, digests: Vec<StateDigest>) {
+    pub(crate) fn receive(&mut self, ctx: &mut DigestContext<'_>, from: NodeId, digests: Vec<StateDigest>) {
         for StateDigest { group, index, digest } in digests {
             let replicas = ctx.routing.replicas(group);
             if replicas.contains(&from) && ctx.groups.contains_key(&group) {
-                let findings = self.heard(group, from, index, digest, replicas.len());
+                let findings = self.record_peer(group, from, index, digest, replicas.len());
                 self.found(ctx, group, findings);
             }
         }
@@ -229,15 +229,15 @@ impl Digests {
                 Finding::Differs { index, node } => {
                     ctx.events.push(Event::StateDiffers { group, index, node });
                 }
-                Finding::Minority { index } => drop(self.condemned.insert(group, index)),
+                Finding::Minority { index } => drop(self.diverged.insert(group, index)),
             }
         }
     }
 
     /// The local replicas that differ from a majority, with the index at which they did. The core
     /// quarantines them as soon as no operation in flight needs them.
-    pub(crate) fn condemned(&self) -> Vec<(GroupId, LogIndex)> {
-        self.condemned.iter().map(|(id, index)| (*id, *index)).collect()
+    pub(crate) fn diverged(&self) -> Vec<(GroupId, LogIndex)> {
+        self.diverged.iter().map(|(id, index)| (*id, *index)).collect()
     }
 }
 
@@ -252,41 +252,41 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_a_majority_contradicts_knows_it_and_the_others_name_it() {
+    fn diverged_replica_detects_itself_and_is_reported_by_others() {
         let mut odd = Digests::default();
         assert_eq!(odd.own(GROUP, LogIndex(8), 1, 3), []);
-        assert_eq!(odd.heard(GROUP, NodeId(2), LogIndex(8), 7, 3), [differs(8, 2)]);
-        let found = odd.heard(GROUP, NodeId(3), LogIndex(8), 7, 3);
+        assert_eq!(odd.record_peer(GROUP, NodeId(2), LogIndex(8), 7, 3), [differs(8, 2)]);
+        let found = odd.record_peer(GROUP, NodeId(3), LogIndex(8), 7, 3);
         assert_eq!(found, [differs(8, 3), Finding::Minority { index: LogIndex(8) }]);
 
         let mut even = Digests::default();
-        assert_eq!(even.heard(GROUP, NodeId(1), LogIndex(8), 1, 3), []);
-        assert_eq!(even.heard(GROUP, NodeId(3), LogIndex(8), 7, 3), []);
+        assert_eq!(even.record_peer(GROUP, NodeId(1), LogIndex(8), 1, 3), []);
+        assert_eq!(even.record_peer(GROUP, NodeId(3), LogIndex(8), 7, 3), []);
         assert_eq!(even.own(GROUP, LogIndex(8), 7, 3), [differs(8, 1)]);
         assert_eq!(even.own(GROUP, LogIndex(8), 7, 3), [], "a difference is reported once");
     }
 
     #[test]
-    fn without_a_majority_it_is_said_and_nobody_is_condemned() {
+    fn difference_without_a_majority_is_only_reported() {
         let mut of_two = Digests::default();
         of_two.own(GROUP, LogIndex(8), 1, 2);
-        assert_eq!(of_two.heard(GROUP, NodeId(2), LogIndex(8), 7, 2), [differs(8, 2)]);
+        assert_eq!(of_two.record_peer(GROUP, NodeId(2), LogIndex(8), 7, 2), [differs(8, 2)]);
         let mut of_five = Digests::default();
         of_five.own(GROUP, LogIndex(8), 1, 5);
-        of_five.heard(GROUP, NodeId(2), LogIndex(8), 7, 5);
-        assert_eq!(of_five.heard(GROUP, NodeId(3), LogIndex(8), 7, 5), [differs(8, 3)]);
+        of_five.record_peer(GROUP, NodeId(2), LogIndex(8), 7, 5);
+        assert_eq!(of_five.record_peer(GROUP, NodeId(3), LogIndex(8), 7, 5), [differs(8, 3)]);
     }
 
     #[test]
-    fn hashes_of_different_places_say_nothing_about_each_other() {
+    fn digests_at_different_indexes_are_not_compared() {
         let mut digests = Digests::default();
         digests.own(GROUP, LogIndex(8), 1, 3);
-        assert_eq!(digests.heard(GROUP, NodeId(2), LogIndex(9), 7, 3), []);
-        assert_eq!(digests.heard(GROUP, NodeId(3), LogIndex(9), 7, 3), []);
+        assert_eq!(digests.record_peer(GROUP, NodeId(2), LogIndex(9), 7, 3), []);
+        assert_eq!(digests.record_peer(GROUP, NodeId(3), LogIndex(9), 7, 3), []);
         assert_eq!(digests.own(GROUP, LogIndex(9), 7, 3), []);
         for index in 10..30 {
-            digests.heard(GROUP, NodeId(2), LogIndex(index), 7, 3);
+            digests.record_peer(GROUP, NodeId(2), LogIndex(index), 7, 3);
         }
-        assert_eq!(digests.groups[&GROUP].others[&NodeId(2)].len(), KEPT);
+        assert_eq!(digests.groups[&GROUP].others[&NodeId(2)].len(), MAX_DIGESTS);
     }
 }

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// After this long without the outcome a participant asks for it.
-const PATIENCE: Duration = Duration::from_millis(300);
+const OUTCOME_TIMEOUT: Duration = Duration::from_millis(300);
 /// After this long participants are told the outcome again.
 const TOLD_AGAIN: Duration = Duration::from_secs(1);
 /// This many of them at a time.
@@ -102,7 +102,7 @@ impl Group {
     }
 
     /// Looks for transactions that are not at their end. Called once per tick.
-    pub(crate) fn look_at_transactions(&mut self, now: Mono, ctx: &mut GroupContext<'_>) {
+    pub(crate) fn check_transactions(&mut self, now: Mono, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard().filter(|shard| !shard.two_phase.is_empty()) else { return };
         let leader = &mut self.leader_state.two_phase;
         leader.waits = shard.two_phase.prepared().map(|part| match leader.waits {
@@ -110,7 +110,7 @@ impl Group {
             _ => (part.id, now),
         });
         if let Some((id, since)) = leader.waits
-            && now - since >= PATIENCE
+            && now - since >= OUTCOME_TIMEOUT
         {
             reached(Mark::OutcomeAsked);
             self.steps.push((id.decider, TwoPhaseStep::OutcomeWanted { id, participant: self.id }));

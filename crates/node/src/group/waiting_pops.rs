@@ -26,16 +26,16 @@ use storage::state::{ShardState, Value};
 
 /// The longest time for which a client on a reachable node reserves an element. By then its pop has
 /// normally succeeded or missed its deadline.
-const LONGEST_TURN: Duration = Duration::from_millis(2 * DEFAULT_DEADLINE_MS);
+const MAX_TURN: Duration = Duration::from_millis(2 * DEFAULT_DEADLINE_MS);
 /// A wake-up without a response is repeated at this interval, because either can be lost.
-const WAKE_AGAIN: Duration = Duration::from_millis(500);
+const WAKE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval at which the leader checks the open turns.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A client: its coordinator, that node's incarnation, and its wait ID there.
 type Client = (CoordinatorId, Incarnation, u64);
 /// A position in a queue, ordered by the time at which the client blocked.
-type Place = (u64, Client);
+type Position = (u64, Client);
 
 #[derive(Debug)]
 struct Wait {
@@ -57,7 +57,7 @@ struct Turn {
 pub struct WaitingPops {
     waits: BTreeMap<Client, Wait>,
     /// For each key, one queue for each kind of awaited value.
-    lines: BTreeMap<Bytes, BTreeMap<Awaited, BTreeSet<Place>>>,
+    queues: BTreeMap<Bytes, BTreeMap<Awaited, BTreeSet<Position>>>,
     turns: BTreeMap<Client, Turn>,
     next_check: Mono,
     touched: BTreeSet<Bytes>,
@@ -76,8 +76,8 @@ impl WaitingPops {
 
     /// An entry has touched these keys.
     pub fn touched(&mut self, keys: impl IntoIterator<Item = Bytes>) {
-        let lines = &self.lines;
-        self.touched.extend(keys.into_iter().filter(|key| lines.contains_key(key)));
+        let queues = &self.queues;
+        self.touched.extend(keys.into_iter().filter(|key| queues.contains_key(key)));
     }
 
     /// Registers or unregisters a blocked client.
@@ -93,8 +93,8 @@ impl WaitingPops {
                 let stale: Vec<Client> = stale.map(|(client, _)| *client).collect();
                 stale.into_iter().for_each(|client| self.remove(client));
                 for (key, what) in &keys {
-                    let lines = self.lines.entry(key.clone()).or_default();
-                    lines.entry(what.clone()).or_default().insert((since_ms, client));
+                    let queues = self.queues.entry(key.clone()).or_default();
+                    queues.entry(what.clone()).or_default().insert((since_ms, client));
                     self.touched.insert(key.clone());
                 }
                 self.waits.insert(client, Wait { keys, since_ms });
@@ -116,15 +116,15 @@ impl WaitingPops {
         }
         let place = (wait.since_ms, client);
         for (key, what) in &wait.keys {
-            let Some(lines) = self.lines.get_mut(key) else { continue };
-            if let Some(line) = lines.get_mut(what) {
-                line.remove(&place);
-                if line.is_empty() {
-                    lines.remove(what);
+            let Some(queues) = self.queues.get_mut(key) else { continue };
+            if let Some(queue) = queues.get_mut(what) {
+                queue.remove(&place);
+                if queue.is_empty() {
+                    queues.remove(what);
                 }
             }
-            if lines.is_empty() {
-                self.lines.remove(key);
+            if queues.is_empty() {
+                self.queues.remove(key);
             }
         }
     }
@@ -133,12 +133,12 @@ impl WaitingPops {
     fn check_turns(&mut self, group: GroupId, state: &ShardState, now: Mono, outbox: &mut Outbox) {
         self.turns.retain(|client, turn| {
             let keys = &self.waits[client].keys;
-            let reserves = outbox.may_hand_to(client.0.node()) && now - turn.began < LONGEST_TURN;
+            let reserves = outbox.may_hand_to(client.0.node()) && now - turn.began < MAX_TURN;
             let has_changed = std::mem::replace(&mut turn.reserves, reserves) != reserves;
             if has_changed {
                 self.touched.extend(keys.iter().map(|(key, _)| key.clone()));
             }
-            if now - turn.last_woken < WAKE_AGAIN && !(has_changed && reserves) {
+            if now - turn.last_woken < WAKE_RETRY_INTERVAL && !(has_changed && reserves) {
                 return true;
             }
             let has_element = keys.iter().any(|(key, what)| found(state, key, what) > 0);
@@ -157,9 +157,9 @@ impl WaitingPops {
             self.check_turns(group, state, now, outbox);
         }
         for key in std::mem::take(&mut self.touched) {
-            for (what, line) in self.lines.get(&key).into_iter().flatten() {
+            for (what, queue) in self.queues.get(&key).into_iter().flatten() {
                 let mut unreserved = found(state, &key, what);
-                for (_, client) in line {
+                for (_, client) in queue {
                     if unreserved == 0 {
                         break;
                     }

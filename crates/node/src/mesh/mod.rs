@@ -31,13 +31,13 @@ use proto::ids::{Incarnation, NodeId};
 use proto::limits::MAX_NODES;
 use proto::peer::LinkState;
 use proto::time::Mono;
-use pulse::{Hearing, Pulse};
+use pulse::{LinkHealth, Pulse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A node's newest link state.
 #[derive(Debug)]
-struct Known {
+struct PeerLinkState {
     state: LinkState,
     pulse: Pulse,
 }
@@ -53,10 +53,10 @@ pub(crate) struct Mesh {
     /// Peers to which the driver has a link.
     linked: BTreeSet<NodeId>,
     /// Links from peers on which a frame has arrived.
-    hearings: BTreeMap<NodeId, Hearing>,
+    link_health: BTreeMap<NodeId, LinkHealth>,
     /// The peers from which this node was receiving frames at the last update.
     hears: BTreeSet<NodeId>,
-    states: BTreeMap<NodeId, Known>,
+    states: BTreeMap<NodeId, PeerLinkState>,
     fresh: BTreeSet<NodeId>,
     /// The first hop to each node that can be reached.
     hops: BTreeMap<NodeId, NodeId>,
@@ -87,7 +87,7 @@ impl Mesh {
             silence,
             number: 0,
             linked: BTreeSet::new(),
-            hearings: BTreeMap::new(),
+            link_health: BTreeMap::new(),
             hears: BTreeSet::new(),
             states: BTreeMap::new(),
             fresh: BTreeSet::new(),
@@ -100,23 +100,23 @@ impl Mesh {
     /// The driver's link to this peer came up or broke.
     pub(crate) fn set_linked(&mut self, node: NodeId, linked: bool, now: Mono) {
         let changed = if linked { self.linked.insert(node) } else { self.linked.remove(&node) };
-        if !linked && let Some(hearing) = self.hearings.get_mut(&node) {
-            hearing.fall(now);
+        if !linked && let Some(health) = self.link_health.get_mut(&node) {
+            health.fall(now);
         }
         self.stale |= changed;
     }
 
     /// Records a frame on the link from this peer, which created or relayed it.
-    pub(crate) fn heard(&mut self, peer: NodeId, now: Mono) {
-        match self.hearings.get_mut(&peer) {
-            Some(hearing) => hearing.frame(now),
-            None => drop(self.hearings.insert(peer, Hearing::new(now))),
+    pub(crate) fn frame_received(&mut self, peer: NodeId, now: Mono) {
+        match self.link_health.get_mut(&peer) {
+            Some(health) => health.frame(now),
+            None => drop(self.link_health.insert(peer, LinkHealth::new(now))),
         }
     }
 
     /// Excludes a span in which this node was too busy to read from the silence of its links.
     pub(crate) fn excuse(&mut self, span: Duration, now: Mono) {
-        self.hearings.values_mut().for_each(|hearing| hearing.last = now.min(hearing.last + span));
+        self.link_health.values_mut().for_each(|health| health.last = now.min(health.last + span));
     }
 
     /// Records link states from a peer. Returns the nodes whose link states have changed, which
@@ -127,15 +127,15 @@ impl Mesh {
         now: Mono,
         is_member: impl Fn(NodeId) -> bool,
     ) -> Vec<NodeId> {
-        let mut news = Vec::new();
+        let mut changed_nodes = Vec::new();
         for state in states.into_iter().take(MAX_NODES) {
             let node = state.node;
             if node == self.me || !is_member(node) || state.hears.len() > MAX_NODES {
                 continue;
             }
             let Some(known) = self.states.get_mut(&node) else {
-                self.states.insert(node, Known { state, pulse: Pulse::new(now, self.interval) });
-                news.push(node);
+                self.states.insert(node, PeerLinkState { state, pulse: Pulse::new(now, self.interval) });
+                changed_nodes.push(node);
                 continue;
             };
             let age = |state: &LinkState| (state.incarnation, state.number);
@@ -145,41 +145,41 @@ impl Mesh {
             let hears =
                 |state: &LinkState| state.hears.iter().map(|(peer, _)| *peer).collect::<BTreeSet<_>>();
             if hears(&state) != hears(&known.state) || !self.fresh.contains(&node) {
-                news.push(node);
+                changed_nodes.push(node);
             }
             known.state = state;
             known.pulse.beat(now, self.silence);
         }
-        self.stale |= !news.is_empty();
-        news
+        self.stale |= !changed_nodes.is_empty();
+        changed_nodes
     }
 
     /// Updates freshness and recomputes the routes if anything has changed. The second result is
     /// whether the set of peers that this node receives from has changed. If so, it sends its link
     /// state immediately.
-    pub(crate) fn look(&mut self, now: Mono) -> (Changes, bool) {
-        for (peer, hearing) in &mut self.hearings {
-            let patience = match self.states.get(peer) {
-                Some(known) => known.pulse.patience(self.interval, self.silence),
+    pub(crate) fn update(&mut self, now: Mono) -> (Changes, bool) {
+        for (peer, health) in &mut self.link_health {
+            let timeout = match self.states.get(peer) {
+                Some(known) => known.pulse.timeout(self.interval, self.silence),
                 None => self.silence,
             };
-            hearing.look(now, patience);
+            health.update(now, timeout);
         }
         let hears: BTreeSet<NodeId> =
-            self.hearings.iter().filter(|(_, hearing)| hearing.counts(now)).map(|(peer, _)| *peer).collect();
+            self.link_health.iter().filter(|(_, health)| health.is_usable(now)).map(|(peer, _)| *peer).collect();
         let fresh: BTreeSet<NodeId> = self
             .states
             .iter()
             .filter(|(_, known)| {
-                now - known.pulse.last() <= known.pulse.patience(self.interval, self.silence)
+                now - known.pulse.last() <= known.pulse.timeout(self.interval, self.silence)
             })
             .map(|(node, _)| *node)
             .collect();
-        let hears_others = hears != self.hears;
-        self.stale |= hears_others || fresh != self.fresh;
+        let peers_changed = hears != self.hears;
+        self.stale |= peers_changed || fresh != self.fresh;
         (self.hears, self.fresh) = (hears, fresh);
         let changes = if std::mem::take(&mut self.stale) { self.route() } else { Changes::default() };
-        (changes, hears_others)
+        (changes, peers_changed)
     }
 
     fn route(&mut self) -> Changes {
@@ -234,13 +234,13 @@ impl Mesh {
     }
 
     /// This node's link state, with a new number.
-    pub(crate) fn tell(&mut self, now: Mono) -> LinkState {
+    pub(crate) fn own_link_state(&mut self, now: Mono) -> LinkState {
         self.number += 1;
         LinkState {
             node: self.me,
             incarnation: self.incarnation,
             number: self.number,
-            hears: self.hears(now),
+            hears: self.receives_from(now),
         }
     }
 
@@ -272,9 +272,9 @@ impl Mesh {
 
     /// The peers from which this node receives directly, and how long ago it last did, in
     /// milliseconds.
-    pub(crate) fn hears(&self, now: Mono) -> Vec<(NodeId, u64)> {
+    pub(crate) fn receives_from(&self, now: Mono) -> Vec<(NodeId, u64)> {
         let ago = |peer: &NodeId| {
-            let since = self.hearings.get(peer).map_or(Duration::ZERO, |hearing| now - hearing.last);
+            let since = self.link_health.get(peer).map_or(Duration::ZERO, |health| now - health.last);
             u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
         };
         self.hears.iter().map(|peer| (*peer, ago(peer))).collect()

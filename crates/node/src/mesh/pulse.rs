@@ -11,13 +11,13 @@ use proto::time::Mono;
 use std::time::Duration;
 
 /// The minimum number of missed link states before a link counts as silent.
-const MISSED_WORDS: u32 = 3;
+const MIN_MISSED_STATES: u32 = 3;
 const DEVIATIONS: u32 = 4;
 /// After its first silence, a link must work for this long before it counts again. Each further
 /// silence doubles this.
-const FIRST_PROBATION: Duration = Duration::from_millis(100);
-const MOST_DOUBLINGS: u32 = 6;
-const PEACE: Duration = Duration::from_secs(10);
+const INITIAL_PROBATION: Duration = Duration::from_millis(100);
+const MAX_DOUBLINGS: u32 = 6;
+const STABLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Arrival statistics of one node's link states.
 #[derive(Clone, Copy, Debug)]
@@ -48,27 +48,27 @@ impl Pulse {
     }
 
     /// How long a silence may last before it counts as a failure.
-    pub(super) fn patience(&self, interval: Duration, longest: Duration) -> Duration {
+    pub(super) fn timeout(&self, interval: Duration, longest: Duration) -> Duration {
         let expected = self.mean + self.deviation * DEVIATIONS;
-        expected.max(interval * MISSED_WORDS + interval / 2).min(longest)
+        expected.max(interval * MIN_MISSED_STATES + interval / 2).min(longest)
     }
 }
 
 /// A direct link from a peer, and whether it counts as working.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Hearing {
+pub(super) struct LinkHealth {
     /// When the newest frame arrived.
     pub(super) last: Mono,
     /// Since when frames have arrived without a silence. `None` while the link is silent.
     since: Option<Mono>,
     falls: u32,
-    peace_since: Mono,
+    stable_since: Mono,
 }
 
-impl Hearing {
+impl LinkHealth {
     /// The first frame has arrived on the link.
-    pub(super) fn new(now: Mono) -> Hearing {
-        Hearing { last: now, since: Some(now), falls: 0, peace_since: now }
+    pub(super) fn new(now: Mono) -> LinkHealth {
+        LinkHealth { last: now, since: Some(now), falls: 0, stable_since: now }
     }
 
     /// A frame has arrived.
@@ -78,29 +78,29 @@ impl Hearing {
     }
 
     /// Marks the link as down after a silence longer than `timeout`.
-    pub(super) fn look(&mut self, now: Mono, patience: Duration) {
-        if self.since.is_some() && now - self.last > patience {
+    pub(super) fn update(&mut self, now: Mono, timeout: Duration) {
+        if self.since.is_some() && now - self.last > timeout {
             self.fall(now);
         }
-        if self.falls > 0 && self.since.is_some() && now - self.peace_since > PEACE {
+        if self.falls > 0 && self.since.is_some() && now - self.stable_since > STABLE_PERIOD {
             self.falls -= 1;
-            self.peace_since = now;
+            self.stable_since = now;
         }
     }
 
     /// The link fell silent, or broke.
     pub(super) fn fall(&mut self, now: Mono) {
         if self.since.take().is_some() {
-            self.falls = (self.falls + 1).min(MOST_DOUBLINGS);
+            self.falls = (self.falls + 1).min(MAX_DOUBLINGS);
         }
-        self.peace_since = now;
+        self.stable_since = now;
     }
 
     /// Whether the link counts as working.
-    pub(super) fn counts(&self, now: Mono) -> bool {
+    pub(super) fn is_usable(&self, now: Mono) -> bool {
         let probation = match self.falls {
             0 => Duration::ZERO,
-            falls => FIRST_PROBATION * (1 << (falls - 1)),
+            falls => INITIAL_PROBATION * (1 << (falls - 1)),
         };
         self.since.is_some_and(|since| now - since >= probation)
     }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_regular_node_is_missed_after_three_words_and_an_irregular_one_later() {
+    fn timeout_is_three_intervals_and_grows_with_jitter() {
         let (mut regular, mut irregular) = (Pulse::new(ms(0), INTERVAL), Pulse::new(ms(0), INTERVAL));
         let mut at = 0;
         for n in 1..50 {
@@ -126,40 +126,40 @@ mod tests {
             at += if n % 2 == 0 { 40 } else { 260 };
             irregular.beat(ms(at), LONGEST);
         }
-        assert_eq!(regular.patience(INTERVAL, LONGEST), Duration::from_millis(350));
-        let patience = irregular.patience(INTERVAL, LONGEST);
-        assert!(patience > Duration::from_millis(450) && patience < LONGEST, "{patience:?}");
+        assert_eq!(regular.timeout(INTERVAL, LONGEST), Duration::from_millis(350));
+        let timeout = irregular.timeout(INTERVAL, LONGEST);
+        assert!(timeout > Duration::from_millis(450) && timeout < LONGEST, "{timeout:?}");
         irregular.beat(ms(at + 60_000), LONGEST);
-        assert_eq!(irregular.patience(INTERVAL, LONGEST), LONGEST);
+        assert_eq!(irregular.timeout(INTERVAL, LONGEST), LONGEST);
     }
 
     #[test]
-    fn a_link_that_flaps_is_trusted_later_each_time_and_sooner_again_after_peace() {
-        let patience = Duration::from_millis(350);
-        let mut hearing = Hearing::new(ms(0));
-        assert!(hearing.counts(ms(0)), "the first frame of a new link counts at once");
+    fn flapping_link_backs_off_and_recovers_when_stable() {
+        let timeout = Duration::from_millis(350);
+        let mut health = LinkHealth::new(ms(0));
+        assert!(health.is_usable(ms(0)), "the first frame of a new link counts at once");
         let mut at = 0;
         let mut waits = Vec::new();
         for _ in 0..4 {
             at += 400;
-            hearing.look(ms(at), patience);
-            assert!(!hearing.counts(ms(at)));
-            hearing.frame(ms(at));
+            health.update(ms(at), timeout);
+            assert!(!health.is_usable(ms(at)));
+            health.frame(ms(at));
             let began = at;
-            while !hearing.counts(ms(at)) {
+            while !health.is_usable(ms(at)) {
                 at += 10;
-                hearing.frame(ms(at));
+                health.frame(ms(at));
             }
             waits.push(at - began);
         }
         assert_eq!(waits, [100, 200, 400, 800]);
         for _ in 0..400 {
             at += 100;
-            hearing.frame(ms(at));
-            hearing.look(ms(at), patience);
+            health.frame(ms(at));
+            health.update(ms(at), timeout);
         }
-        hearing.look(ms(at + 400), patience);
-        hearing.frame(ms(at + 400));
-        assert!(hearing.counts(ms(at + 600)), "forty stable seconds have undone the doublings");
+        health.update(ms(at + 400), timeout);
+        health.frame(ms(at + 400));
+        assert!(health.is_usable(ms(at + 600)), "forty stable seconds have undone the doublings");
     }
 }

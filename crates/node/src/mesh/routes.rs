@@ -40,13 +40,13 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_way_is_taken_and_of_equals_the_lowest_relay() {
+    fn shortest_path_wins_and_ties_go_to_the_lowest_relay() {
         assert_eq!(hops(1, &[(1, 2), (2, 3), (3, 4), (1, 4), (4, 3)]), [(2, 2), (3, 2), (4, 4)]);
         assert_eq!(hops(1, &[(1, 2), (2, 3), (3, 4), (4, 5)]), [(2, 2), (3, 2), (4, 2), (5, 2)]);
     }
 
     #[test]
-    fn a_direction_that_is_cut_is_no_way() {
+    fn broken_direction_is_not_a_route() {
         assert_eq!(hops(1, &[(2, 1), (1, 3), (3, 2)]), [(2, 3), (3, 3)]);
         assert_eq!(hops(1, &[(2, 1)]), []);
     }

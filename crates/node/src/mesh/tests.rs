@@ -10,8 +10,8 @@ struct World {
     now: Mono,
     meshes: BTreeMap<NodeId, Mesh>,
     cut: BTreeSet<(u64, u64)>,
-    on_the_way: Vec<(NodeId, NodeId, Vec<LinkState>)>,
-    words: usize,
+    in_flight: Vec<(NodeId, NodeId, Vec<LinkState>)>,
+    states_sent: usize,
 }
 
 impl World {
@@ -23,7 +23,7 @@ impl World {
         for (id, mesh) in &mut meshes {
             ids().filter(|peer| peer != id).for_each(|peer| mesh.set_linked(peer, true, now));
         }
-        World { now, meshes, cut: BTreeSet::new(), on_the_way: Vec::new(), words: 0 }
+        World { now, meshes, cut: BTreeSet::new(), in_flight: Vec::new(), states_sent: 0 }
     }
 
     fn cut(&mut self, pairs: &[(u64, u64)]) {
@@ -34,12 +34,12 @@ impl World {
 
     fn post(&mut self, from: NodeId, nodes: &[NodeId]) {
         let mesh = self.meshes.get_mut(&from).expect("a node");
-        let own = mesh.tell(self.now);
+        let own = mesh.own_link_state(self.now);
         for (peer, mut states) in self.meshes[&from].pass_on(nodes) {
             states.push(own.clone());
-            self.words += states.len();
+            self.states_sent += states.len();
             if !self.cut.contains(&(from.0, peer.0)) {
-                self.on_the_way.push((from, peer, states));
+                self.in_flight.push((from, peer, states));
             }
         }
     }
@@ -47,19 +47,19 @@ impl World {
     fn run(&mut self, ms: u64) {
         for _ in 0..ms / 10 {
             self.now = self.now + Duration::from_millis(10);
-            for (from, to, states) in std::mem::take(&mut self.on_the_way) {
+            for (from, to, states) in std::mem::take(&mut self.in_flight) {
                 let mesh = self.meshes.get_mut(&to).expect("a node");
-                mesh.heard(from, self.now);
-                let news = mesh.learn(states, self.now, |_| true);
-                if !news.is_empty() {
-                    self.post(to, &news);
+                mesh.frame_received(from, self.now);
+                let changed_nodes = mesh.learn(states, self.now, |_| true);
+                if !changed_nodes.is_empty() {
+                    self.post(to, &changed_nodes);
                 }
             }
             let is_round = (self.now.0 / 10_000_000).is_multiple_of(10);
             for id in self.meshes.keys().copied().collect::<Vec<_>>() {
                 let mesh = self.meshes.get_mut(&id).expect("a node");
-                let (_, hears_others) = mesh.look(self.now);
-                if is_round || hears_others {
+                let (_, peers_changed) = mesh.update(self.now);
+                if is_round || peers_changed {
                     let fresh = mesh.fresh();
                     self.post(id, &fresh);
                 }
@@ -68,23 +68,23 @@ impl World {
     }
 
     /// The path of a frame as each node relays it. It ends where a node has no next hop.
-    fn way(&self, from: u64, to: u64) -> Vec<u64> {
+    fn path(&self, from: u64, to: u64) -> Vec<u64> {
         let (mut at, mut came_from) = (NodeId(from), NodeId(from));
-        let mut way = vec![from];
-        while at.0 != to && way.len() <= self.meshes.len() {
+        let mut path = vec![from];
+        while at.0 != to && path.len() <= self.meshes.len() {
             let Some(hop) = self.meshes[&at].relay(NodeId(to), came_from) else { break };
             if self.cut.contains(&(at.0, hop.0)) {
                 break;
             }
             (came_from, at) = (at, hop);
-            way.push(at.0);
+            path.push(at.0);
         }
-        way
+        path
     }
 
     fn all_arrive(&self) -> bool {
         let nodes = self.meshes.len() as u64;
-        (1..=nodes).all(|from| (1..=nodes).all(|to| self.way(from, to).last() == Some(&to)))
+        (1..=nodes).all(|from| (1..=nodes).all(|to| self.path(from, to).last() == Some(&to)))
     }
 }
 
@@ -93,13 +93,13 @@ fn pairs_without(nodes: u64, kept: impl Fn(u64, u64) -> bool) -> Vec<(u64, u64)>
 }
 
 #[test]
-fn in_a_whole_mesh_every_frame_goes_straight_and_nobody_passes_anything_on() {
+fn full_mesh_routes_directly_and_forwards_nothing() {
     let mut world = World::new(5);
     world.run(1_000);
-    assert!((1..=5).all(|from| (1..=5).all(|to| world.way(from, to).len() <= 2)));
-    world.words = 0;
+    assert!((1..=5).all(|from| (1..=5).all(|to| world.path(from, to).len() <= 2)));
+    world.states_sent = 0;
     world.run(1_000);
-    assert_eq!(world.words, 5 * 4 * 10, "only each node's own link state, ten a second to each peer");
+    assert_eq!(world.states_sent, 5 * 4 * 10, "only each node's own link state, ten a second to each peer");
 }
 
 #[test]
@@ -108,14 +108,14 @@ fn a_broken_link_is_routed_around_within_half_a_second_and_taken_again_when_it_w
     world.run(1_000);
     world.cut(&[(1, 3)]);
     world.run(500);
-    assert_eq!((world.way(1, 3), world.way(3, 1)), (vec![1, 2, 3], vec![3, 2, 1]));
+    assert_eq!((world.path(1, 3), world.path(3, 1)), (vec![1, 2, 3], vec![3, 2, 1]));
     world.cut.clear();
     world.run(500);
-    assert_eq!((world.way(1, 3), world.way(3, 1)), (vec![1, 3], vec![3, 1]));
+    assert_eq!((world.path(1, 3), world.path(3, 1)), (vec![1, 3], vec![3, 1]));
 }
 
 #[test]
-fn every_connected_shape_of_three_to_seven_nodes_is_whole_again_within_a_second() {
+fn connected_topologies_converge_within_a_second() {
     for nodes in [3, 5, 7] {
         type Kept = fn(u64, u64, u64) -> bool;
         let shapes: [(&str, Kept); 4] = [
@@ -135,16 +135,16 @@ fn every_connected_shape_of_three_to_seven_nodes_is_whole_again_within_a_second(
 }
 
 #[test]
-fn one_direction_that_is_cut_is_gone_around_and_the_other_stays() {
+fn one_way_failure_reroutes_only_that_direction() {
     let mut world = World::new(3);
     world.run(1_000);
     world.cut.insert((1, 2));
     world.run(600);
-    assert_eq!((world.way(1, 2), world.way(2, 1)), (vec![1, 3, 2], vec![2, 1]));
+    assert_eq!((world.path(1, 2), world.path(2, 1)), (vec![1, 3, 2], vec![2, 1]));
 }
 
 #[test]
-fn a_node_that_is_cut_off_has_no_way_to_anybody_and_is_back_soon_after() {
+fn partitioned_node_has_no_route_and_rejoins_quickly() {
     let mut world = World::new(5);
     world.run(1_000);
     world.cut(&[(1, 5), (2, 5), (3, 5), (4, 5)]);
@@ -153,7 +153,7 @@ fn a_node_that_is_cut_off_has_no_way_to_anybody_and_is_back_soon_after() {
         world.meshes.get_mut(&NodeId(node)).expect("a node").set_linked(NodeId(5), false, world.now);
     }
     world.run(10);
-    assert!((1..=4).all(|node| world.way(node, 5) == [node]));
+    assert!((1..=4).all(|node| world.path(node, 5) == [node]));
     for node in 1..=4 {
         world.meshes.get_mut(&NodeId(node)).expect("a node").set_linked(NodeId(5), true, world.now);
     }
@@ -163,7 +163,7 @@ fn a_node_that_is_cut_off_has_no_way_to_anybody_and_is_back_soon_after() {
 }
 
 #[test]
-fn an_earlier_start_s_word_and_a_stranger_s_are_not_believed() {
+fn stale_and_non_member_link_states_are_ignored() {
     let mut mesh = Mesh::new(NodeId(1), Incarnation(1), INTERVAL, SILENCE);
     let now = Mono(1_000_000_000);
     let state = |node, incarnation, number, hears: &[u64]| LinkState {

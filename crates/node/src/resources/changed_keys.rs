@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The newest changes of a shard.
 #[derive(Debug)]
-pub(crate) struct Remembered {
+pub(crate) struct ChangeHistory {
     /// All later changes are here.
     since: Timestamp,
     changes: VecDeque<Change>,
@@ -30,7 +30,7 @@ pub(crate) struct Remembered {
 
 /// The polling state of a shard without a local replica.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct RemoteShard {
     pub(crate) up_to: Timestamp,
     /// A reply waits for the changes up to this time.
     pub(crate) awaited: Timestamp,
@@ -42,15 +42,15 @@ pub(crate) struct Known {
 pub struct ChangedKeys {
     /// The workers with tracking clients. Each worker reports its own shards to them.
     pub(crate) followers: BTreeSet<CoreId>,
-    pub(crate) news: Vec<(GroupId, Change)>,
+    pub(crate) pending: Vec<(GroupId, Change)>,
     /// The times up to which the changes of these shards are complete, once `pending` is reported.
-    pub(crate) news_up_to: BTreeMap<GroupId, Timestamp>,
+    pub(crate) pending_up_to: BTreeMap<GroupId, Timestamp>,
     /// The times up to which this worker has reported all changes.
     pub(crate) reported_up_to: BTreeMap<GroupId, Timestamp>,
     /// The newest changes reported by siblings, with the time after which none is missing.
     pub(crate) at_siblings: BTreeMap<GroupId, (Timestamp, VecDeque<Change>)>,
-    pub(crate) remembered: BTreeMap<GroupId, Remembered>,
-    pub(crate) elsewhere: BTreeMap<GroupId, Known>,
+    pub(crate) remembered: BTreeMap<GroupId, ChangeHistory>,
+    pub(crate) elsewhere: BTreeMap<GroupId, RemoteShard>,
 }
 
 impl ChangedKeys {
@@ -67,7 +67,7 @@ impl ChangedKeys {
     pub(crate) fn touched(&mut self, id: GroupId, at: Timestamp, touched: &Touched) {
         self.complete(id, at);
         if touched.is_everything {
-            self.note(id, anything(at));
+            self.note(id, all_keys_changed(at));
         }
         let expired = touched.expired.iter().map(|key| (key, true));
         for (key, is_expiry) in expired.chain(touched.keys.iter().map(|key| (key, false))) {
@@ -78,7 +78,7 @@ impl ChangedKeys {
     /// No change of this shard up to this time is missing.
     pub(crate) fn complete(&mut self, id: GroupId, up_to: Timestamp) {
         if self.is_followed() {
-            self.news_up_to.insert(id, up_to);
+            self.pending_up_to.insert(id, up_to);
         }
     }
 
@@ -97,30 +97,30 @@ impl ChangedKeys {
             }
         }
         if self.is_followed() {
-            self.news.push((id, change));
+            self.pending.push((id, change));
         }
     }
 
     /// Returns the changes after this time, for another node. The local state is as of `last`.
-    pub(crate) fn told(
+    pub(crate) fn changes_after(
         &mut self,
         id: GroupId,
         after: Timestamp,
         last: Timestamp,
         now: Mono,
     ) -> ChangedKeysStep {
-        let new = || Remembered { since: last, changes: VecDeque::new(), asked: now };
+        let new = || ChangeHistory { since: last, changes: VecDeque::new(), asked: now };
         let remembered = self.remembered.entry(id).or_insert_with(new);
         remembered.asked = now;
         let is_lost = after < remembered.since;
-        let lost = is_lost.then_some(anything(remembered.since));
+        let lost = is_lost.then_some(all_keys_changed(remembered.since));
         let later = remembered.changes.iter().filter(|change| change.at > after).cloned();
         ChangedKeysStep::Reply { after, up_to: last, changes: lost.into_iter().chain(later).collect() }
     }
 }
 
 /// A change that invalidates all keys.
-pub(crate) fn anything(at: Timestamp) -> Change {
+pub(crate) fn all_keys_changed(at: Timestamp) -> Change {
     Change { at, key: None, is_expiry: false }
 }
 
@@ -141,20 +141,20 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_in_time_misses_nothing_and_who_does_not_is_told_so() {
+    fn timely_poll_gets_all_changes_and_late_poll_invalidates_all() {
         let mut changed = ChangedKeys::default();
         let named = |key: &'static str| Some(Bytes::from_static(key.as_bytes()));
-        assert_eq!(keys(changed.told(SHARD, Timestamp(0), Timestamp(10), Mono(1))), [None]);
+        assert_eq!(keys(changed.changes_after(SHARD, Timestamp(0), Timestamp(10), Mono(1))), [None]);
         changed.touched(SHARD, Timestamp(11), &touched("a"));
         changed.touched(SHARD, Timestamp(12), &touched("b"));
-        let mut told = |after, last| keys(changed.told(SHARD, Timestamp(after), Timestamp(last), Mono(1)));
-        assert_eq!(told(10, 12), [named("a"), named("b")]);
-        assert_eq!(told(11, 12), [named("b")]);
-        assert_eq!(told(12, 12), []);
+        let mut changes_after = |after, last| keys(changed.changes_after(SHARD, Timestamp(after), Timestamp(last), Mono(1)));
+        assert_eq!(changes_after(10, 12), [named("a"), named("b")]);
+        assert_eq!(changes_after(11, 12), [named("b")]);
+        assert_eq!(changes_after(12, 12), []);
         for at in 0..MAX_REMEMBERED_CHANGES as u64 {
             changed.touched(SHARD, Timestamp(20 + at), &touched("c"));
         }
-        let first = keys(changed.told(SHARD, Timestamp(11), Timestamp(99_999), Mono(1)));
+        let first = keys(changed.changes_after(SHARD, Timestamp(11), Timestamp(99_999), Mono(1)));
         assert_eq!((first[0].clone(), first.len()), (None, MAX_REMEMBERED_CHANGES + 1));
     }
 }

@@ -19,7 +19,7 @@
 
 use crate::config::Config;
 use crate::event::Event;
-use crate::group::leader_state::Refusal;
+use crate::group::leader_state::GrowthRejection;
 use proto::error::{ErrorKind, Failure};
 use proto::time::Mono;
 use std::time::Duration;
@@ -29,14 +29,14 @@ use storage::log::Log;
 /// Once space is low, this percentage of the reserve must be free to clear the state.
 const HYSTERESIS_PERCENT: u64 = 125;
 /// How long after a stall the disk still counts as unhealthy.
-const CONVALESCENCE: Duration = Duration::from_secs(3);
+const STALL_COOLDOWN: Duration = Duration::from_secs(3);
 
 /// The minimum and maximum backoff after a write ran out of space. A retry may write a whole
 /// segment of zeros.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The backoff doubles if a write runs out of space again within this time.
-const SOON: Duration = Duration::from_secs(60);
+const BACKOFF_RESET: Duration = Duration::from_secs(60);
 
 /// The core appends an empty WAL batch this long after the newest one. Without a successor,
 /// corruption of the newest batch would look like a torn write.
@@ -47,9 +47,9 @@ const CAP_AFTER: Duration = Duration::from_millis(200);
 pub struct DiskHealth {
     free_bytes: Option<u64>,
     /// Set after a write ran out of space, regardless of the driver's reports.
-    refused: Option<Refused>,
+    out_of_space: Option<OutOfSpace>,
     /// The latest backoff, and its end.
-    pause: (Duration, Mono),
+    backoff: (Duration, Mono),
     is_low: bool,
     is_out: bool,
     /// When the core sealed the newest batch.
@@ -62,7 +62,7 @@ pub struct DiskHealth {
 
 /// A write that ran out of space.
 #[derive(Clone, Debug)]
-struct Refused {
+struct OutOfSpace {
     /// The core starts no other file before this time.
     until: Mono,
     /// The free space last reported. An increase by one segment means that space was freed.
@@ -117,7 +117,7 @@ impl DiskHealth {
 
     /// Whether there is space for a file of this many bytes, and for the next WAL segment after it.
     pub fn has_room_for(&self, bytes: u64, config: &Config) -> bool {
-        self.refused.is_none() && self.seems_to_have_room_for(bytes, config)
+        self.out_of_space.is_none() && self.seems_to_have_room_for(bytes, config)
     }
 
     fn seems_to_have_room_for(&self, bytes: u64, config: &Config) -> bool {
@@ -125,50 +125,50 @@ impl DiskHealth {
     }
 
     /// Starts a backoff after a write ran out of space.
-    fn refuse(&mut self, now: Mono) {
-        let (pause, over) = self.pause;
-        let is_again = !pause.is_zero() && now < over + SOON;
-        let pause = if is_again { (pause * 2).min(LONGEST_PAUSE) } else { FIRST_PAUSE };
-        self.pause = (pause, now + pause);
-        self.refused = Some(Refused { until: now + pause, free_bytes: self.free_bytes.unwrap_or(0) });
+    fn begin_backoff(&mut self, now: Mono) {
+        let (backoff, over) = self.backoff;
+        let is_again = !backoff.is_zero() && now < over + BACKOFF_RESET;
+        let backoff = if is_again { (backoff * 2).min(MAX_BACKOFF) } else { MIN_BACKOFF };
+        self.backoff = (backoff, now + backoff);
+        self.out_of_space = Some(OutOfSpace { until: now + backoff, free_bytes: self.free_bytes.unwrap_or(0) });
     }
 
     /// Whether the log may make its next segment now.
     fn may_prepare(&self, now: Mono, config: &Config) -> bool {
         self.seems_to_have_room_for(0, config)
-            && self.refused.as_ref().is_none_or(|refused| {
-                let more = refused.free_bytes.saturating_add(config.segment_sizes.largest_bytes);
-                now >= refused.until || self.free_bytes.is_some_and(|free| free >= more)
+            && self.out_of_space.as_ref().is_none_or(|out_of_space| {
+                let more = out_of_space.free_bytes.saturating_add(config.segment_sizes.largest_bytes);
+                now >= out_of_space.until || self.free_bytes.is_some_and(|free| free >= more)
             })
     }
 
     /// Updates the state and returns events for any changes.
-    fn look(&mut self, now: Mono, log: &Log, config: &Config) -> Vec<Event> {
-        let mut news = Vec::new();
+    fn update(&mut self, now: Mono, log: &Log, config: &Config) -> Vec<Event> {
+        let mut events = Vec::new();
         if self.may_prepare(now, config) && !log.lacks_spare() {
-            self.refused = None;
+            self.out_of_space = None;
         }
-        if let Some(free) = self.refused.as_ref().map(|_| 0).or(self.free_bytes) {
+        if let Some(free) = self.out_of_space.as_ref().map(|_| 0).or(self.free_bytes) {
             let reserve = config.disk_reserve_bytes;
             let needed = if self.is_low { reserve / 100 * HYSTERESIS_PERCENT } else { reserve };
             let (was_low, was_out) = (self.is_low, self.is_out);
             self.is_low = free < needed;
             self.is_out = log.lacks_spare() && free < segment_with_margin(config);
             if (was_low, was_out) != (self.is_low, self.is_out) {
-                news.push(Event::DiskSpace { low: self.is_low, out: self.is_out, free_bytes: free });
+                events.push(Event::DiskSpace { low: self.is_low, out: self.is_out, free_bytes: free });
             }
         }
         let is_stalled = self.syncing_since.is_some_and(|since| now - since >= config.stall);
         if is_stalled != self.is_stalled {
             self.is_stalled = is_stalled;
-            news.push(Event::DiskStalled { stalled: is_stalled });
+            events.push(Event::DiskStalled { stalled: is_stalled });
         }
         if is_stalled {
-            self.stalled_until = Some(now + CONVALESCENCE);
+            self.stalled_until = Some(now + STALL_COOLDOWN);
         } else if self.stalled_until.is_some_and(|until| now >= until) {
             self.stalled_until = None;
         }
-        news
+        events
     }
 }
 
@@ -188,10 +188,10 @@ pub fn no_room() -> Failure {
 }
 
 /// The reason for which this node rejects writes that grow the data, if there is one.
-pub fn growth_refusal(memory_full: bool, disk_health: &DiskHealth) -> Option<Refusal> {
+pub fn growth_rejection(memory_full: bool, disk_health: &DiskHealth) -> Option<GrowthRejection> {
     match (memory_full, disk_health.is_low()) {
-        (true, _) => Some(Refusal::ForMemory),
-        (false, true) => Some(Refusal::ForDisk),
+        (true, _) => Some(GrowthRejection::ForMemory),
+        (false, true) => Some(GrowthRejection::ForDisk),
         (false, false) => None,
     }
 }
@@ -212,8 +212,8 @@ impl DiskHealth {
     /// Checks the disk, once per tick. Returns whether `may_lead` changed.
     pub(crate) fn tick(&mut self, ctx: &mut DiskContext<'_>) -> bool {
         let could_lead = self.may_lead();
-        let news = self.look(ctx.now, ctx.log, ctx.config);
-        ctx.events.extend(news);
+        let events = self.update(ctx.now, ctx.log, ctx.config);
+        ctx.events.extend(events);
         ctx.log.set_may_prepare(self.may_prepare(ctx.now, ctx.config));
         let is_quiet = self.sealed.is_none_or(|sealed| ctx.now - sealed >= CAP_AFTER);
         if is_quiet && !self.is_out() && ctx.log.wants_cap() {
@@ -224,7 +224,7 @@ impl DiskHealth {
 
     /// Records that a write other than a WAL batch ran out of space.
     pub(crate) fn ran_out(&mut self, ctx: &mut DiskContext<'_>, error: &DiskError) {
-        self.refuse(ctx.now);
+        self.begin_backoff(ctx.now);
         ctx.log.set_may_prepare(false);
         ctx.events.push(Event::SpaceRanOut { place: error.to_string() });
     }
@@ -259,13 +259,13 @@ mod tests {
     }
 
     #[test]
-    fn the_last_words_name_the_file_and_the_reason_and_say_what_to_do() {
-        let words = fatal_disk_message(&error(false, true));
+    fn fatal_message_has_file_cause_and_remedy() {
+        let message = fatal_disk_message(&error(false, true));
         assert!(
-            words.contains("fsync failed: log-0-00000000000000000007.seg: Input/output error (os error 5)")
+            message.contains("fsync failed: log-0-00000000000000000007.seg: Input/output error (os error 5)")
         );
-        assert!(words.contains("check the disk") && words.contains("not retried"), "{words}");
-        let words = fatal_disk_message(&error(true, false));
-        assert!(words.contains("free space") && !words.contains("SMART"), "{words}");
+        assert!(message.contains("check the disk") && message.contains("not retried"), "{message}");
+        let message = fatal_disk_message(&error(true, false));
+        assert!(message.contains("free space") && !message.contains("SMART"), "{message}");
     }
 }

@@ -25,10 +25,10 @@ use std::collections::{BTreeMap, VecDeque};
 use storage::state::{Remains, ShardState};
 
 /// If there are more pairs of keys to compare than this, the write waits.
-const MOST_COMPARED: usize = 65_536;
+const MAX_COMPARED: usize = 65_536;
 
 /// A flush frees this many elements of deleted data. That takes less than a millisecond.
-const FREED_PER_DRAIN: usize = 8_192;
+const FREED_PER_FLUSH: usize = 8_192;
 
 /// How far the data may pass a limit: by a sixteenth of it, and by at most
 /// `MAX_MEMORY_MARGIN_BYTES`.
@@ -40,11 +40,11 @@ fn margin(limit_bytes: u64) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
     /// The write fits.
-    There,
+    Available,
     /// The write does not fit.
-    Missing,
+    Exhausted,
     /// Unknown until the writes in flight are applied.
-    Unsure,
+    Unknown,
 }
 
 /// The memory of all groups together.
@@ -58,15 +58,15 @@ pub struct Memory {
     /// Their sum.
     elsewhere_bytes: u64,
     /// The size that this worker last reported to them.
-    told_bytes: Option<u64>,
+    reported_bytes: Option<u64>,
     /// Bytes that the writes which leaders here have proposed may add.
-    under_way_bytes: u64,
+    in_flight_bytes: u64,
     /// Bytes of deleted data that is not yet freed.
     remains_bytes: u64,
     /// Groups with a write that waits.
     turns: VecDeque<GroupId>,
     /// Whether something has changed for the groups that wait.
-    is_news: bool,
+    is_new: bool,
     /// Whether the limit was reached at the end of the last count.
     was_full: bool,
 }
@@ -86,18 +86,18 @@ impl Memory {
     pub(crate) fn set_elsewhere(&mut self, core: CoreId, bytes: u64) {
         self.elsewhere.insert(core, bytes);
         self.elsewhere_bytes = self.elsewhere.values().sum();
-        self.is_news = true;
+        self.is_new = true;
     }
 
     /// The bytes of this worker's data, if its siblings need them: near the limit after any change,
     /// and otherwise after a large one.
-    pub(crate) fn news_for_siblings(&mut self) -> Option<u64> {
+    pub(crate) fn usage_for_siblings(&mut self) -> Option<u64> {
         let (limit, used) = (self.limit_bytes?, self.used_bytes);
-        let is_news = self.told_bytes.is_none_or(|told| {
-            let is_near = told.max(used) + self.elsewhere_bytes + 2 * margin(limit) >= limit;
-            told.abs_diff(used) > if is_near { 0 } else { self.share_of_margin(limit) / 4 }
+        let is_new = self.reported_bytes.is_none_or(|reported| {
+            let is_near = reported.max(used) + self.elsewhere_bytes + 2 * margin(limit) >= limit;
+            reported.abs_diff(used) > if is_near { 0 } else { self.share_of_margin(limit) / 4 }
         });
-        is_news.then(|| *self.told_bytes.insert(used))
+        is_new.then(|| *self.reported_bytes.insert(used))
     }
 
     fn share_of_margin(&self, limit_bytes: u64) -> u64 {
@@ -106,7 +106,7 @@ impl Memory {
 
     /// Starts a recount. Waiting groups queue again.
     pub fn begin_count(&mut self) {
-        (self.used_bytes, self.under_way_bytes) = (0, 0);
+        (self.used_bytes, self.in_flight_bytes) = (0, 0);
         self.turns.clear();
     }
 
@@ -119,74 +119,74 @@ impl Memory {
     /// Frees a part of the deleted data. Once all of it is free, returns the group whose turn it
     /// is.
     pub fn free_some(&mut self, remains: &mut Remains) -> Option<GroupId> {
-        remains.free(FREED_PER_DRAIN);
-        self.is_news |= remains.bytes() < self.remains_bytes;
+        remains.free(FREED_PER_FLUSH);
+        self.is_new |= remains.bytes() < self.remains_bytes;
         self.remains_bytes = remains.bytes();
         if remains.is_empty() { self.next_turn() } else { None }
     }
 
     /// Returns the group that should retry, if anything has changed.
     pub fn next_turn(&mut self) -> Option<GroupId> {
-        if std::mem::take(&mut self.is_news) { self.turns.front().copied() } else { None }
+        if std::mem::take(&mut self.is_new) { self.turns.front().copied() } else { None }
     }
 
     /// Whether a group may propose a write that adds this much.
     fn room(&mut self, group: GroupId, growth_bytes: u64) -> Room {
-        let Some(limit) = self.limit_bytes else { return Room::There };
+        let Some(limit) = self.limit_bytes else { return Room::Available };
         let margin = margin(limit);
         let used_bytes = self.used_bytes + self.elsewhere_bytes;
         if used_bytes >= limit || used_bytes.saturating_add(growth_bytes) > limit + margin {
             self.leave(group);
-            return Room::Missing;
+            return Room::Exhausted;
         }
-        let busy_bytes = used_bytes + self.under_way_bytes + self.remains_bytes;
+        let busy_bytes = used_bytes + self.in_flight_bytes + self.remains_bytes;
         let fits = busy_bytes < limit
             && busy_bytes.saturating_add(growth_bytes) <= limit + margin
-            && (self.under_way_bytes == 0
-                || self.under_way_bytes.saturating_add(growth_bytes) <= self.share_of_margin(limit));
+            && (self.in_flight_bytes == 0
+                || self.in_flight_bytes.saturating_add(growth_bytes) <= self.share_of_margin(limit));
         if fits && self.turns.front().is_none_or(|first| *first == group) {
             self.leave(group);
-            self.under_way_bytes += growth_bytes;
-            return Room::There;
+            self.in_flight_bytes += growth_bytes;
+            return Room::Available;
         }
         if !self.turns.contains(&group) {
             self.turns.push_back(group);
         }
-        Room::Unsure
+        Room::Unknown
     }
 
     fn leave(&mut self, group: GroupId) {
         if let Some(at) = self.turns.iter().position(|waiting| *waiting == group) {
             self.turns.remove(at);
-            self.is_news = true;
+            self.is_new = true;
         }
     }
 }
 
 /// A write that a leader has proposed and not yet applied.
 #[derive(Debug)]
-struct UnderWay {
+struct InFlightWrite {
     /// `None` until the Raft library has accepted the write.
     index: Option<LogIndex>,
     bytes: u64,
-    in_words: bool,
+    from_arguments: bool,
     /// A key that this write will enlarge by more than its arguments.
     enlarged: Option<Bytes>,
 }
 
 /// The share of one group in the memory.
 #[derive(Debug, Default)]
-pub struct Growing {
+pub struct GroupGrowth {
     counted_bytes: u64,
-    under_way: VecDeque<UnderWay>,
+    in_flight: VecDeque<InFlightWrite>,
     /// The part of the bytes in flight that consists of the writes' arguments.
-    words_bytes: u64,
+    argument_bytes: u64,
 }
 
-impl Growing {
+impl GroupGrowth {
     /// The group's data has this size now.
     pub fn count(&mut self, bytes: u64, memory: &mut Memory) {
-        memory.is_news |= bytes < self.counted_bytes;
+        memory.is_new |= bytes < self.counted_bytes;
         memory.used_bytes = (memory.used_bytes + bytes).saturating_sub(self.counted_bytes);
         self.counted_bytes = bytes;
     }
@@ -195,7 +195,7 @@ impl Growing {
     pub fn recount(&mut self, bytes: u64, memory: &mut Memory) {
         self.counted_bytes = bytes;
         memory.used_bytes += bytes;
-        memory.under_way_bytes += self.under_way.iter().map(|write| write.bytes).sum::<u64>();
+        memory.in_flight_bytes += self.in_flight.iter().map(|write| write.bytes).sum::<u64>();
     }
 
     /// Whether the leader may propose these writes now, as one entry. If there is room, they count
@@ -208,10 +208,10 @@ impl Growing {
         memory: &mut Memory,
     ) -> Room {
         if memory.limit_bytes.is_none() {
-            return Room::There;
+            return Room::Available;
         }
         // A write derived from stored values may include everything that earlier writes have added.
-        let (mut bytes, mut in_words, mut enlarged) = (0u64, true, Vec::new());
+        let (mut bytes, mut from_arguments, mut enlarged) = (0u64, true, Vec::new());
         for write in writes {
             match weigh(state, write) {
                 Growth::Nothing => {}
@@ -219,64 +219,64 @@ impl Growing {
                 Growth::Arguments(more) => bytes = bytes.saturating_add(more),
                 Growth::Made { bytes: more, from, to } => {
                     if self.depends_on(from) {
-                        return Room::Unsure;
+                        return Room::Unknown;
                     }
-                    bytes = bytes.saturating_mul(2).saturating_add(more).saturating_add(self.words_bytes);
-                    in_words = false;
+                    bytes = bytes.saturating_mul(2).saturating_add(more).saturating_add(self.argument_bytes);
+                    from_arguments = false;
                     enlarged.push(to.clone());
                 }
             }
         }
         if bytes == 0 && enlarged.is_empty() {
-            return Room::There;
+            return Room::Available;
         }
-        let room = if bytes == 0 { Room::There } else { memory.room(group, bytes) };
-        if room == Room::There {
+        let room = if bytes == 0 { Room::Available } else { memory.room(group, bytes) };
+        if room == Room::Available {
             let mut enlarged = enlarged.into_iter();
-            in_words &= bytes > 0;
-            self.words_bytes += if in_words { bytes } else { 0 };
+            from_arguments &= bytes > 0;
+            self.argument_bytes += if from_arguments { bytes } else { 0 };
             let first = enlarged.next();
-            self.under_way.push_back(UnderWay { index: None, bytes, in_words, enlarged: first });
+            self.in_flight.push_back(InFlightWrite { index: None, bytes, from_arguments, enlarged: first });
             let others =
-                enlarged.map(|key| UnderWay { index: None, bytes: 0, in_words: false, enlarged: Some(key) });
-            self.under_way.extend(others);
+                enlarged.map(|key| InFlightWrite { index: None, bytes: 0, from_arguments: false, enlarged: Some(key) });
+            self.in_flight.extend(others);
         }
         room
     }
 
     /// Whether a write in flight may enlarge one of these keys. With too many to compare it may.
     fn depends_on(&self, keys: &[Bytes]) -> bool {
-        keys.len().saturating_mul(self.under_way.len()) > MOST_COMPARED
-            || self.under_way.iter().filter_map(|write| write.enlarged.as_ref()).any(|key| keys.contains(key))
+        keys.len().saturating_mul(self.in_flight.len()) > MAX_COMPARED
+            || self.in_flight.iter().filter_map(|write| write.enlarged.as_ref()).any(|key| keys.contains(key))
     }
 
     /// The Raft library has accepted the new writes. The last of them has this index.
     pub fn proposed(&mut self, last: LogIndex) {
-        let new = self.under_way.iter_mut().rev().take_while(|write| write.index.is_none());
+        let new = self.in_flight.iter_mut().rev().take_while(|write| write.index.is_none());
         new.for_each(|write| write.index = Some(last));
     }
 
     /// The Raft library has not accepted the new writes.
     pub fn not_proposed(&mut self, memory: &mut Memory) {
-        while self.under_way.back().is_some_and(|write| write.index.is_none()) {
-            let write = self.under_way.pop_back().expect("just seen");
+        while self.in_flight.back().is_some_and(|write| write.index.is_none()) {
+            let write = self.in_flight.pop_back().expect("just seen");
             self.forget(&write, memory);
         }
     }
 
     /// Everything up to this index is applied. `None` means that nothing is in flight any more.
     pub fn applied(&mut self, index: Option<LogIndex>, memory: &mut Memory) {
-        let is_over = |write: &UnderWay| index.is_none_or(|index| write.index.is_some_and(|at| at <= index));
-        while self.under_way.front().is_some_and(is_over) {
-            let write = self.under_way.pop_front().expect("just seen");
+        let is_over = |write: &InFlightWrite| index.is_none_or(|index| write.index.is_some_and(|at| at <= index));
+        while self.in_flight.front().is_some_and(is_over) {
+            let write = self.in_flight.pop_front().expect("just seen");
             self.forget(&write, memory);
         }
     }
 
-    fn forget(&mut self, write: &UnderWay, memory: &mut Memory) {
-        memory.is_news = true;
-        memory.under_way_bytes = memory.under_way_bytes.saturating_sub(write.bytes);
-        self.words_bytes -= if write.in_words { write.bytes } else { 0 };
+    fn forget(&mut self, write: &InFlightWrite, memory: &mut Memory) {
+        memory.is_new = true;
+        memory.in_flight_bytes = memory.in_flight_bytes.saturating_sub(write.bytes);
+        self.argument_bytes -= if write.from_arguments { write.bytes } else { 0 };
     }
 }
 
@@ -314,67 +314,67 @@ mod tests {
     }
 
     #[test]
-    fn what_is_made_of_stored_values_counts_before_it_is_applied() {
-        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), Growing::default());
+    fn growth_in_flight_counts_before_it_is_applied() {
+        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), GroupGrowth::default());
         growing.count(state.bytes(), &mut memory);
         let names = ["b", "c", "d", "e", "f"];
         let rooms = names.map(|name| growing.room_for(GROUP, &state, [&far(name)], &mut memory));
         // The margin is 4 MiB, and this much may be in flight at once.
-        assert_eq!(rooms, [Room::There, Room::There, Room::There, Room::Unsure, Room::Unsure]);
+        assert_eq!(rooms, [Room::Available, Room::Available, Room::Available, Room::Unknown, Room::Unknown]);
         growing.proposed(LogIndex(9));
         growing.applied(Some(LogIndex(8)), &mut memory);
         assert_eq!((memory.next_turn(), memory.next_turn()), (None, None));
         growing.applied(Some(LogIndex(9)), &mut memory);
         assert_eq!((memory.next_turn(), memory.next_turn()), (Some(GROUP), None));
-        assert_eq!(growing.room_for(GROUP, &state, [&far("e")], &mut memory), Room::There);
+        assert_eq!(growing.room_for(GROUP, &state, [&far("e")], &mut memory), Room::Available);
         growing.not_proposed(&mut memory);
-        assert_eq!((memory.under_way_bytes, growing.words_bytes), (0, 0));
+        assert_eq!((memory.in_flight_bytes, growing.argument_bytes), (0, 0));
     }
 
     #[test]
-    fn a_copy_of_what_is_not_yet_there_waits_until_it_is() {
-        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), Growing::default());
-        assert_eq!(growing.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::There);
-        assert_eq!(growing.room_for(GROUP, &state, [&copy("b", "c")], &mut memory), Room::Unsure);
+    fn copy_waits_until_its_source_is_applied() {
+        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), GroupGrowth::default());
+        assert_eq!(growing.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Available);
+        assert_eq!(growing.room_for(GROUP, &state, [&copy("b", "c")], &mut memory), Room::Unknown);
         growing.proposed(LogIndex(2));
         growing.applied(Some(LogIndex(2)), &mut memory);
-        assert_eq!(growing.room_for(GROUP, &state, [&copy("b", "c")], &mut memory), Room::There);
+        assert_eq!(growing.room_for(GROUP, &state, [&copy("b", "c")], &mut memory), Room::Available);
     }
 
     #[test]
-    fn beyond_the_limit_nothing_grows_and_a_large_write_is_refused_earlier() {
-        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), Growing::default());
+    fn growth_is_rejected_at_the_limit_and_earlier_for_large_writes() {
+        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), GroupGrowth::default());
         growing.count(63 * MIB, &mut memory);
-        assert_eq!(growing.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::There);
+        assert_eq!(growing.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Available);
         growing.applied(None, &mut memory);
         growing.count(64 * MIB - 1, &mut memory);
-        assert_eq!(growing.room_for(GROUP, &state, [&small("s")], &mut memory), Room::There);
+        assert_eq!(growing.room_for(GROUP, &state, [&small("s")], &mut memory), Room::Available);
         growing.count(64 * MIB, &mut memory);
-        assert_eq!(growing.room_for(GROUP, &state, [&small("s")], &mut memory), Room::Missing);
+        assert_eq!(growing.room_for(GROUP, &state, [&small("s")], &mut memory), Room::Exhausted);
         let delete = Write::Key(KeyWrite::Del { keys: vec![key("a")] });
-        assert_eq!(growing.room_for(GROUP, &state, [&delete], &mut memory), Room::There);
+        assert_eq!(growing.room_for(GROUP, &state, [&delete], &mut memory), Room::Available);
         let mut tight = Memory::new(Some(MIB));
-        assert_eq!(Growing::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tight), Room::There);
+        assert_eq!(GroupGrowth::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tight), Room::Available);
         let mut tighter = Memory::new(Some(MIB / 2));
         assert_eq!(
-            Growing::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tighter),
-            Room::Missing
+            GroupGrowth::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tighter),
+            Room::Exhausted
         );
     }
 
     #[test]
     fn a_large_write_gets_its_turn_between_small_ones_of_other_groups() {
         let (state, mut memory) = (state(), Memory::new(Some(8 * MIB)));
-        let (mut large, mut busy) = (Growing::default(), Growing::default());
-        assert_eq!(busy.room_for(OTHER, &state, [&small("s")], &mut memory), Room::There);
+        let (mut large, mut busy) = (GroupGrowth::default(), GroupGrowth::default());
+        assert_eq!(busy.room_for(OTHER, &state, [&small("s")], &mut memory), Room::Available);
         busy.proposed(LogIndex(1));
-        assert_eq!(large.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Unsure);
-        assert_eq!(busy.room_for(OTHER, &state, [&small("t")], &mut memory), Room::Unsure, "it came later");
+        assert_eq!(large.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Unknown);
+        assert_eq!(busy.room_for(OTHER, &state, [&small("t")], &mut memory), Room::Unknown, "it came later");
         busy.applied(Some(LogIndex(1)), &mut memory);
         assert_eq!(memory.next_turn(), Some(GROUP));
-        assert_eq!(large.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::There);
+        assert_eq!(large.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Available);
         assert_eq!(memory.next_turn(), Some(OTHER));
         large.applied(None, &mut memory);
-        assert_eq!(busy.room_for(OTHER, &state, [&small("t")], &mut memory), Room::There);
+        assert_eq!(busy.room_for(OTHER, &state, [&small("t")], &mut memory), Room::Available);
     }
 }

@@ -7,7 +7,7 @@
 
 use crate::io::Output;
 use crate::siblings::Layout;
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use proto::changed_keys::ChangedKeysStep;
 use proto::frame::{Frame, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, NodeId};
@@ -45,7 +45,7 @@ pub struct Outbox {
     layout: Layout,
     waiting: BTreeMap<(NodeId, CoreId), Vec<Message>>,
     /// For each worker of this node.
-    letters: Vec<Vec<Letter>>,
+    worker_messages: Vec<Vec<WorkerMessage>>,
     /// For direct peers, and only over their own link.
     direct: BTreeMap<NodeId, Vec<Message>>,
     loopback: VecDeque<Message>,
@@ -64,7 +64,7 @@ impl Outbox {
 
     /// The outbox of one of several workers.
     pub(crate) fn of_core(me: NodeId, layout: Layout) -> Outbox {
-        Outbox { layout, letters: (0..layout.count()).map(|_| Vec::new()).collect(), ..Outbox::new(me) }
+        Outbox { layout, worker_messages: (0..layout.count()).map(|_| Vec::new()).collect(), ..Outbox::new(me) }
     }
 
     /// The coordinator of this worker.
@@ -150,24 +150,24 @@ impl Outbox {
             self.loopback.push_back(message);
         } else if core <= self.layout.last {
             // An earlier incarnation may have had more workers. Replies to those are dropped.
-            self.post(core, Letter::Message(self.coordinator(), message));
+            self.post(core, WorkerMessage::Message(self.coordinator(), message));
         }
     }
 
     /// Queues a worker message for a sibling.
-    pub(crate) fn post(&mut self, to: CoreId, letter: Letter) {
-        self.letters[to.index()].push(letter);
+    pub(crate) fn post(&mut self, to: CoreId, worker_message: WorkerMessage) {
+        self.worker_messages[to.index()].push(worker_message);
     }
 
     /// Queues a worker message for each sibling.
-    pub(crate) fn post_to_all(&mut self, letter: impl Fn() -> Letter) {
-        self.layout.siblings().for_each(|to| self.post(to, letter()));
+    pub(crate) fn post_to_all(&mut self, worker_message: impl Fn() -> WorkerMessage) {
+        self.layout.siblings().for_each(|to| self.post(to, worker_message()));
     }
 
     /// Takes the worker messages for a sibling, if there are any.
-    pub(crate) fn take_letters(&mut self, to: CoreId) -> Option<Vec<Letter>> {
-        let letters = Some(&mut self.letters[to.index()]).filter(|letters| !letters.is_empty())?;
-        Some(std::mem::replace(letters, Vec::with_capacity(letters.len().min(KEPT_MESSAGES))))
+    pub(crate) fn take_worker_messages(&mut self, to: CoreId) -> Option<Vec<WorkerMessage>> {
+        let worker_messages = Some(&mut self.worker_messages[to.index()]).filter(|worker_messages| !worker_messages.is_empty())?;
+        Some(std::mem::replace(worker_messages, Vec::with_capacity(worker_messages.len().min(KEPT_MESSAGES))))
     }
 
     /// Queues a message for a direct peer, which no other node may relay. The driver drops it if

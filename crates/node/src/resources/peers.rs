@@ -27,7 +27,7 @@ pub struct Peers {
 
 impl Peers {
     /// A frame of this peer has arrived. Returns whether the peer had been silent.
-    pub fn heard(&mut self, node: NodeId, now: Mono, events: &mut Vec<Event>) -> bool {
+    pub fn frame_received(&mut self, node: NodeId, now: Mono, events: &mut Vec<Event>) -> bool {
         match self.peers.get_mut(&node) {
             Some(neighbour) => {
                 neighbour.heard = now;

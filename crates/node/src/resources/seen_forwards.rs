@@ -18,7 +18,7 @@ const MAX_REMEMBERED: usize = 16_384;
 
 /// The forwards from one incarnation of a coordinator.
 #[derive(Debug, Default)]
-struct Met {
+struct Received {
     incarnation: Incarnation,
     /// All numbers up to this one count as received.
     gc_floor: u64,
@@ -28,27 +28,27 @@ struct Met {
 
 /// The forwards of all coordinators.
 #[derive(Debug, Default)]
-pub struct Once {
-    coordinators: BTreeMap<CoordinatorId, Met>,
+pub struct SeenForwards {
+    coordinators: BTreeMap<CoordinatorId, Received>,
 }
 
-impl Once {
+impl SeenForwards {
     /// Whether this forward arrives for the first time. Afterwards it counts as received.
     pub fn is_first(&mut self, coordinator: CoordinatorId, incarnation: Incarnation, id: u64) -> bool {
-        let met = self.coordinators.entry(coordinator).or_default();
-        if incarnation < met.incarnation {
+        let received = self.coordinators.entry(coordinator).or_default();
+        if incarnation < received.incarnation {
             return false;
         }
-        if incarnation > met.incarnation {
-            *met = Met { incarnation, ..Met::default() };
+        if incarnation > received.incarnation {
+            *received = Received { incarnation, ..Received::default() };
         }
-        if id <= met.gc_floor || !met.numbers.insert(id) {
+        if id <= received.gc_floor || !received.numbers.insert(id) {
             return false;
         }
-        while met.numbers.len() > MAX_REMEMBERED {
+        while received.numbers.len() > MAX_REMEMBERED {
             // A forward that arrives this late is dropped, and its coordinator reports an *unknown*
             // outcome.
-            met.gc_floor = met.numbers.pop_first().unwrap_or(met.gc_floor);
+            received.gc_floor = received.numbers.pop_first().unwrap_or(received.gc_floor);
         }
         true
     }
@@ -59,9 +59,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_copy_is_known_again_and_a_new_start_counts_anew() {
-        let mut once = Once::default();
-        let mut first = |start, id| once.is_first(CoordinatorId(1), Incarnation(start), id);
+    fn duplicates_are_detected_per_incarnation() {
+        let mut seen = SeenForwards::default();
+        let mut first = |start, id| seen.is_first(CoordinatorId(1), Incarnation(start), id);
         assert!(first(1, 7) && first(1, 3) && !first(1, 7) && !first(1, 3));
         assert!(first(2, 3) && !first(1, 9), "an earlier incarnation is ignored");
         for id in 10..10 + MAX_REMEMBERED as u64 {

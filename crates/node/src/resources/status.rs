@@ -213,7 +213,7 @@ pub struct TransferStatus {
 
 /// The data that `where KEY` shows.
 #[derive(Clone, Debug, Serialize)]
-pub struct Whereabouts {
+pub struct KeyLocation {
     /// The key's hash slot.
     pub slot: u16,
     /// Its shard.

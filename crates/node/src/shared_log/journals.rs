@@ -17,19 +17,19 @@ use storage::log::{Record, RecoveredGroup};
 pub(crate) struct Journals {
     /// The newest entry in the log.
     newest: LogIndex,
-    cores: Vec<Places>,
+    cores: Vec<CoreJournal>,
 }
 
 /// Where the entries of one worker are.
 #[derive(Clone, Default)]
-struct Places {
+struct CoreJournal {
     mark: LogIndex,
     /// For each entry above the mark its index in the log, and its bytes.
     entries: VecDeque<(LogIndex, u64)>,
     bytes: u64,
 }
 
-impl Places {
+impl CoreJournal {
     fn add(&mut self, entry: &ConsensusEntry) {
         self.entries.push_back((entry.index, entry.data.len() as u64));
         self.bytes += entry.data.len() as u64;
@@ -38,41 +38,41 @@ impl Places {
 
 impl Journals {
     /// Splits the recovered journal, and returns the journal of each worker.
-    pub(crate) fn deal(found: RecoveredGroup, layout: Layout) -> (Option<Journals>, Vec<RecoveredGroup>) {
+    pub(crate) fn split(found: RecoveredGroup, layout: Layout) -> (Option<Journals>, Vec<RecoveredGroup>) {
         if layout.is_alone() {
             return (None, vec![found]);
         }
         let newest = found.mark.unwrap_or_default().0;
-        let mut journals = Journals { newest, cores: vec![Places::default(); layout.count()] };
-        let mut dealt = vec![RecoveredGroup::default(); layout.count()];
+        let mut journals = Journals { newest, cores: vec![CoreJournal::default(); layout.count()] };
+        let mut per_core = vec![RecoveredGroup::default(); layout.count()];
         for entry in found.entries {
             // An invalid entry goes to the first worker, which then fails to start.
             let shard = postcard::from_bytes::<JournalEntry>(&entry.data).ok().and_then(|kept| kept.shard());
             let core = shard.map_or(CoreId::FIRST, |id| layout.core_of(id)).index();
             journals.newest = entry.index;
             journals.cores[core].add(&entry);
-            let index = LogIndex(dealt[core].entries.len() as u64 + 1);
-            dealt[core].entries.push(ConsensusEntry { index, ..entry });
+            let index = LogIndex(per_core[core].entries.len() as u64 + 1);
+            per_core[core].entries.push(ConsensusEntry { index, ..entry });
         }
-        (Some(journals), dealt)
+        (Some(journals), per_core)
     }
 
     /// Translates a worker's record to the indexes of the WAL.
     pub(super) fn merge(&mut self, core: CoreId, mut record: Record) -> Record {
-        let places = &mut self.cores[core.index()];
+        let journal = &mut self.cores[core.index()];
         match &mut record {
             Record::Entries { group: JOURNAL, entries } => {
                 for entry in entries {
                     self.newest.0 += 1;
                     entry.index = self.newest;
-                    places.add(entry);
+                    journal.add(entry);
                 }
             }
             Record::SnapshotMark { group: JOURNAL, index, .. } => {
-                let released = places.entries.drain(..(index.0 - places.mark.0) as usize);
-                places.bytes -= released.map(|(_, bytes)| bytes).sum::<u64>();
-                places.mark = *index;
-                let oldest = self.cores.iter().filter_map(|places| places.entries.front()).min();
+                let released = journal.entries.drain(..(index.0 - journal.mark.0) as usize);
+                journal.bytes -= released.map(|(_, bytes)| bytes).sum::<u64>();
+                journal.mark = *index;
+                let oldest = self.cores.iter().filter_map(|journal| journal.entries.front()).min();
                 *index = oldest.map_or(self.newest, |(oldest, _)| LogIndex(oldest.0 - 1));
             }
             _ => {}
@@ -91,9 +91,9 @@ impl Journals {
         if id != JOURNAL {
             return Some((id, last));
         }
-        let places = &self.cores[core.index()];
-        let count = places.entries.partition_point(|(index, _)| *index <= last);
-        (count > 0).then_some((id, LogIndex(places.mark.0 + count as u64)))
+        let journal = &self.cores[core.index()];
+        let count = journal.entries.partition_point(|(index, _)| *index <= last);
+        (count > 0).then_some((id, LogIndex(journal.mark.0 + count as u64)))
     }
 }
 
@@ -116,14 +116,14 @@ mod tests {
     }
 
     #[test]
-    fn the_log_keeps_what_any_core_needs() {
+    fn wal_keeps_entries_that_any_worker_needs() {
         let (first, second) = (CoreId(0), CoreId(1));
         let entries = vec![entry(11, 1), entry(12, 2), entry(13, 1)];
         let found =
             RecoveredGroup { mark: Some((LogIndex(10), Term(0))), entries, ..RecoveredGroup::default() };
-        let (journals, dealt) = Journals::deal(found, Layout { me: first, last: second, shards: 2 });
-        assert_eq!(dealt[0].entries, [entry(1, 2)]);
-        assert_eq!(dealt[1].entries, [entry(1, 1), entry(2, 1)]);
+        let (journals, per_core) = Journals::split(found, Layout { me: first, last: second, shards: 2 });
+        assert_eq!(per_core[0].entries, [entry(1, 2)]);
+        assert_eq!(per_core[1].entries, [entry(1, 1), entry(2, 1)]);
 
         let mut journals = journals.unwrap();
         let added = |index| Record::Entries { group: JOURNAL, entries: vec![entry(index, 2)] };

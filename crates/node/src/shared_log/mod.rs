@@ -21,17 +21,17 @@ pub struct SharedLog(Role);
 
 enum Role {
     /// With one worker, its journal is that of the log.
-    Keeps(Box<Log>, Option<Journals>),
-    HandsOver {
+    Owner(Box<Log>, Option<Journals>),
+    Remote {
         records: Vec<Record>,
-        groups: BTreeMap<GroupId, Pushed>,
-        figures: LogFigures,
+        groups: BTreeMap<GroupId, GroupState>,
+        stats: LogStats,
     },
 }
 
 /// The state of a group that a worker tracks without access to the WAL.
 #[derive(Clone, Copy, Default)]
-struct Pushed {
+struct GroupState {
     replica: Option<ReplicaId>,
     gone: Option<ReplicaId>,
     mark: LogIndex,
@@ -39,7 +39,7 @@ struct Pushed {
 
 /// The WAL statistics that a worker needs to schedule snapshots. They may be one tick old.
 #[derive(Debug, Default)]
-pub(crate) struct LogFigures {
+pub(crate) struct LogStats {
     disk_bytes: u64,
     pin: Option<(GroupId, LogIndex)>,
     /// For each group its mark, and the bytes since.
@@ -52,37 +52,37 @@ fn shards_of(layout: Layout) -> impl Iterator<Item = GroupId> {
 
 impl SharedLog {
     /// For the first worker.
-    pub(crate) fn keeping(log: Log, journals: Option<Journals>) -> SharedLog {
-        SharedLog(Role::Keeps(Box::new(log), journals))
+    pub(crate) fn owned(log: Log, journals: Option<Journals>) -> SharedLog {
+        SharedLog(Role::Owner(Box::new(log), journals))
     }
 
     /// For another worker.
-    pub(crate) fn handing_to(log: &Log, layout: Layout) -> SharedLog {
-        let pushed = |id| (id, Pushed { replica: log.replica(id), gone: log.gone(id), mark: log.mark(id) });
-        let groups = shards_of(layout).map(pushed).chain([(JOURNAL, Pushed::default())]).collect();
-        SharedLog(Role::HandsOver { records: Vec::new(), groups, figures: LogFigures::default() })
+    pub(crate) fn remote(log: &Log, layout: Layout) -> SharedLog {
+        let pushed = |id| (id, GroupState { replica: log.replica(id), gone: log.gone(id), mark: log.mark(id) });
+        let groups = shards_of(layout).map(pushed).chain([(JOURNAL, GroupState::default())]).collect();
+        SharedLog(Role::Remote { records: Vec::new(), groups, stats: LogStats::default() })
     }
 
     /// The log itself, at the first worker.
-    pub(crate) fn kept(&self) -> Option<&Log> {
-        if let Role::Keeps(log, _) = &self.0 { Some(log) } else { None }
+    pub(crate) fn as_owned(&self) -> Option<&Log> {
+        if let Role::Owner(log, _) = &self.0 { Some(log) } else { None }
     }
 
     /// The WAL itself, for sealing and maintenance. Panics on other workers.
-    pub(crate) fn keeper(&mut self) -> &mut Log {
-        let Role::Keeps(log, _) = &mut self.0 else { panic!("only the first worker owns the WAL") };
+    pub(crate) fn owned_mut(&mut self) -> &mut Log {
+        let Role::Owner(log, _) = &mut self.0 else { panic!("only the first worker owns the WAL") };
         log
     }
 
     /// Queues a record of this worker.
     pub(crate) fn push(&mut self, record: Record) {
-        let Role::HandsOver { records, groups, .. } = &mut self.0 else {
+        let Role::Remote { records, groups, .. } = &mut self.0 else {
             return self.push_for(CoreId::FIRST, record);
         };
         match record {
             Record::Born { group, replica } => groups.entry(group).or_default().replica = Some(replica),
             Record::Gone { group, replica } => {
-                groups.insert(group, Pushed { gone: Some(replica), ..Pushed::default() });
+                groups.insert(group, GroupState { gone: Some(replica), ..GroupState::default() });
             }
             Record::SnapshotMark { group, index, .. } => groups.entry(group).or_default().mark = index,
             Record::Entries { .. } | Record::HardState { .. } => {}
@@ -93,58 +93,58 @@ impl SharedLog {
     /// The first worker queues a record of any worker.
     pub(crate) fn push_for(&mut self, core: CoreId, record: Record) {
         let record = match &mut self.0 {
-            Role::Keeps(_, Some(journals)) => journals.merge(core, record),
+            Role::Owner(_, Some(journals)) => journals.merge(core, record),
             _ => record,
         };
-        self.keeper().push(record);
+        self.owned_mut().push(record);
     }
 
     /// Takes the records to send to the first worker.
     pub(crate) fn take_records(&mut self) -> Vec<Record> {
         match &mut self.0 {
-            Role::Keeps(..) => Vec::new(),
-            Role::HandsOver { records, .. } => std::mem::take(records),
+            Role::Owner(..) => Vec::new(),
+            Role::Remote { records, .. } => std::mem::take(records),
         }
     }
 
     /// See [`Log::has_queued`].
     pub(crate) fn has_queued(&self) -> bool {
         match &self.0 {
-            Role::Keeps(log, _) => log.has_queued(),
-            Role::HandsOver { records, .. } => !records.is_empty(),
+            Role::Owner(log, _) => log.has_queued(),
+            Role::Remote { records, .. } => !records.is_empty(),
         }
     }
 
     /// See [`Log::replica`].
     pub(crate) fn replica(&self, id: GroupId) -> Option<ReplicaId> {
         match &self.0 {
-            Role::Keeps(log, _) => log.replica(id),
-            Role::HandsOver { groups, .. } => groups.get(&id)?.replica,
+            Role::Owner(log, _) => log.replica(id),
+            Role::Remote { groups, .. } => groups.get(&id)?.replica,
         }
     }
 
     /// See [`Log::gone`].
     pub(crate) fn gone(&self, id: GroupId) -> Option<ReplicaId> {
         match &self.0 {
-            Role::Keeps(log, _) => log.gone(id),
-            Role::HandsOver { groups, .. } => groups.get(&id)?.gone,
+            Role::Owner(log, _) => log.gone(id),
+            Role::Remote { groups, .. } => groups.get(&id)?.gone,
         }
     }
 
     /// See [`Log::disk_bytes`].
     pub(crate) fn disk_bytes(&self) -> u64 {
         match &self.0 {
-            Role::Keeps(log, _) => log.disk_bytes(),
-            Role::HandsOver { figures, .. } => figures.disk_bytes,
+            Role::Owner(log, _) => log.disk_bytes(),
+            Role::Remote { stats, .. } => stats.disk_bytes,
         }
     }
 
     /// See [`Log::bytes_since_snapshot`]. Of the journal only this worker's entries count.
     pub(crate) fn bytes_since_snapshot(&self, id: GroupId) -> u64 {
         match &self.0 {
-            Role::Keeps(_, Some(journals)) if id == JOURNAL => journals.grown(CoreId::FIRST).1,
-            Role::Keeps(log, _) => log.bytes_since_snapshot(id),
-            Role::HandsOver { groups, figures, .. } => match (figures.grown.get(&id), groups.get(&id)) {
+            Role::Owner(_, Some(journals)) if id == JOURNAL => journals.grown(CoreId::FIRST).1,
+            Role::Owner(log, _) => log.bytes_since_snapshot(id),
+            Role::Remote { groups, stats, .. } => match (stats.grown.get(&id), groups.get(&id)) {
                 (Some((mark, bytes)), Some(pushed)) if *mark == pushed.mark => *bytes,
                 _ => 0,
             },
@@ -154,10 +154,10 @@ impl SharedLog {
     /// See [`Log::pin`].
     pub(crate) fn pin(&self) -> Option<(GroupId, LogIndex)> {
         match &self.0 {
-            Role::Keeps(log, None) => log.pin(),
-            Role::Keeps(log, Some(journals)) => journals.pin(CoreId::FIRST, log.pin()?),
-            Role::HandsOver { groups, figures, .. } => {
-                figures.pin.filter(|(id, last)| groups.get(id).is_some_and(|pushed| pushed.mark < *last))
+            Role::Owner(log, None) => log.pin(),
+            Role::Owner(log, Some(journals)) => journals.pin(CoreId::FIRST, log.pin()?),
+            Role::Remote { groups, stats, .. } => {
+                stats.pin.filter(|(id, last)| groups.get(id).is_some_and(|pushed| pushed.mark < *last))
             }
         }
     }
@@ -168,10 +168,10 @@ impl SharedLog {
     }
 
     /// The statistics for a sibling, computed on the first worker.
-    pub(crate) fn figures_for(&self, sibling: Layout) -> LogFigures {
-        let Role::Keeps(log, Some(journals)) = &self.0 else { return LogFigures::default() };
+    pub(crate) fn stats_for(&self, sibling: Layout) -> LogStats {
+        let Role::Owner(log, Some(journals)) = &self.0 else { return LogStats::default() };
         let shards = shards_of(sibling).map(|id| (id, (log.mark(id), log.bytes_since_snapshot(id))));
-        LogFigures {
+        LogStats {
             disk_bytes: log.disk_bytes(),
             pin: log.pin().and_then(|pin| journals.pin(sibling.me, pin)),
             grown: shards.chain([(JOURNAL, journals.grown(sibling.me))]).collect(),
@@ -179,9 +179,9 @@ impl SharedLog {
     }
 
     /// Stores the statistics received from the first worker.
-    pub(crate) fn set_figures(&mut self, new: LogFigures) {
-        if let Role::HandsOver { figures, .. } = &mut self.0 {
-            *figures = new;
+    pub(crate) fn set_stats(&mut self, new: LogStats) {
+        if let Role::Remote { stats, .. } = &mut self.0 {
+            *stats = new;
         }
     }
 }

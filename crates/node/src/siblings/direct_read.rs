@@ -18,7 +18,7 @@ pub(crate) struct DirectRead {
 
 /// The result of a fast-path read.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct DirectReadResult {
     pub(crate) reply: Reply,
     pub(crate) certificate: Certificate,
     pub(crate) level: Level,

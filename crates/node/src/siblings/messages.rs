@@ -8,9 +8,9 @@ use crate::io::{Input, Output};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::outbox::{Routes, weight_bytes};
 use crate::resources::peers::Peers;
-use crate::shared_log::LogFigures;
-use crate::siblings::direct_read::{DirectRead, Found};
-use crate::subscriptions::Asker;
+use crate::shared_log::LogStats;
+use crate::siblings::direct_read::{DirectRead, DirectReadResult};
+use crate::subscriptions::Requester;
 use crate::tentative::OriginShare;
 use metadata::state::MetadataState;
 use proto::changed_keys::Change;
@@ -26,48 +26,48 @@ use storage::log::Record;
 
 /// All messages from one flush of a worker to one sibling.
 #[derive(Debug)]
-pub struct Mail {
+pub struct WorkerBatch {
     pub(crate) from: CoreId,
     /// The sender's clock, which the receiver merges.
     pub(crate) clock: Clock,
-    pub(crate) letters: Vec<Letter>,
+    pub(crate) worker_messages: Vec<WorkerMessage>,
 }
 
-impl Mail {
+impl WorkerBatch {
     /// About how much memory it holds that no other limit covers, for `MAX_CORE_QUEUE_BYTES`.
     pub fn weight_bytes(&self) -> usize {
-        let content = |letter: &Letter| match letter {
-            Letter::Message(_, message) => weight_bytes(message),
-            Letter::Input(input) => {
+        let content = |worker_message: &WorkerMessage| match worker_message {
+            WorkerMessage::Message(_, message) => weight_bytes(message),
+            WorkerMessage::Input(input) => {
                 if let Input::Frame { bytes, .. } = &**input {
                     bytes.len()
                 } else {
                     0
                 }
             }
-            Letter::Publish(publication) | Letter::Order(ToSubscribers::Publish(publication), _) => {
+            WorkerMessage::Publish(publication) | WorkerMessage::Broadcast(ToSubscribers::Publish(publication), _) => {
                 publication.message.len()
             }
-            Letter::Changed(changes) => changes
+            WorkerMessage::Changed(changes) => changes
                 .iter()
                 .map(|(_, change)| size_of::<Change>() + change.key.as_ref().map_or(0, |key| key.len()))
                 .sum(),
             _ => 0,
         };
-        self.letters.iter().map(|letter| size_of::<Letter>() + content(letter)).sum()
+        self.worker_messages.iter().map(|worker_message| size_of::<WorkerMessage>() + content(worker_message)).sum()
     }
 }
 
 /// One message from a worker to another.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
-pub(crate) enum Letter {
+pub(crate) enum WorkerMessage {
     /// A protocol message from the sender, or from a peer that sent it to the wrong worker.
     Message(CoordinatorId, Message),
     /// Reads that the receiver may be able to serve immediately.
     Reads(Vec<(DirectRead, Read)>),
     /// The result of each such read, or `None` if it was declined.
-    Found(Vec<Option<Found>>),
+    ReadResults(Vec<Option<DirectReadResult>>),
     /// About a script across shards.
     Program(ProgramLetter),
     /// An input for the receiver.
@@ -77,9 +77,9 @@ pub(crate) enum Letter {
     /// The sender's shards have this many bytes of data.
     Memory(u64),
     /// A backup needs a point-in-time snapshot at this time.
-    Cut(Timestamp),
+    KeepPointInTime(Timestamp),
     /// The backup no longer needs the snapshot.
-    EndCut(Timestamp),
+    ReleasePointInTime(Timestamp),
     /// Whether any client of the sender tracks changed keys.
     Follows(bool),
     /// The sender will report all changes of these shards after these times.
@@ -101,7 +101,7 @@ pub(crate) enum Letter {
     /// To the first worker: a client of the sender subscribes or unsubscribes.
     Subscribe(ConnectionId, Subscription, bool),
     /// To the first worker: a Pub/Sub request for all nodes.
-    Order(ToSubscribers, Option<Asker>),
+    Broadcast(ToSubscribers, Option<Requester>),
 
     /// From the first worker: this many more `Records` messages are durable.
     Durable(usize),
@@ -116,16 +116,16 @@ pub(crate) enum Letter {
     /// From the first worker: a newer copy of the cluster metadata.
     Metadata(LogIndex, Box<MetadataState>),
     /// From the first worker: the route to a node has changed.
-    Way(NodeId, WayChange),
+    Route(NodeId, RouteChange),
     /// From the first worker: a message for subscribers of the receiver.
     Publish(Publication),
     /// From the first worker: the reply to a `Broadcast`.
-    Told(Asker, Reply),
+    BroadcastReply(Requester, Reply),
 }
 
 /// How the route to a node has changed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum WayChange {
+pub(crate) enum RouteChange {
     /// A route now exists.
     Gained,
     /// The link broke, and the frames on it are lost. Another route may exist.
@@ -141,7 +141,7 @@ pub(crate) struct NodeView {
     pub(crate) peers: Peers,
     pub(crate) routes: Routes,
     pub(crate) disk_health: DiskHealth,
-    pub(crate) log: LogFigures,
+    pub(crate) log: LogStats,
 }
 
 /// One worker's contribution to the node's announcement.

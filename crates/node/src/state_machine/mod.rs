@@ -242,10 +242,10 @@ impl StateMachine {
         let at = self.stamp(entry.as_ref());
         match entry {
             Some(LogEntry::Rebuilt { replica, nonce, data_dir: folder, .. }) => {
-                self.take_in(replica, Rebuild { nonce, folder }, None);
+                self.take_in(replica, Rebuild { nonce, data_dir: folder }, None);
             }
             Some(LogEntry::Admitted { replica, nonce, data_dir: folder, base, .. }) => {
-                self.take_in(replica, Rebuild { nonce, folder }, Some((at, base)));
+                self.take_in(replica, Rebuild { nonce, data_dir: folder }, Some((at, base)));
             }
             _ => {}
         }
@@ -331,9 +331,9 @@ impl StateMachine {
         match listing {
             _ if !is_news => {}
             Some((at, base)) => {
-                shard.origins.list(Origin::of_data_dir(replica.node(), rebuild.folder), at, base);
+                shard.origins.list(Origin::of_data_dir(replica.node(), rebuild.data_dir), at, base);
             }
-            None => shard.origins.list_data_dirs(replica.node(), rebuild.folder, &shard.arbitration),
+            None => shard.origins.list_data_dirs(replica.node(), rebuild.data_dir, &shard.arbitration),
         }
     }
 

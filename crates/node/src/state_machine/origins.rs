@@ -50,7 +50,7 @@ impl Origins {
     ) -> Origins {
         let mut origins = Origins::bootstrap(initial_members);
         for (replica, rebuild) in rebuilds.iter() {
-            origins.list_data_dirs(replica.node(), rebuild.folder, arbitration);
+            origins.list_data_dirs(replica.node(), rebuild.data_dir, arbitration);
         }
         origins.0.retain(|origin, _| !arbitration.is_closed(*origin));
         origins

@@ -10,7 +10,7 @@ pub struct Rebuild {
     /// The nonce that the replica picked.
     pub nonce: u64,
     /// The number of the replica's data directory, counted from 1.
-    pub folder: u32,
+    pub data_dir: u32,
 }
 
 /// The replicas of a group that were ever rebuilt. It is replicated state and travels with
@@ -21,31 +21,31 @@ pub struct Rebuilds(BTreeMap<ReplicaId, Rebuild>);
 impl Rebuilds {
     /// Whether the group was ever force-recovered. The replica created by a forced recovery uses
     /// its own ID as its nonce.
-    pub fn has_lost_majority(&self) -> bool {
+    pub fn was_force_recovered(&self) -> bool {
         self.0.iter().any(|(replica, rebuild)| rebuild.nonce == replica.0)
     }
 
     /// Whether the newest rebuild of this replica has this nonce.
-    pub fn name(&self, replica: ReplicaId, nonce: u64) -> bool {
+    pub fn has_nonce(&self, replica: ReplicaId, nonce: u64) -> bool {
         self.0.get(&replica).is_some_and(|rebuild| rebuild.nonce == nonce)
     }
 
     /// Records a rebuild. One from an earlier data directory than the newest is ignored. Returns
     /// whether it was recorded.
     pub fn take_in(&mut self, replica: ReplicaId, rebuild: Rebuild) -> bool {
-        let is_news = self.folder(replica) <= rebuild.folder;
-        if is_news {
+        let is_new = self.data_dir(replica) <= rebuild.data_dir;
+        if is_new {
             // Earlier replicas on the same node are never looked up again.
             self.0.retain(|known, _| known.node() != replica.node() || *known >= replica);
             self.0.insert(replica, rebuild);
         }
-        is_news
+        is_new
     }
 
     /// The newest data directory of a replica's node that the log has recorded.
-    pub fn folder(&self, replica: ReplicaId) -> u32 {
+    pub fn data_dir(&self, replica: ReplicaId) -> u32 {
         let of_node = self.0.iter().filter(|(known, _)| known.node() == replica.node());
-        of_node.map(|(_, rebuild)| rebuild.folder).max().unwrap_or(1)
+        of_node.map(|(_, rebuild)| rebuild.data_dir).max().unwrap_or(1)
     }
 
     /// All replicas with their newest rebuilds.
@@ -59,19 +59,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wish_of_an_earlier_folder_does_not_replace_a_later_one() {
+    fn rebuild_from_an_earlier_data_dir_is_ignored() {
         let (mut rebuilds, replica) = (Rebuilds::default(), ReplicaId(3));
-        assert_eq!(rebuilds.folder(replica), 1);
-        rebuilds.take_in(replica, Rebuild { nonce: 7, folder: 3 });
-        rebuilds.take_in(replica, Rebuild { nonce: 5, folder: 2 });
-        assert!(rebuilds.name(replica, 7) && !rebuilds.name(replica, 5));
-        assert!(!rebuilds.name(ReplicaId(2), 7), "the nonce belongs to another replica");
-        rebuilds.take_in(replica, Rebuild { nonce: 9, folder: 3 });
-        assert!(rebuilds.name(replica, 9), "the same data directory may be rebuilt again");
+        assert_eq!(rebuilds.data_dir(replica), 1);
+        rebuilds.take_in(replica, Rebuild { nonce: 7, data_dir: 3 });
+        rebuilds.take_in(replica, Rebuild { nonce: 5, data_dir: 2 });
+        assert!(rebuilds.has_nonce(replica, 7) && !rebuilds.has_nonce(replica, 5));
+        assert!(!rebuilds.has_nonce(ReplicaId(2), 7), "the nonce belongs to another replica");
+        rebuilds.take_in(replica, Rebuild { nonce: 9, data_dir: 3 });
+        assert!(rebuilds.has_nonce(replica, 9), "the same data directory may be rebuilt again");
     }
 
     #[test]
-    fn no_number_is_named_where_nobody_was_taken_in() {
-        assert!(!Rebuilds::default().name(ReplicaId(1), 0));
+    fn no_nonce_matches_without_a_rebuild() {
+        assert!(!Rebuilds::default().has_nonce(ReplicaId(1), 0));
     }
 }

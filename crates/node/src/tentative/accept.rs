@@ -124,7 +124,7 @@ impl Tentative {
             |write| single_key(write).is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id);
         if !writes.iter().all(is_ours) {
             let why = format!("it forwarded a write to group {id} with keys of another shard");
-            ctx.events.push(Event::PeerRefused { node: request.coordinator.node(), why });
+            ctx.events.push(Event::PeerRejected { node: request.coordinator.node(), why });
             return Err(NotAccepted::Over);
         }
         let seen = request.session.as_ref().map(|session| session.hlc).unwrap_or_default();

@@ -42,7 +42,7 @@ impl Tentative {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
         let marks = machine.arbitration.marks();
         let earlier = machine.rebuilds.iter().flat_map(|(replica, rebuild)| {
-            (1..rebuild.folder)
+            (1..rebuild.data_dir)
                 .map(move |data_dir_number| Origin::of_data_dir(replica.node(), data_dir_number))
         });
         let removed = machine.origins.iter().filter(|origin| ctx.routing.is_former(origin.node));

@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::consensus::View;
 use crate::event::Event;
 use crate::group::Group;
-use crate::group::leader_state::{LeaderState, Refusal};
+use crate::group::leader_state::{LeaderState, GrowthRejection};
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshots::Snapshots;
 use crate::resources::outbox::Outbox;
@@ -40,7 +40,7 @@ pub(crate) struct TentativeContext<'a> {
     /// Whether the log has room for more than votes.
     pub(crate) takes_entries: bool,
     /// Why writes that grow the data are rejected, if they are.
-    pub(crate) refusal: Option<Refusal>,
+    pub(crate) refusal: Option<GrowthRejection>,
     /// The log that all groups of this node share. The tentative journal is part of it.
     pub(crate) log: &'a mut SharedLog,
     /// Messages to send, also to this node itself.
@@ -63,7 +63,7 @@ pub(crate) struct TentativeContext<'a> {
 
 impl TentativeContext<'_> {
     /// Why this write must be rejected for lack of space, if it must.
-    pub(super) fn rejection_of(&self, write: &Write) -> Option<Refusal> {
+    pub(super) fn rejection_of(&self, write: &Write) -> Option<GrowthRejection> {
         self.refusal.filter(|_| !self.takes_entries || grows(write))
     }
 

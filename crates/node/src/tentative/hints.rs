@@ -291,7 +291,7 @@ impl Tentative {
                 && is_valid(operation, id, ctx.routing)
         };
         if !operations.iter().all(is_hint) {
-            return ctx.events.push(Event::PeerRefused { node: from, why: invalid_write_message(id) });
+            return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
         }
         let mark = machine.arbitration.mark(origin);
         if let Some(shard) = self.shards.get_mut(&id) {
@@ -328,7 +328,7 @@ impl Tentative {
         }
         if number > self.hints.newest || !ctx.routing.replicas(id).contains(&from) {
             let why = format!("it acknowledged hints for group {id} that this node never sent to it");
-            return ctx.events.push(Event::PeerRefused { node: from, why });
+            return ctx.events.push(Event::PeerRejected { node: from, why });
         }
         if self.hints.mark_resolved(id, number, &mut self.journal) {
             self.journal.push(ctx.log, &JournalEntry::Handed(id, number));

@@ -53,7 +53,7 @@ pub(crate) use shared_origin::OriginShare;
 
 use crate::by_group::GroupMap;
 use crate::planted::Planted;
-use crate::resources::seen_forwards::Once;
+use crate::resources::seen_forwards::SeenForwards;
 use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;
 use crate::tentative::watermarks::Watermarks;
@@ -114,7 +114,7 @@ pub struct Tentative {
     pub watermarks: Watermarks,
     to_complete: PendingWatermarks,
     /// Finds forwarded writes that arrive twice.
-    pub(crate) once: Once,
+    pub(crate) once: SeenForwards,
     pending: VecDeque<(LogIndex, Pending)>,
     /// The journal's newest entry in the last closed batch.
     sealed: LogIndex,
@@ -183,7 +183,7 @@ impl Tentative {
             hints: Hints::new(Origin::hints_of_data_dir(node, data_dir_number)),
             watermarks: Watermarks::default(),
             to_complete: PendingWatermarks::default(),
-            once: Once::default(),
+            once: SeenForwards::default(),
             pending: VecDeque::new(),
             sealed: LogIndex(0),
             pending_replies: VecDeque::new(),

@@ -12,7 +12,7 @@
 use super::replicate::LAST_NUMBER;
 use super::{Tentative, TentativeContext};
 use crate::event::Event;
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
@@ -131,7 +131,7 @@ impl Tentative {
         for watermark in watermarks {
             if watermark.number > LAST_NUMBER {
                 let why = "it sent a watermark whose number is out of range".to_owned();
-                return ctx.events.push(Event::PeerRefused { node: from, why });
+                return ctx.events.push(Event::PeerRejected { node: from, why });
             }
             if !ctx.clock.merge_session(watermark.at, ctx.now.wall_ms) {
                 return; // it is sent again later
@@ -145,7 +145,7 @@ impl Tentative {
         if self.watermarks.learn(watermark) {
             ctx.learnt.push(watermark);
             if self.layout.is_first() {
-                ctx.outbox.post_to_all(|| Letter::Watermark(watermark));
+                ctx.outbox.post_to_all(|| WorkerMessage::Watermark(watermark));
             }
             // Requests that wait for a dot of this origin can continue.
             let waits = self.shards.iter().filter(|(_, shard)| !shard.waiting.is_empty());

@@ -109,7 +109,7 @@ impl Tentative {
         let is_its_own = origin.node == from && number <= LAST_NUMBER;
         if !is_its_own || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS || !are_shards() {
             let why = "it sent a pending watermark that is invalid, belongs to another node or names unknown shards".to_owned();
-            return ctx.events.push(Event::PeerRefused { node: from, why });
+            return ctx.events.push(Event::PeerRejected { node: from, why });
         }
         if number > self.watermarks.newest_of(origin) {
             self.to_complete.add(pending);

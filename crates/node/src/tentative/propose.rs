@@ -27,7 +27,7 @@ impl Tentative {
                     // A write of another origin was durable there before it was sent.
                     && (held.is_durable || origin != self.origin)
                     && leader_state.takes_tentative(&held.operation, marks)
-                    && ctx.clock.merge_told(held.operation.dep_hlc, wall_ms)
+                    && ctx.clock.merge_reported(held.operation.dep_hlc, wall_ms)
                     && let Some(time) = ctx.clock.admit_operation(held.operation.time, wall_ms)
                 {
                     leader_state.accept_tentative(Operation { time, ..held.operation.clone() }, marks);
@@ -49,13 +49,13 @@ impl Tentative {
     ) {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
         let marks = machine.arbitration.marks();
-        let may_lack = machine.rebuilds.has_lost_majority();
+        let may_lack = machine.rebuilds.was_force_recovered();
         let mut too_early = self.shards.get_mut(&id).filter(|_| may_lack).map(|shard| &mut shard.too_early);
         for (place, mut operation) in operations.into_iter().enumerate() {
             if !is_valid(&operation, id, ctx.routing) {
-                return ctx.events.push(Event::PeerRefused { node: from, why: invalid_write_message(id) });
+                return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
             }
-            if !ctx.clock.merge_told(operation.dep_hlc, ctx.now.wall_ms) {
+            if !ctx.clock.merge_reported(operation.dep_hlc, ctx.now.wall_ms) {
                 return; // the sender repeats it
             }
             let Some(time) = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms) else { break };

@@ -181,10 +181,10 @@ impl Tentative {
         let Some(shard) = self.shards.get(&id).filter(|_| is_anothers) else { return };
         let here = shard.holdings.reached(origin).max(mark);
         if !operations.iter().all(|operation| is_valid(operation, id, ctx.routing)) || covered > LAST_NUMBER {
-            return ctx.events.push(Event::PeerRefused { node: from, why: invalid_write_message(id) });
+            return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
         }
         for operation in &operations {
-            if !ctx.clock.merge_told(operation.dep_hlc, ctx.now.wall_ms) {
+            if !ctx.clock.merge_reported(operation.dep_hlc, ctx.now.wall_ms) {
                 return; // the sender repeats it
             }
             ctx.clock.merge_operation(operation.time, ctx.now.wall_ms);

@@ -20,7 +20,7 @@
 use super::{Tentative, TentativeContext};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};
@@ -138,18 +138,18 @@ impl Tentative {
                 let (at, unresolved) = (self.own.latest(), self.own.unresolved());
                 outbox.post(
                     CoreId::FIRST,
-                    Letter::Share(OriginShare { synced, durable, resolved, at, unresolved }),
+                    WorkerMessage::Share(OriginShare { synced, durable, resolved, at, unresolved }),
                 );
             }
             return;
         }
         if std::mem::replace(&mut shared.passed_on, shared.numbered) < shared.numbered {
-            outbox.post_to_all(|| Letter::Numbered(shared.numbered));
+            outbox.post_to_all(|| WorkerMessage::Numbered(shared.numbered));
         }
         let everywhere = shared.shares.values().map(|share| share.synced).fold(synced, u64::min);
         if durable >= shared.released && everywhere > durable {
             shared.released = everywhere;
-            outbox.post_to_all(|| Letter::Release(everywhere));
+            outbox.post_to_all(|| WorkerMessage::Release(everywhere));
         }
     }
 }

@@ -269,7 +269,7 @@ impl Cluster {
         for at in 0..self.cores.len() {
             let now = self.clocks_of(at);
             let Some(core) = &mut self.cores[at] else { continue };
-            for output in core.drain(now) {
+            for output in core.flush(now) {
                 match output {
                     Output::Answer { connection: _, request, outcome, achieved, .. } => {
                         self.answers.insert((at, request.0), outcome);
@@ -312,7 +312,7 @@ impl Cluster {
                     }
                     Output::Admin { .. } => {}
                     Output::StartAgain { .. } => again.push(at),
-                    Output::Event(event @ (Event::ClockJudged { .. } | Event::ClocksDisputed { .. })) => {
+                    Output::Event(event @ (Event::ClockChecked { .. } | Event::ClocksDisputed { .. })) => {
                         self.clock_events.push((at, event));
                     }
                     Output::Push { to, message } => {

@@ -41,7 +41,7 @@ impl Discovery {
         let (index, metadata) = core.metadata_copy();
         let stage = match metadata.admitted(newcomer.id) {
             Some(node) => {
-                Stage::Welcome { set: core.founding().clone(), node, index, metadata: metadata.encode() }
+                Stage::Welcome { set: core.bootstrap_set().clone(), node, index, metadata: metadata.encode() }
             }
             None => {
                 let change = Change::Admit { newcomer: newcomer.clone() };
@@ -57,7 +57,7 @@ impl Discovery {
 
     /// Notifies a bootstrapping node that this cluster exists.
     pub(crate) fn announce_cluster(&self, to: &Address, core: &Core, links: &mut Links, now: Mono) {
-        let message = BootstrapMessage::cluster_exists(self.me.clone(), to.clone(), core.founding());
+        let message = BootstrapMessage::cluster_exists(self.me.clone(), to.clone(), core.bootstrap_set());
         links.send_bootstrap(to, &message, now);
     }
 
@@ -76,7 +76,7 @@ impl Discovery {
             return;
         }
         self.next_search = now + SEARCH_INTERVAL;
-        if core.hears_majority() {
+        if core.reaches_majority() {
             return;
         }
         for to in &self.join {

@@ -225,7 +225,7 @@ impl Driver {
 
     /// Whether clients are held back until the cluster has upgraded its protocol version.
     fn is_settling(&self, now: Mono) -> bool {
-        self.settles_until.is_some_and(|until| now < until) && self.worker.core.may_go_on()
+        self.settles_until.is_some_and(|until| now < until) && self.worker.core.may_raise_version()
     }
 
     /// Dispatches the poll events. Returns the number of stop signals received.
@@ -269,7 +269,7 @@ impl Driver {
                     }
                     (stage, _) if stage.is_about_joining() => {}
                     (_, Some(bootstrap))
-                        if self.worker.core.founding().member(message.sender.id).is_some() =>
+                        if self.worker.core.bootstrap_set().member(message.sender.id).is_some() =>
                     {
                         bootstrap.step(now.mono, BootstrapInput::Message(*message));
                     }
@@ -325,7 +325,7 @@ impl Driver {
         let clock = self.runtime.clock;
         let now = clock.now();
         self.worker.report_busy_cores(now);
-        let outputs = self.worker.core.drain(now);
+        let outputs = self.worker.core.flush(now);
         // Not earlier than anything that was read in this turn: a slow link holds its frames from
         // this moment on.
         let sent = clock.mono();
@@ -342,7 +342,7 @@ impl Driver {
                 Output::Answer { .. }
                 | Output::Changed { .. }
                 | Output::Push { .. }
-                | Output::Mail { .. } => self.worker.deliver(output, sent),
+                | Output::WorkerBatch { .. } => self.worker.deliver(output, sent),
                 Output::Send { to, frame } => {
                     self.worker.resp.trace().sent(&frame);
                     self.runtime.links.send(to, frame, sent);

@@ -27,7 +27,7 @@ use bootstrap::BootstrapResult;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
 use metadata::{Address, Member};
 use node::core::Core;
-use node::core::inspect::info_stats::Figures;
+use node::core::inspect::info_stats::InfoStats;
 use proto::commands::consistency::Consistency;
 use proto::ids::{Incarnation, NodeId};
 use std::mem::ManuallyDrop;
@@ -220,7 +220,7 @@ fn start_cores(
     let mut settings = node::config::Config::new(identity, set, member, crate::os::random::number());
     settings.memory_limit_bytes = config.memory_limit_bytes;
     settings.has_password = config.password.is_some();
-    settings.cores = config.wanted_cores(settings.founding.shards);
+    settings.cores = config.wanted_cores(settings.bootstrap_set.shards);
     Core::start_all(&settings, disk, runtime.clock.now()).map_err(|error| ServerError::new(error.to_string()))
 }
 
@@ -260,7 +260,7 @@ fn with_frontends(
         counts: Default::default(),
         counts_before: Default::default(),
         rates: Rates::default(),
-        figures_before: Figures::default(),
+        figures_before: InfoStats::default(),
         faults: Arc::new(FaultView::default()),
         scripts: ScriptCache::default(),
         trace: Trace::default(),

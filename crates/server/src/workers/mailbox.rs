@@ -5,7 +5,7 @@
 
 use crate::frontends::resp::SiblingMessage;
 use mio::Waker;
-use node::siblings::messages::Mail;
+use node::siblings::messages::WorkerBatch;
 use proto::ids::CoreId;
 use proto::limits::MAX_CORE_QUEUE_BYTES;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 /// A message between worker threads.
 pub(crate) enum ThreadMessage {
     /// From core to core.
-    Mail(Mail),
+    Mail(WorkerBatch),
     /// From frontend to frontend.
     Note(SiblingMessage),
     /// From the first thread: lend it this worker. To the first thread: borrow all workers.

@@ -52,7 +52,7 @@ impl Worker {
         self.report_busy_cores(now);
         for thread_message in self.mailbox.take() {
             match thread_message {
-                ThreadMessage::Mail(mail) => self.core.step(now, Input::Mail(mail)),
+                ThreadMessage::Mail(mail) => self.core.step(now, Input::WorkerBatch(mail)),
                 ThreadMessage::Note(note) => {
                     self.resp.receive_message(note, &self.registry, &mut self.core, now)
                 }
@@ -106,7 +106,7 @@ impl Worker {
         loop {
             let now = self.clock.now();
             self.report_busy_cores(now);
-            let outputs = self.core.drain(now);
+            let outputs = self.core.flush(now);
             let now = self.clock.mono();
             outputs.into_iter().for_each(|output| self.deliver(output, now));
             if !self.core.needs_lease_recheck() {
@@ -123,7 +123,7 @@ impl Worker {
             }
             Output::Changed { changes } => self.resp.changed(&changes),
             Output::Push { to, message } => self.resp.push(&to, &message, &mut self.core, self.clock.now()),
-            Output::Mail { to, mail } => self.mailbox.send(to, ThreadMessage::Mail(mail)),
+            Output::WorkerBatch { to, batch: mail } => self.mailbox.send(to, ThreadMessage::Mail(mail)),
             other => unreachable!("{other:?} is for the driver"),
         }
     }

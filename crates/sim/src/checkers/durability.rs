@@ -38,7 +38,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
     for (node, machine) in world.machines.iter().enumerate() {
         let Some(core) = machine.core() else { continue };
         for (name, key) in &names {
-            let Some(local) = core.where_key(name.as_bytes()).local else { continue };
+            let Some(local) = core.locate_key(name.as_bytes()).local else { continue };
             checker.holds(node as u64 + 1, KeyVersion { key: *key, version: local.version }).map_err(
                 |broken| Failure::safety("no acknowledged write is lost", format!("{name}: {broken}")),
             )?;

@@ -31,13 +31,13 @@ impl Progress {
             let place = format!("node {}, group {group}: {what}", id_of(node));
             Err(Failure::safety("replicas apply only committed entries and never go back", place))
         };
-        if applied > view.decided || view.decided > view.last {
-            return wrong(format!("applied {applied}, committed {}, last {}", view.decided, view.last));
+        if applied > view.committed || view.committed > view.last {
+            return wrong(format!("applied {applied}, committed {}, last {}", view.committed, view.last));
         }
         let Some((before, applied_before)) = self.seen.insert((node, group), (view, applied)) else {
             return Ok(true);
         };
-        if view.term < before.term || view.decided < before.decided || applied < applied_before {
+        if view.term < before.term || view.committed < before.committed || applied < applied_before {
             return wrong(format!(
                 "from {before:?}, applied {applied_before}, back to {view:?}, applied {applied}"
             ));

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
 use metadata::map::ShardPlacement;
 use node::core::disk::restore::empty_shard;
-use node::group::point_in_time::{Cut, KeptState};
+use node::group::point_in_time::{PointInTimeSnapshot, CapturedState};
 use node::io::Input;
 use node::state_machine::{StateMachine, query};
 use proto::hlc::Timestamp;
@@ -43,7 +43,7 @@ const MAX_KEYS: usize = 60;
 pub(super) struct Backup {
     /// Its time.
     pub(super) at: Timestamp,
-    shards: BTreeMap<ShardId, (ShardPlacement, KeptState)>,
+    shards: BTreeMap<ShardId, (ShardPlacement, CapturedState)>,
 }
 
 /// A backup that is being taken.
@@ -118,7 +118,7 @@ impl World {
                         self.backups.in_progress = Some(in_progress);
                     }
                     if is_over {
-                        (0..self.nodes()).for_each(|node| self.enqueue(node, Input::EndCut { at }));
+                        (0..self.nodes()).for_each(|node| self.enqueue(node, Input::ReleasePointInTime { at }));
                         if self.plan.is_none() {
                             return;
                         }
@@ -135,9 +135,9 @@ impl World {
             (0..self.nodes()).filter(|node| self.machines[*node].core().is_some()).collect();
         let Some(first) = serving.first() else { return };
         let core = self.machines[*first].core().expect("it serves");
-        let (at, count) = (core.first().time_for_cut(LEAD), core.first().metadata().map.shards.len());
+        let (at, count) = (core.first().next_point_in_time(LEAD), core.first().metadata().map.shards.len());
         self.note(*first, "backup", || format!("as of {at}"));
-        serving.into_iter().for_each(|node| self.enqueue(node, Input::Cut { at }));
+        serving.into_iter().for_each(|node| self.enqueue(node, Input::KeepPointInTime { at }));
         let backup = Backup { at, shards: BTreeMap::new() };
         let compared = BTreeSet::new();
         self.backups.in_progress = Some(PendingBackup { backup, count, begun: self.now(), compared });
@@ -149,7 +149,7 @@ impl World {
         for (node, machine) in self.machines.iter().enumerate() {
             let Some(core) = machine.core() else { continue };
             for place in &core.first().metadata().map.shards {
-                let Some(Cut::Kept(kept)) = core.cut_of(place.shard, backup.at) else { continue };
+                let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(place.shard, backup.at) else { continue };
                 if !compared.insert((node, place.shard)) {
                     continue;
                 }

@@ -116,7 +116,7 @@ fn versions(world: &World, nodes: &[usize]) -> BTreeMap<String, u64> {
     let names: BTreeSet<&String> = world.workload.history().iter().map(|record| &record.key).collect();
     let version = |name: &String| {
         let mut cores = nodes.iter().filter_map(|node| world.machines[*node].core());
-        cores.find_map(|core| core.where_key(name.as_bytes()).local).map(|local| local.version)
+        cores.find_map(|core| core.locate_key(name.as_bytes()).local).map(|local| local.version)
     };
     names.into_iter().filter_map(|name| Some((name.clone(), version(name)?))).collect()
 }
@@ -126,7 +126,7 @@ fn check(world: &mut World, known: &BTreeMap<String, u64>) {
     let mut missing = None;
     for core in world.machines.iter().filter_map(|machine| machine.core()) {
         for (name, version) in known {
-            let Some(local) = core.where_key(name.as_bytes()).local else { continue };
+            let Some(local) = core.locate_key(name.as_bytes()).local else { continue };
             if local.version < *version {
                 missing = Some(format!("{name}: version {version} before, {} now", local.version));
             }

@@ -99,7 +99,7 @@ fn restore(
         Ok(new)
     });
     restored.map_err(|error| match error {
-        RestoreError::Folder(why) => why,
+        RestoreError::DataDir(why) => why,
     })
 }
 
@@ -114,7 +114,7 @@ fn has_all(new: &mut World, backup: &Backup) {
     for (_, machine) in backup.machines() {
         let Some(shard) = machine.as_shard() else { continue };
         for (key, item) in shard.state.iter().filter(|(_, item)| item.expires_at_ms().is_none()) {
-            let local = core.where_key(key).local;
+            let local = core.locate_key(key).local;
             if local.as_ref().is_none_or(|local| !local.present || local.version != item.version.0) {
                 missing = Some(format!("{}: {} in the backup, {local:?}", key.escape_ascii(), item.version));
             }

@@ -154,7 +154,7 @@ impl World {
             let what = format!("joining node {node} got the id {id}");
             return self.fail(Failure::safety("node ids are assigned once and in order", what));
         }
-        let set = self.machines[asked].core().expect("it serves").first().founding().clone();
+        let set = self.machines[asked].core().expect("it serves").first().bootstrap_set().clone();
         let machine = &mut self.machines[node];
         store_welcome(&mut machine.disk, set, id, index, metadata);
         machine.is_outside = false;
@@ -202,7 +202,7 @@ impl World {
         let is_member = metadata.members.contains_key(&id);
         // It may still hold the only copy of some writes, such as hints, and it accepts more while
         // it has a replica.
-        let is_empty = |core: &Node| core.undecided() == 0 && core.views().next().is_none();
+        let is_empty = |core: &Node| core.unresolved_writes() == 0 && core.views().next().is_none();
         let holds_nothing = self.machines[node].core().is_some_and(is_empty);
         if !is_member && (is_lost || holds_nothing) {
             if !is_lost {

@@ -360,7 +360,7 @@ impl Cluster {
                 Output::Event(observation) => self.observe(node, &observation),
                 Output::MembersChanged
                 | Output::Admin { .. }
-                | Output::Mail { .. }
+                | Output::WorkerBatch { .. }
                 | Output::Push { .. }
                 | Output::Changed { .. } => {}
                 Output::Stopped => {
@@ -427,7 +427,7 @@ impl Cluster {
             Observation::SnapshotInstalled { group, .. } if *group != GroupId::METADATA => {
                 format!("{node} has installed a snapshot{}", self.of_shard(*group))
             }
-            Observation::ReplicaReborn { group, .. } if *group != GroupId::METADATA => {
+            Observation::ReplicaRebuilt { group, .. } if *group != GroupId::METADATA => {
                 format!("{node} has rebuilt its replica{}", self.of_shard(*group))
             }
             Observation::ReplicaWanted { group } if *group != GroupId::METADATA => {
@@ -436,18 +436,18 @@ impl Cluster {
             Observation::ReplicaGone { group } if *group != GroupId::METADATA => {
                 format!("{node} has no replica{} any more", self.of_shard(*group))
             }
-            Observation::GroupRefounded { group, .. } if *group != GroupId::METADATA => {
+            Observation::GroupForceRecovered { group, .. } if *group != GroupId::METADATA => {
                 format!("{node} has force-recovered its replica{}", self.of_shard(*group))
             }
-            Observation::ClockJudged { node: peer, is_wrong: true, .. } => {
+            Observation::ClockChecked { node: peer, is_wrong: true, .. } => {
                 format!("{node} finds the clock of {peer} wrong")
             }
-            Observation::ClockJudged { node: peer, is_wrong: false, .. } => {
+            Observation::ClockChecked { node: peer, is_wrong: false, .. } => {
                 format!("{node} finds the clock of {peer} right again")
             }
             Observation::TimeStepped { by_ms } => format!("time at {node} steps by {} s", by_ms / 1_000),
             Observation::GroupPoisoned { group, why } => format!("{node} lost group {group}: {why}"),
-            Observation::PeerRefused { node: peer, why } => {
+            Observation::PeerRejected { node: peer, why } => {
                 format!("{node} rejects a message from {peer}: {why}")
             }
             Observation::MemoryLimit { reached: true } => format!("the memory of {node} is full"),
@@ -478,10 +478,10 @@ fn drain_all(cores: &mut [Core], now: Now) -> Vec<Output> {
     let mut outputs = Vec::new();
     let mut due: BTreeSet<usize> = (0..cores.len()).collect();
     while let Some(core) = due.pop_first() {
-        for output in cores[core].drain(now) {
+        for output in cores[core].flush(now) {
             match output {
-                Output::Mail { to, mail } => {
-                    cores[to.index()].step(now, Input::Mail(mail));
+                Output::WorkerBatch { to, batch: mail } => {
+                    cores[to.index()].step(now, Input::WorkerBatch(mail));
                     due.insert(to.index());
                 }
                 output => outputs.push(output),

@@ -129,7 +129,7 @@ impl Cluster {
         let group = recovered.groups.get(&shard).cloned().unwrap_or_default();
         let view = self.machines[node].core().and_then(|core| core.views().find(|(id, _, _)| *id == shard));
         let stored = group.hard_state.map_or(LogIndex(0), |state| state.commit);
-        let decided = view.map_or(stored, |(_, view, _)| view.decided);
+        let decided = view.map_or(stored, |(_, view, _)| view.committed);
         let mut printed = String::new();
         if recovered.truncated_tail.is_some() {
             printed += "its end is torn\n";

@@ -82,7 +82,7 @@ impl Cluster {
         let is_applied = self.wait(|cluster| {
             let Ok((node, core)) = cluster.asked() else { return false };
             // The number of replicas is a plain setting before the cluster has the newest version.
-            let is_upgraded = !core.may_go_on();
+            let is_upgraded = !core.may_raise_version();
             let outcome = core.metadata().clone().apply(change);
             if is_upgraded && cluster.schedule.now() >= next {
                 next = cluster.schedule.now().after(200 * MILLISECOND);

@@ -11,7 +11,7 @@ use crate::world::random::Random;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::{Input, Output};
-use node::siblings::messages::Mail;
+use node::siblings::messages::WorkerBatch;
 use proto::ids::ConnectionId;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub struct Cores {
 
 #[derive(Default)]
 struct Thread {
-    mail: Vec<Mail>,
+    mail: Vec<WorkerBatch>,
     /// When it runs next, if it has pending work.
     due: Option<Mono>,
 }
@@ -82,10 +82,10 @@ impl Cores {
         self.threads[core].due.unwrap_or_else(|| self.node.0[core].next_deadline())
     }
 
-    /// [`Core::drain`] of all cores that are due, and of those that their messages wake at once.
+    /// [`Core::flush`] of all cores that are due, and of those that their messages wake at once.
     pub fn drain(&mut self, now: Now) -> Vec<Output> {
         if let [only] = &mut self.node.0[..] {
-            return only.drain(now);
+            return only.flush(now);
         }
         for core in 0..self.threads.len() {
             self.threads[core].due =
@@ -95,10 +95,10 @@ impl Cores {
         let is_due = |thread: &Thread| thread.due.is_some_and(|due| due <= now.mono);
         while let Some(core) = self.threads.iter().rposition(is_due) {
             self.threads[core].due = None;
-            self.threads[core].mail.drain(..).for_each(|mail| self.node.0[core].step(now, Input::Mail(mail)));
-            for output in self.node.0[core].drain(now) {
+            self.threads[core].mail.drain(..).for_each(|mail| self.node.0[core].step(now, Input::WorkerBatch(mail)));
+            for output in self.node.0[core].flush(now) {
                 match output {
-                    Output::Mail { to, mail } => {
+                    Output::WorkerBatch { to, batch: mail } => {
                         self.threads[to.index()].mail.push(mail);
                         self.wake(to.index(), now.mono);
                     }

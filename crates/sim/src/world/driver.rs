@@ -79,7 +79,7 @@ impl World {
         config.lease = self.params.lease;
         // A short timeout makes rounds restart often, while replies to earlier ones are still in
         // flight.
-        config.round_patience = 3 * config.tick;
+        config.read_round_timeout = 3 * config.tick;
         config.moves_replicas = self.params.moves.is_on;
         config.reports_usage = false;
         config.replace_after = Duration::from_nanos(self.params.moves.replace_after_ns);
@@ -192,7 +192,7 @@ impl World {
         for input in inputs {
             core.step(clocks_now, input);
         }
-        let mut outputs = core.drain(drained_at);
+        let mut outputs = core.flush(drained_at);
         let deadline = core.next_deadline();
         let reads_by_lease = core.needs_lease_recheck();
         let dies = machine.dies_among_outputs.filter(|_| !outputs.is_empty());
@@ -253,7 +253,7 @@ impl World {
                 Output::Event(observation) => self.observe(node, observation),
                 Output::MembersChanged
                 | Output::Admin { .. }
-                | Output::Mail { .. }
+                | Output::WorkerBatch { .. }
                 | Output::Push { .. }
                 | Output::Changed { .. } => {}
                 Output::Stopped => {

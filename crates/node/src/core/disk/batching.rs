@@ -17,12 +17,12 @@ use proto::time::Mono;
 use std::time::Duration;
 
 /// The delay for each waiter of the previous batch beyond the first.
-const PAUSE_PER_WAITER: Duration = Duration::from_micros(120);
+const DELAY_PER_WAITER: Duration = Duration::from_micros(120);
 /// The maximum delay of a batch.
-const LONGEST_PAUSE: Duration = Duration::from_millis(2);
+const MAX_DELAY: Duration = Duration::from_millis(2);
 /// The maximum delay of a batch without waiters. It is short because it delays strong writes whose
 /// session has dots.
-const UNHURRIED_PAUSE: Duration = Duration::from_millis(1);
+const IDLE_DELAY: Duration = Duration::from_millis(1);
 
 /// How long the next batch waits, and for how many waiters.
 #[derive(Clone, Copy, Debug)]
@@ -52,15 +52,15 @@ impl Batching {
     /// The latest time at which a batch with this many waiters is sealed.
     pub(in crate::core) fn deadline(&self, waiters: usize) -> Mono {
         match self.since {
-            Some(since) if waiters == 0 => since + UNHURRIED_PAUSE,
+            Some(since) if waiters == 0 => since + IDLE_DELAY,
             _ => self.until,
         }
     }
 
     /// A batch with this many waiters was sealed.
     pub(in crate::core) fn sealed(&mut self, now: Mono, waiters: usize) {
-        let company = u32::try_from(waiters.saturating_sub(1)).unwrap_or(u32::MAX);
-        self.until = now + LONGEST_PAUSE.min(PAUSE_PER_WAITER.saturating_mul(company));
+        let extra_waiters = u32::try_from(waiters.saturating_sub(1)).unwrap_or(u32::MAX);
+        self.until = now + MAX_DELAY.min(DELAY_PER_WAITER.saturating_mul(extra_waiters));
         (self.waiters, self.since) = (waiters, None);
     }
 }
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_large_batch_the_next_waits_for_as_much_company_or_for_its_time() {
+    fn batch_waits_for_as_many_waiters_as_the_last_or_its_deadline() {
         let mut batching = Batching::new(Mono(0));
         batching.sealed(Mono(0), 11);
         assert!(!batching.may_seal(Mono(1_199_999), 10), "only ten of eleven have arrived");
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_waits_for_waits_for_somebody_or_for_its_time() {
+    fn batch_without_waiters_waits_for_one_or_its_deadline() {
         let mut batching = Batching::new(Mono(0));
         batching.queued(Mono(500));
         batching.queued(Mono(900_000));

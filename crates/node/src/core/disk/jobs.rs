@@ -47,7 +47,7 @@ impl Core {
             && self.layout.is_first()
         {
             self.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
-            self.show_view();
+            self.broadcast_view();
         }
         let owner = self.layout.core_of_number(job.0);
         if owner != self.layout.me {
@@ -68,7 +68,7 @@ impl Core {
         match purpose {
             Purpose::Batch(batch) => self.batch_durable(batch),
             Purpose::LogMaintenance => {
-                self.log.keeper().maintenance_done(true);
+                self.log.owned_mut().maintenance_done(true);
             }
             Purpose::OwnSnapshot => self.own_piece_written(),
             Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
@@ -81,8 +81,8 @@ impl Core {
     fn space_ran_out(&mut self, purpose: &Purpose) {
         let ops = match purpose {
             Purpose::LogMaintenance => {
-                self.log.keeper().maintenance_done(false);
-                self.log.keeper().remove_unprepared()
+                self.log.owned_mut().maintenance_done(false);
+                self.log.owned_mut().remove_unprepared()
             }
             Purpose::OwnSnapshot => self.snapshots.abandon(),
             Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
@@ -92,7 +92,7 @@ impl Core {
     }
 
     /// Checks disk health. Called once per tick.
-    pub(in crate::core) fn look_at_the_disk(&mut self) {
+    pub(in crate::core) fn check_disk(&mut self) {
         if self.layout.is_first() {
             self.announce_soon |= self.with_disk_health(|disk_health, ctx| disk_health.tick(ctx));
         }

@@ -13,14 +13,14 @@ use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::config::Config;
-use crate::consensus::{Birth, Replica, founding_point};
+use crate::consensus::{InitialState, Replica, bootstrap_point};
 use crate::coordinator::Coordinator;
 use crate::core::Core;
 use crate::core::disk::batching::Batching;
 use crate::core::disk::sealing::Handovers;
-use crate::core::members::forced_recovery::{self, refound};
+use crate::core::members::forced_recovery::{self, force_recover};
 use crate::core::members::local_metadata::{key_events, outdated};
-use crate::core::members::membership::Comings;
+use crate::core::members::membership::ReplicaChanges;
 use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::CoreState;
 use crate::core::sibling_reads::SiblingReads;
@@ -73,11 +73,11 @@ pub enum StartError {
     /// The disk cannot be read or written.
     Disk(DiskError),
     /// The file with the data directory's number and phase cannot be used.
-    Folder(FolderError),
+    DataDir(FolderError),
     /// The data directory once had a log, and it is gone.
     LogMissing,
     /// `quartet rebuild` has not finished emptying the data directory.
-    HalfEmptied,
+    RebuildInterrupted,
     /// The WAL and the snapshots are inconsistent.
     Inconsistent(String),
 }
@@ -88,11 +88,11 @@ impl fmt::Display for StartError {
             StartError::Log(error) => error.fmt(f),
             StartError::Snapshot(error) => error.fmt(f),
             StartError::Disk(error) => write!(f, "cannot read the data directory: {error}"),
-            StartError::Folder(error) => error.fmt(f),
+            StartError::DataDir(error) => error.fmt(f),
             StartError::LogMissing => f.write_str(
                 "the write-ahead log is missing from the data directory. The node cannot start without the votes and entries that it has acknowledged; run `quartet rebuild` on the data directory, then start the node to rebuild it from its peers",
             ),
-            StartError::HalfEmptied => f.write_str(
+            StartError::RebuildInterrupted => f.write_str(
                 "`quartet rebuild` did not finish on this data directory; run it again",
             ),
             StartError::Inconsistent(why) => write!(
@@ -119,7 +119,7 @@ impl From<SnapshotError> for StartError {
 
 impl From<FolderError> for StartError {
     fn from(error: FolderError) -> StartError {
-        StartError::Folder(error)
+        StartError::DataDir(error)
     }
 }
 
@@ -130,8 +130,8 @@ impl From<DiskError> for StartError {
 }
 
 /// Everything that startup reads from the data directory for one worker.
-struct Found {
-    folder: Folder,
+struct RecoveredCore {
+    data_dir: Folder,
     layout: Layout,
     log: SharedLog,
     /// The newest copy of the cluster metadata, or the bootstrap state.
@@ -149,7 +149,7 @@ struct Replicas {
     groups: GroupMap<Group>,
     rebuilding: RebuildingReplicas,
     /// Events for the groups that were force-recovered.
-    refounded: Vec<Event>,
+    force_recovered: Vec<Event>,
     /// The slots that interrupted transfers have left behind.
     partials: BTreeMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
 }
@@ -168,14 +168,14 @@ impl Core {
             core.events.extend(core.rebuilding.begun(&core.routing));
             core
         };
-        Ok(Found::read(config, disk, now)?.into_iter().map(begin).collect())
+        Ok(RecoveredCore::read(config, disk, now)?.into_iter().map(begin).collect())
     }
 
-    fn assemble(config: Config, found: Found, now: Now) -> Core {
-        let Found { folder, layout, log, metadata, marks, replicas, tentative, clock } = found;
-        let Replicas { groups, rebuilding, refounded, partials } = replicas;
+    fn assemble(config: Config, found: RecoveredCore, now: Now) -> Core {
+        let RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, clock } = found;
+        let Replicas { groups, rebuilding, force_recovered, partials } = replicas;
         let (me, incarnation) = (config.identity.node, config.identity.incarnation);
-        let key = TokenKey::new(config.identity.cluster, config.founding.token_key);
+        let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
         let mut outbox = Outbox::of_core(me, layout);
         outbox.set_version(metadata.1.protocol().min(Versions::OURS.newest));
         let seed = config.seed.wrapping_add(layout.me.0.into());
@@ -196,15 +196,15 @@ impl Core {
             sibling_reads: SiblingReads::default(),
             leased: GroupSet::default(),
             groups,
-            folder,
+            data_dir,
             rebuilding,
             digests: Digests::default(),
-            comings: Comings::default(),
-            wanted_cuts: BTreeMap::new(),
+            replica_changes: ReplicaChanges::default(),
+            point_in_time_leases: BTreeMap::new(),
             proofs_of_loss: 0,
             unsealed: GroupSet::default(),
             awaited: GroupSet::default(),
-            untold: GroupSet::default(),
+            commit_unsent: GroupSet::default(),
             batching: Batching::new(now.mono),
             busy: BusyReports::default(),
             outbox,
@@ -216,7 +216,7 @@ impl Core {
             peers: Peers::default(),
             leadership: Leadership::default(),
             routing: Routing::new(&metadata.1),
-            told: key_events(&metadata.1),
+            key_events: key_events(&metadata.1),
             metadata: metadata.1,
             metadata_index: metadata.0,
             snapshots,
@@ -240,20 +240,20 @@ impl Core {
             leaderless_since: None,
             stopped: false,
             fatal: false,
-            events: refounded,
+            events: force_recovered,
             out: Vec::new(),
             config,
         }
     }
 }
 
-impl Found {
+impl RecoveredCore {
     /// Reads the data directory in order: the log, then the snapshot of each group.
-    fn read(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Found>, StartError> {
+    fn read(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<RecoveredCore>, StartError> {
         let me = config.identity.node;
-        let folder = folder_of(disk)?;
-        let (mut log, mut recovered) = open_log(config, disk, folder)?;
-        let genesis = MetadataState::genesis(&config.founding);
+        let data_dir = load_data_dir(disk)?;
+        let (mut log, mut recovered) = open_log(config, disk, data_dir)?;
+        let genesis = MetadataState::genesis(&config.bootstrap_set);
         let copy = newest_copy(disk)?;
         let used = copy.as_ref().map_or(0, |(_, copy)| copy.protocol());
         if used > config.speaks {
@@ -264,28 +264,28 @@ impl Found {
         let marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
         snapshot::remove_stale(disk, &marks)?;
         let layout =
-            Layout { me: CoreId::FIRST, last: CoreId(config.cores - 1), shards: config.founding.shards };
+            Layout { me: CoreId::FIRST, last: CoreId(config.cores - 1), shards: config.bootstrap_set.shards };
         let mut cores: Vec<Replicas> = (0..config.cores).map(|_| Replicas::default()).collect();
         let mut clock = Clock::default();
         clock.set_wall_guessed(true);
         for id in all_groups(&genesis) {
-            let Replicas { groups, rebuilding, refounded, partials } = &mut cores[layout.core_of(id).index()];
+            let Replicas { groups, rebuilding, force_recovered, partials } = &mut cores[layout.core_of(id).index()];
             let mut found = recovered.groups.remove(&id).unwrap_or_default();
-            let founders = founders(id, &genesis);
+            let initial_members = initial_members(id, &genesis);
             // The cluster metadata may have moved a replica away from an emptied data directory.
             // Replicas that it has newly assigned to this node start later (`membership`).
             let wanted = match &copy {
                 Some((_, copy)) => copy.membership.groups.get(&id).and_then(|placement| placement.on(me)),
-                None => founders.contains(&me).then_some(founder(me)),
+                None => initial_members.contains(&me).then_some(bootstrap_replica(me)),
             };
             let replicas = (found.replica, found.gone);
-            let refounds =
+            let recovers =
                 copy.as_ref().and_then(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas));
-            let replica = match refounds.or(found.replica) {
+            let replica = match recovers.or(found.replica) {
                 Some(replica) => replica,
-                None if found.gone.is_none() && wanted == Some(founder(me)) => founder(me),
-                None if config.planted.is(Planted::GroupsFromFoundingSet) && founders.contains(&me) => {
-                    founder(me)
+                None if found.gone.is_none() && wanted == Some(bootstrap_replica(me)) => bootstrap_replica(me),
+                None if config.planted.is(Planted::GroupsFromFoundingSet) && initial_members.contains(&me) => {
+                    bootstrap_replica(me)
                 }
                 None => continue,
             };
@@ -294,35 +294,35 @@ impl Found {
                 partials.insert(id, partial);
             }
             let mut machine = empty_machine(id, &genesis, config.planted);
-            if found.replica.is_none() && refounds.is_none() {
+            if found.replica.is_none() && recovers.is_none() {
                 // In an emptied data directory, a replica exists only once it has been rebuilt.
                 // Earlier versions recorded that only with the mark of its snapshot.
-                let is_unborn = folder.nonce != 0 && found.mark.is_none();
-                if is_unborn && !config.planted.is(Planted::RebuiltVotesAtOnce) {
-                    rebuilding.add(id, replica, machine, folder.nonce);
+                let needs_rebuild = data_dir.nonce != 0 && found.mark.is_none();
+                if needs_rebuild && !config.planted.is(Planted::RebuiltVotesAtOnce) {
+                    rebuilding.add(id, replica, machine, data_dir.nonce);
                     continue;
                 }
                 log.push(Record::Born { group: id, replica });
             }
-            let point = newest_point(disk, id, founders, &mut machine, found.mark)?;
-            if let (Some(_), Some((index, copy))) = (refounds, &copy) {
+            let point = newest_point(disk, id, initial_members, &mut machine, found.mark)?;
+            if let (Some(_), Some((index, copy))) = (recovers, &copy) {
                 if config.planted.is(Planted::RecoveredWithoutLog) && id != GroupId::METADATA {
                     found.entries.clear();
                 }
                 let copy = (*index, copy);
-                refounded.push(refound(&mut log, (id, replica), &mut found, &point, folder, copy));
+                force_recovered.push(force_recover(&mut log, (id, replica), &mut found, &point, data_dir, copy));
                 // One batch for each group: together their logs may be large.
-                sync_births(&mut log, disk)?;
+                sync_new_replicas(&mut log, disk)?;
             }
             let group = recover_group(config, (id, replica), point, machine, found)?;
-            clock.merge_decided(group.machine.last());
+            clock.merge_committed(group.machine.last());
             groups.insert(id, group);
         }
-        sync_births(&mut log, disk)?;
-        let (journals, dealt) = Journals::deal(journal, layout);
+        sync_new_replicas(&mut log, disk)?;
+        let (journals, per_core) = Journals::split(journal, layout);
         let mut tentatives = Vec::new();
-        for (journal, core) in dealt.into_iter().zip(&cores) {
-            let (tentative, newest) = recover_tentative(me, folder, journal, &core.groups)?;
+        for (journal, core) in per_core.into_iter().zip(&cores) {
+            let (tentative, newest) = recover_tentative(me, data_dir, journal, &core.groups)?;
             if !config.planted.is(Planted::ClockBackOnRestart) {
                 clock.merge_operation(newest, now.wall_ms);
             }
@@ -330,36 +330,36 @@ impl Found {
         }
         Tentative::join(&mut tentatives, layout);
         let others = layout.siblings().map(|me| Layout { me, ..layout });
-        let mut logs: Vec<_> = others.map(|layout| (layout, SharedLog::handing_to(&log, layout))).collect();
-        logs.insert(0, (layout, SharedLog::keeping(log, journals)));
+        let mut logs: Vec<_> = others.map(|layout| (layout, SharedLog::remote(&log, layout))).collect();
+        logs.insert(0, (layout, SharedLog::owned(log, journals)));
         let metadata = copy.unwrap_or((LogIndex(0), genesis));
         let found =
             logs.into_iter().zip(cores).zip(tentatives).map(|(((layout, log), replicas), tentative)| {
                 let (metadata, marks) = (metadata.clone(), marks.clone());
-                Found { folder, layout, log, metadata, marks, replicas, tentative, clock }
+                RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, clock }
             });
         Ok(found.collect())
     }
 }
 
 /// The data directory's number and phase, if a node may start on it.
-fn folder_of(disk: &mut dyn Disk) -> Result<Folder, StartError> {
-    let folder = folder::load(disk)?.unwrap_or(Folder::FIRST);
-    match folder.phase {
-        Phase::Clearing => Err(StartError::HalfEmptied),
+fn load_data_dir(disk: &mut dyn Disk) -> Result<Folder, StartError> {
+    let data_dir = folder::load(disk)?.unwrap_or(Folder::FIRST);
+    match data_dir.phase {
+        Phase::Clearing => Err(StartError::RebuildInterrupted),
         Phase::Begun if !storage::log::exists(disk, 0)? => Err(StartError::LogMissing),
-        Phase::Empty | Phase::Begun => Ok(folder),
+        Phase::Empty | Phase::Begun => Ok(data_dir),
     }
 }
 
 /// Opens the log. From then on the data directory records that it has one.
-fn open_log(config: &Config, disk: &mut dyn Disk, folder: Folder) -> Result<(Log, Recovered), StartError> {
+fn open_log(config: &Config, disk: &mut dyn Disk, data_dir: Folder) -> Result<(Log, Recovered), StartError> {
     let Identity { cluster, node, incarnation, .. } = config.identity;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
     let opened = Log::open_sized(disk, &owner, config.segment_sizes)?;
-    if folder.phase != Phase::Begun {
+    if data_dir.phase != Phase::Begun {
         // The node has acknowledged nothing before this point.
-        folder::store(disk, &Folder { phase: Phase::Begun, ..folder })?;
+        folder::store(disk, &Folder { phase: Phase::Begun, ..data_dir })?;
     }
     Ok(opened)
 }
@@ -371,7 +371,7 @@ fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, MetadataState)>,
 }
 
 /// Persists the records of the replicas created by this start, before the node sends any message.
-fn sync_births(log: &mut Log, disk: &mut dyn Disk) -> Result<(), LogError> {
+fn sync_new_replicas(log: &mut Log, disk: &mut dyn Disk) -> Result<(), LogError> {
     if let Some((batch, ops)) = log.seal() {
         storage::disk::run(disk, &ops)?;
         log.completed(batch);
@@ -386,7 +386,7 @@ fn all_groups(metadata: &MetadataState) -> impl Iterator<Item = GroupId> {
 }
 
 /// The nodes that got a replica of this group at bootstrap.
-fn founders(id: GroupId, genesis: &MetadataState) -> Vec<NodeId> {
+fn initial_members(id: GroupId, genesis: &MetadataState) -> Vec<NodeId> {
     match id.shard().and_then(|shard| genesis.map.placement(shard)) {
         Some(placement) => placement.replicas.clone(),
         None => genesis.metadata_replicas(),
@@ -394,7 +394,7 @@ fn founders(id: GroupId, genesis: &MetadataState) -> Vec<NodeId> {
 }
 
 /// The ID of the replica that a node got at bootstrap.
-fn founder(node: NodeId) -> ReplicaId {
+fn bootstrap_replica(node: NodeId) -> ReplicaId {
     ReplicaId::of(ReplicaNumber::INITIAL, node)
 }
 
@@ -413,16 +413,16 @@ pub(in crate::core) fn empty_machine(id: GroupId, genesis: &MetadataState, plant
 /// The tentative writes of this node's shards, and the newest of their times.
 fn recover_tentative(
     me: NodeId,
-    folder: Folder,
+    data_dir: Folder,
     journal: RecoveredGroup,
     groups: &GroupMap<Group>,
 ) -> Result<(Tentative, Timestamp), StartError> {
     let shards: Vec<GroupId> = groups.keys().copied().filter(|id| *id != GroupId::METADATA).collect();
-    let decided = |id| {
+    let committed = |id| {
         let machine = groups.get(&id).and_then(|group| group.machine.as_shard())?;
         Some((machine.arbitration.marks().clone(), machine.state.last()))
     };
-    Tentative::recover(me, folder.number, journal, &shards, decided).map_err(StartError::Inconsistent)
+    Tentative::recover(me, data_dir.number, journal, &shards, committed).map_err(StartError::Inconsistent)
 }
 
 /// Restores the group's durable snapshot. Returns its position in the log, or the initial position
@@ -430,13 +430,13 @@ fn recover_tentative(
 fn newest_point(
     disk: &mut dyn Disk,
     id: GroupId,
-    founders: Vec<NodeId>,
+    initial_members: Vec<NodeId>,
     machine: &mut StateMachine,
     mark: Option<(LogIndex, Term)>,
 ) -> Result<SnapshotPoint, StartError> {
-    let mut voters: Vec<ReplicaId> = founders.into_iter().map(founder).collect();
+    let mut voters: Vec<ReplicaId> = initial_members.into_iter().map(bootstrap_replica).collect();
     voters.sort_unstable();
-    let Some((index, term)) = mark else { return Ok(founding_point(voters)) };
+    let Some((index, term)) = mark else { return Ok(bootstrap_point(voters)) };
     let snapshot = snapshot::read(disk, id, index)?;
     if snapshot.point.index != index || snapshot.point.term != term {
         return Err(StartError::Inconsistent(format!(
@@ -476,7 +476,7 @@ fn recover_group(
     }
     let hard_state = found.hard_state.unwrap_or_default();
     let applied = (point.index, point.term);
-    let birth = Birth {
+    let initial = InitialState {
         group: id,
         replica,
         seed: config.seed,
@@ -485,7 +485,7 @@ fn recover_group(
         entries: found.entries,
         pace: config.pace,
     };
-    let mut group = Group::new(id, Replica::new(birth), machine, hard_state, last, applied);
+    let mut group = Group::new(id, Replica::new(initial), machine, hard_state, last, applied);
     group.recorded = config.record_applied.then(Vec::new);
     Ok(group)
 }

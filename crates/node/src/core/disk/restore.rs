@@ -8,7 +8,7 @@
 //!
 //! `server::backup` supplies the state.
 
-use crate::consensus::founding_point;
+use crate::consensus::bootstrap_point;
 use crate::state_machine::StateMachine;
 use bytes::Bytes;
 use metadata::Change;
@@ -33,14 +33,14 @@ const PIECE_BYTES: usize = 1024 * 1024;
 #[derive(Debug)]
 pub enum RestoreError<E> {
     /// Writing the new data directory failed.
-    Folder(String),
+    DataDir(String),
     /// The state of a shard could not be loaded.
     State(E),
 }
 
 impl<E> RestoreError<E> {
-    fn folder(why: impl ToString) -> RestoreError<E> {
-        RestoreError::Folder(why.to_string())
+    fn data_dir(why: impl ToString) -> RestoreError<E> {
+        RestoreError::DataDir(why.to_string())
     }
 }
 
@@ -65,13 +65,13 @@ pub fn restore<E>(
 ) -> Result<(), RestoreError<E>> {
     let (cluster, node, incarnation) = (set.cluster, NODE, Incarnation(0));
     let map = ShardMap::even(&[NODE], 1, set.shards);
-    folder::store(disk, &Folder { phase: Phase::Begun, ..Folder::FIRST }).map_err(RestoreError::folder)?;
+    folder::store(disk, &Folder { phase: Phase::Begun, ..Folder::FIRST }).map_err(RestoreError::data_dir)?;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
-    let (mut log, _) = Log::open_sized(disk, &owner, segment_sizes).map_err(RestoreError::folder)?;
+    let (mut log, _) = Log::open_sized(disk, &owner, segment_sizes).map_err(RestoreError::data_dir)?;
     for place in &map.shards {
         let machine = state_of(place).map_err(RestoreError::State)?;
         let group = place.shard.group();
-        let point = write(disk, group, &machine).map_err(RestoreError::folder)?;
+        let point = write(disk, group, &machine).map_err(RestoreError::data_dir)?;
         let replica = ReplicaId::of(ReplicaNumber::INITIAL, NODE);
         log.push(Record::Born { group, replica });
         log.push(Record::SnapshotMark { group, index: point.index, term: point.term, reset: true });
@@ -80,25 +80,25 @@ pub fn restore<E>(
     }
     push_changes(&mut log, changes);
     if let Some((batch, ops)) = log.seal() {
-        storage::disk::run(disk, &ops).map_err(RestoreError::folder)?;
+        storage::disk::run(disk, &ops).map_err(RestoreError::data_dir)?;
         log.completed(batch);
     }
     let founding = StoredBootstrap { set, bootstrapped: true }.encode();
     let identity = Identity { cluster, node, incarnation, cores: 1, founding };
-    identity::store(disk, &identity).map_err(RestoreError::folder)
+    identity::store(disk, &identity).map_err(RestoreError::data_dir)
 }
 
 /// Starts the metadata group's log with committed changes. A snapshot would also fix the node's
 /// addresses, which are not known until its first start.
 fn push_changes(log: &mut Log, changes: &[Change]) {
     let (group, replica) = (GroupId::METADATA, ReplicaId::of(ReplicaNumber::INITIAL, NODE));
-    let SnapshotPoint { index: founded, term, .. } = founding_point(vec![replica]);
+    let SnapshotPoint { index: initial_point, term, .. } = bootstrap_point(vec![replica]);
     let entry = |(change, index): (&Change, u64)| {
         let entry = LogEntry::Metadata { proposed: Timestamp::ZERO, change: change.encode() };
         let data = postcard::to_stdvec(&entry).expect("writing to memory cannot fail").into();
         ConsensusEntry { index: LogIndex(index), term, kind: EntryKind::Normal, data, context: Bytes::new() }
     };
-    let entries: Vec<ConsensusEntry> = changes.iter().zip(founded.0 + 1..).map(entry).collect();
+    let entries: Vec<ConsensusEntry> = changes.iter().zip(initial_point.0 + 1..).map(entry).collect();
     let Some(commit) = entries.last().map(|entry| entry.index) else { return };
     log.push(Record::Born { group, replica });
     log.push(Record::Entries { group, entries });
@@ -107,8 +107,8 @@ fn push_changes(log: &mut Log, changes: &[Change]) {
 
 /// Writes a shard as a snapshot of the new cluster. Returns its position in the new log.
 fn write(disk: &mut dyn Disk, group: GroupId, machine: &StateMachine) -> Result<SnapshotPoint, DiskError> {
-    let founded = founding_point(vec![ReplicaId::of(ReplicaNumber::INITIAL, NODE)]);
-    let point = SnapshotPoint { index: LogIndex(founded.index.0 + 1), term: Term(1), ..founded };
+    let initial_point = bootstrap_point(vec![ReplicaId::of(ReplicaNumber::INITIAL, NODE)]);
+    let point = SnapshotPoint { index: LogIndex(initial_point.index.0 + 1), term: Term(1), ..initial_point };
     let content = machine.freeze();
     let mut writer = SnapshotWriter::new(group, point.clone(), content.slots, content.tables);
     while let Some(ops) = writer.next(PIECE_BYTES) {

@@ -11,7 +11,7 @@ use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::Group;
 use crate::planted::Planted;
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};
 use storage::disk::{DiskOp, Lane};
@@ -22,14 +22,14 @@ use storage::log::{BatchNumber, Log, Record};
 pub(in crate::core) struct Batch {
     number: BatchNumber,
     bytes: u64,
-    own: Part,
+    own: Completion,
     /// How many record messages from each sibling it contains.
-    letters: BTreeMap<CoreId, usize>,
+    messages: BTreeMap<CoreId, usize>,
 }
 
 /// The work that one worker does when its records are durable.
 #[derive(Debug)]
-struct Part {
+struct Completion {
     /// The newest work of each group.
     works: Vec<(GroupId, u64)>,
     /// The newest entry of the tentative journal.
@@ -44,9 +44,9 @@ struct Part {
 #[derive(Debug, Default)]
 pub(in crate::core) struct Handovers {
     /// On other workers: one entry for each record message that is not yet durable.
-    parts: VecDeque<Part>,
+    parts: VecDeque<Completion>,
     /// On the first worker: the number of queued record messages from each sibling.
-    letters: BTreeMap<CoreId, usize>,
+    messages: BTreeMap<CoreId, usize>,
     /// The replies to tentative writes that wait for those records.
     answers: usize,
 }
@@ -60,7 +60,7 @@ impl Core {
 
     /// Whether records are being written.
     pub(in crate::core) fn is_syncing(&self) -> bool {
-        self.log.kept().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
+        self.log.as_owned().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
     }
 
     /// Seals all queued records as one batch, unless one is in flight or this one waits for more
@@ -70,28 +70,28 @@ impl Core {
             return;
         }
         if !self.layout.is_first() {
-            return self.hand_records_over();
+            return self.send_records();
         }
         self.batching.queued(self.now.mono);
         let waiters = self.waiters();
         if !self.batching.may_seal(self.now.mono, waiters) {
             return;
         }
-        let log = self.log.keeper();
+        let log = self.log.owned_mut();
         let before = log.statistics().bytes;
         let Some((number, ops)) = log.seal() else { return };
         let bytes = log.statistics().bytes - before;
         self.awaited = GroupSet::default();
         self.disk_health.sync_begins(self.now.mono);
         self.batching.sealed(self.now.mono, waiters);
-        let (own, letters) = (self.close_part(), std::mem::take(&mut self.handovers).letters);
-        self.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, letters }));
+        let (own, messages) = (self.close_part(), std::mem::take(&mut self.handovers).messages);
+        self.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, messages }));
     }
 
-    fn hand_records_over(&mut self) {
+    fn send_records(&mut self) {
         let (awaited, answers) = (std::mem::take(&mut self.awaited), self.tentative.unsealed_replies());
         self.outbox
-            .post(CoreId::FIRST, Letter::Records { records: self.log.take_records(), awaited, answers });
+            .post(CoreId::FIRST, WorkerMessage::Records { records: self.log.take_records(), awaited, answers });
         let part = self.close_part();
         self.handovers.parts.push_back(part);
     }
@@ -106,16 +106,16 @@ impl Core {
     ) {
         records.into_iter().for_each(|record| self.log.push_for(from, record));
         if self.config.planted.is(Planted::DurableWhenHandedOver) {
-            return self.outbox.post(from, Letter::Durable(1));
+            return self.outbox.post(from, WorkerMessage::Durable(1));
         }
-        *self.handovers.letters.entry(from).or_default() += 1;
+        *self.handovers.messages.entry(from).or_default() += 1;
         self.handovers.answers += answers;
         self.awaited.extend(awaited);
     }
 
-    fn close_part(&mut self) -> Part {
+    fn close_part(&mut self) -> Completion {
         let newest = |id| self.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work));
-        Part {
+        Completion {
             works: std::mem::take(&mut self.unsealed).filter_map(newest).collect(),
             journal: self.tentative.seal(),
             finish_rebuild: self.rebuilding.take_persisted(),
@@ -123,23 +123,23 @@ impl Core {
         }
     }
 
-    pub(in crate::core) fn batch_durable(&mut self, Batch { number, bytes, own, letters }: Batch) {
-        self.log.keeper().completed(number);
+    pub(in crate::core) fn batch_durable(&mut self, Batch { number, bytes, own, messages }: Batch) {
+        self.log.owned_mut().completed(number);
         self.disk_health.sync_ends();
         self.events.push(Event::LogSynced { bytes });
-        letters.into_iter().for_each(|(core, count)| self.outbox.post(core, Letter::Durable(count)));
+        messages.into_iter().for_each(|(core, count)| self.outbox.post(core, WorkerMessage::Durable(count)));
         self.part_durable(own);
     }
 
     /// Handles the notice that this many more of this worker's record messages are durable.
-    pub(in crate::core) fn records_durable(&mut self, letters: usize) {
-        for _ in 0..letters {
+    pub(in crate::core) fn records_durable(&mut self, messages: usize) {
+        for _ in 0..messages {
             let part = self.handovers.parts.pop_front().expect("each record message has a pending part");
             self.part_durable(part);
         }
     }
 
-    fn part_durable(&mut self, Part { works, journal, finish_rebuild, retire }: Part) {
+    fn part_durable(&mut self, Completion { works, journal, finish_rebuild, retire }: Completion) {
         for (id, work) in works {
             self.with_group(id, |group, ctx| group.persisted(work, ctx));
             self.install_restored(id);

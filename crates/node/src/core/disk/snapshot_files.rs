@@ -11,7 +11,7 @@ use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::snapshot_pace::{LogPressure, is_bloated};
 use crate::group::snapshot_transfer::{Offer, Piece, WantedSnapshot};
-use crate::group::snapshots::Pressing;
+use crate::group::snapshots::UrgentSnapshots;
 use crate::marks::{Mark, reached};
 use crate::tentative::JOURNAL;
 use bytes::Bytes;
@@ -25,7 +25,7 @@ const TURN_S: u64 = 2;
 
 impl Core {
     /// Continues the snapshot in progress, or starts one that is due. Called once per tick.
-    pub(in crate::core) fn look_at_snapshots(&mut self) {
+    pub(in crate::core) fn drive_snapshots(&mut self) {
         if self.snapshots.resume() {
             return self.own_snapshot_piece();
         }
@@ -49,7 +49,7 @@ impl Core {
         };
         let (log_bytes, data_bytes) = (self.log.disk_bytes(), self.node_data_bytes());
         self.snapshots.plan_reclaiming(&self.groups, is_bloated(log_bytes, data_bytes), self.now.mono);
-        let for_others = Pressing {
+        let for_others = UrgentSnapshots {
             outbox: self.tentative.pinning_shard().filter(|_| has_outgrown),
             oldest_segment: pinning.filter(|_| self.log_pressure() > LogPressure::None),
         };
@@ -119,7 +119,7 @@ impl Core {
                 }
             }
             step @ (SnapshotStep::Want { .. } | SnapshotStep::Received { .. }) => {
-                self.transfers.follower_says(id, from, &step, now);
+                self.transfers.follower_progress(id, from, &step, now);
             }
         }
     }
@@ -187,10 +187,10 @@ impl Core {
         self.pump(id);
         let group = self.groups.get_mut(&id).expect("just pumped");
         if !group.replica_ref().frozen() {
-            let decided = group.view().decided;
+            let committed = group.view().committed;
             if let Some(unused) = group.received.take() {
                 reached(Mark::ReceivedNotNeeded);
-                let (transfer, installed) = (unused.transfer, decided >= unused.point.index);
+                let (transfer, installed) = (unused.transfer, committed >= unused.point.index);
                 let step = SnapshotStep::Finished { transfer, installed };
                 self.outbox.send(unused.from, Message::Snapshot { group: id, step });
                 if self.snapshots.durable(id) != unused.point.index {
@@ -216,8 +216,8 @@ impl Core {
         let kept_slots = complete.slots.len() - complete.fetched;
         let restored = group.machine.restore(complete.slots, &complete.tables);
         assert!(restored, "the tables of an offered snapshot are invalid");
-        group.miss_cut();
-        self.clock.merge_decided(group.machine.last());
+        group.miss_point_in_time();
+        self.clock.merge_committed(group.machine.last());
         self.state_replaced(id);
         self.events.push(Event::SnapshotInstalled {
             group: id,

@@ -13,7 +13,7 @@ use std::borrow::Borrow;
 
 /// The statistics of one node. Counters start at zero when the process starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct InfoStats {
     /// Keys that this node's clients looked up. Old values that writes return (GETDEL, GETEX, SET
     /// with GET) are among them.
     pub lookups: Lookups,
@@ -40,7 +40,7 @@ pub struct Figures {
 
 impl<C: Borrow<Core>> WholeNode<C> {
     /// The current statistics.
-    pub fn figures(&self, now: Now) -> Figures {
+    pub fn info_stats(&self, now: Now) -> InfoStats {
         let mut expired_keys = self.cores().map(|core| core.earlier_expired_keys).sum();
         let (mut expiring_keys, mut sum_ms) = (0, 0);
         let groups = || self.cores().flat_map(|core| core.groups.values());
@@ -63,7 +63,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
         let mean_ms = sum_ms.checked_div(u128::from(expiring_keys)).unwrap_or(0);
         let mut lookups = Lookups::default();
         self.cores().for_each(|core| lookups.join(core.coordinator.lookups));
-        Figures {
+        InfoStats {
             lookups,
             expired_keys,
             expiring_keys,

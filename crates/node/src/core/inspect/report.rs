@@ -10,7 +10,7 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
-    GroupStatus, LocalKey, LogStatus, MetadataPlacement, NodeStatus, ShardStatus, Status, Whereabouts,
+    GroupStatus, LocalKey, LogStatus, MetadataPlacement, NodeStatus, ShardStatus, Status, KeyLocation,
 };
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;
@@ -59,7 +59,7 @@ impl Core {
     }
 
     /// The same as `held_operations`.
-    pub fn undecided(&self) -> u64 {
+    pub fn unresolved_writes(&self) -> u64 {
         self.held_operations() as u64
     }
 
@@ -79,12 +79,12 @@ impl Core {
     }
 
     /// The bootstrap set of the cluster.
-    pub fn founding(&self) -> &BootstrapSet {
-        &self.config.founding
+    pub fn bootstrap_set(&self) -> &BootstrapSet {
+        &self.config.bootstrap_set
     }
 
     /// Whether a majority of the members is reachable, including this node.
-    pub fn hears_majority(&self) -> bool {
+    pub fn reaches_majority(&self) -> bool {
         let hears = |node: &&NodeId| {
             **node == self.me || self.peers.get(**node, self.now.mono).is_some_and(|(_, silent, _)| !silent)
         };
@@ -121,7 +121,7 @@ impl Core {
     pub(in crate::core) fn are_replicas_ready(&self) -> bool {
         let mut views = self.groups.values().map(Group::view);
         self.rebuilding.is_empty()
-            && self.comings.takeover.missing_votes == 0
+            && self.replica_changes.takeover.missing_votes == 0
             && views.all(|view| view.leader.0 != 0 && (!view.leads || view.serves))
     }
 
@@ -190,7 +190,7 @@ impl Core {
 
     /// Everything that `quartet status` shows.
     pub fn status(&self, now: Now) -> Status {
-        let statistics = self.log.kept().map(Log::statistics).unwrap_or_default();
+        let statistics = self.log.as_owned().map(Log::statistics).unwrap_or_default();
         Status {
             cluster: self.config.identity.cluster,
             node: self.me,
@@ -232,7 +232,7 @@ impl Core {
                 disk_bytes: self.log.disk_bytes(),
                 segments: statistics.segments,
             },
-            transfers: self.transfers.under_way(now.mono),
+            transfers: self.transfers.in_progress(now.mono),
             moves_paused: metadata::moves::is_paused(&self.metadata),
             replication_factor: self.metadata.map.replication_factor,
             replace_after_ms: u64::try_from(self.replace_after().as_millis()).unwrap_or(u64::MAX),
@@ -244,7 +244,7 @@ impl Core {
         let heard = self.peers.get(id, now.mono);
         let (state, heard_ms_ago, hears) = if id == self.me {
             let state = if self.stopping.is_some() { "stopping" } else { "up" };
-            (state, Some(0), self.mesh.hears(now.mono))
+            (state, Some(0), self.mesh.receives_from(now.mono))
         } else {
             let hears = self.mesh.heard_by(id);
             match heard {
@@ -326,9 +326,9 @@ impl Core {
             group: group.id(),
             term: view.term,
             leader: (view.leader.0 != 0).then_some(view.leader.node()),
-            decided: view.decided,
+            decided: view.committed,
             applied: view.applied,
-            lag: view.decided.0.saturating_sub(view.applied.0),
+            lag: view.committed.0.saturating_sub(view.applied.0),
             last: view.last,
             last_term: group.replica_ref().last_term(),
             applied_at_ms: group.machine.last().wall_ms(),
@@ -339,7 +339,7 @@ impl Core {
     }
 
     /// The location of a key, and its state in the local replica.
-    pub fn where_key(&self, key: &[u8]) -> Whereabouts {
+    pub fn locate_key(&self, key: &[u8]) -> KeyLocation {
         let slot = slot_of(key);
         let shard = self.routing.shard_of(slot);
         let local = self.groups.get(&shard.group()).and_then(|group| {
@@ -357,7 +357,7 @@ impl Core {
                 }),
             })
         });
-        Whereabouts {
+        KeyLocation {
             slot: slot.0,
             shard: shard.0,
             replicas: self

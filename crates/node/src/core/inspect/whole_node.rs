@@ -5,8 +5,8 @@
 use crate::consensus::View;
 use crate::core::Core;
 use crate::core::inspect::report::Probe;
-use crate::group::point_in_time::Cut;
-use crate::resources::status::{Status, Whereabouts};
+use crate::group::point_in_time::PointInTimeSnapshot;
+use crate::resources::status::{Status, KeyLocation};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;
@@ -40,8 +40,8 @@ impl<C: Borrow<Core>> WholeNode<C> {
     }
 
     /// How many unresolved tentative writes it holds.
-    pub fn undecided(&self) -> u64 {
-        self.cores().map(Core::undecided).sum()
+    pub fn unresolved_writes(&self) -> u64 {
+        self.cores().map(Core::unresolved_writes).sum()
     }
 
     /// The groups whose replicas are being rebuilt.
@@ -70,20 +70,20 @@ impl<C: Borrow<Core>> WholeNode<C> {
     }
 
     /// The location of a key.
-    pub fn where_key(&self, key: &[u8]) -> Whereabouts {
-        self.of(self.first().routing.shard_of(slot_of(key)).group()).where_key(key)
+    pub fn locate_key(&self, key: &[u8]) -> KeyLocation {
+        self.of(self.first().routing.shard_of(slot_of(key)).group()).locate_key(key)
     }
 
     /// The point-in-time snapshot of a shard at this time.
-    pub fn cut_of(&self, shard: ShardId, at: Timestamp) -> Option<&Cut> {
+    pub fn point_in_time_of(&self, shard: ShardId, at: Timestamp) -> Option<&PointInTimeSnapshot> {
         self.first().routing.placement(shard)?;
-        self.of(shard.group()).cut_of(shard, at)
+        self.of(shard.group()).point_in_time_of(shard, at)
     }
 
     /// Everything that `quartet status` shows.
     pub fn status(&self, now: Now) -> Status {
         let mut all = self.first().status(now);
-        all.taking_over = self.cores().map(|core| core.comings.takeover.missing_votes).sum();
+        all.taking_over = self.cores().map(|core| core.replica_changes.takeover.missing_votes).sum();
         for core in self.cores().skip(1) {
             all.ready &= core.are_replicas_ready();
             all.rebuilding += core.rebuilding.len();
@@ -92,7 +92,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
             all.requests_under_way += core.coordinator.in_progress();
             all.undecided += core.held_operations();
             all.hints += core.held_hints();
-            all.transfers.extend(core.transfers.under_way(now.mono));
+            all.transfers.extend(core.transfers.in_progress(now.mono));
             let shards = all.shards.iter_mut().zip(&core.routing.map().shards);
             for (shard, placement) in shards.filter(|(_, placement)| core.layout.has(placement.shard.group()))
             {

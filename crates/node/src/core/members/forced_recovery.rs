@@ -10,7 +10,7 @@
 //! Invariant: all of this is one WAL batch, so a crash leaves either the old replica or the new
 //! one.
 
-use crate::consensus::alone;
+use crate::consensus::sole_voter_changes;
 use crate::event::Event;
 use bytes::Bytes;
 use metadata::state::{Change, MetadataState};
@@ -39,18 +39,18 @@ pub(in crate::core) fn wanted(
 
 /// Creates the new replica from the old one's log, given the local cluster metadata and its index.
 /// `point` is the position of the group's last snapshot.
-pub(in crate::core) fn refound(
+pub(in crate::core) fn force_recover(
     log: &mut Log,
     (id, replica): (GroupId, ReplicaId),
     found: &mut RecoveredGroup,
     point: &SnapshotPoint,
-    folder: Folder,
+    data_dir: Folder,
     (copied_at, metadata): (LogIndex, &MetadataState),
 ) -> Event {
     let known = found.hard_state.unwrap_or_default();
     let last = found.entries.last().map_or((point.index, point.term), |entry| (entry.index, entry.term));
     let term = Term(known.term.max(last.1).0 + TERMS_SKIPPED);
-    let changes = alone(replica, &point.configuration, &found.entries);
+    let changes = sole_voter_changes(replica, &point.configuration, &found.entries);
     let changes = changes.map(|change| (EntryKind::ConfigurationChangeV2, change));
     let proposed = Timestamp::ZERO;
     let first = if id == GroupId::METADATA {
@@ -58,8 +58,8 @@ pub(in crate::core) fn refound(
         LogEntry::Metadata { proposed, change: state.encode() }
     } else {
         // This nonce marks the group as force-recovered (`Rebuilds::was_force_recovered`).
-        let (nonce, folder) = (replica.0, folder.number);
-        LogEntry::Admitted { proposed, replica, nonce, data_dir: folder, base: 0 }
+        let (nonce, data_dir) = (replica.0, data_dir.number);
+        LogEntry::Admitted { proposed, replica, nonce, data_dir: folder: data_dir, base: 0 }
     };
     let first = Bytes::from(postcard::to_stdvec(&first).expect("writing to memory cannot fail"));
     // Nodes compare copies of the metadata by index, so the new index must exceed that of every
@@ -88,5 +88,5 @@ pub(in crate::core) fn refound(
     log.push_entries(id, &found.entries);
     log.push(Record::HardState { group: id, state });
     let uncertain = last.0.0.saturating_sub(known.commit.max(point.index).0);
-    Event::GroupRefounded { group: id, index: last.0, uncertain }
+    Event::GroupForceRecovered { group: id, index: last.0, uncertain }
 }

@@ -9,7 +9,7 @@
 use crate::core::Core;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use bytes::Bytes;
 use metadata::state::MetadataState;
 use proto::ids::{GroupId, LogIndex, NodeId};
@@ -61,12 +61,12 @@ impl Core {
         }
         self.outbox.set_version(used.min(Versions::OURS.newest));
         if self.layout.is_first() {
-            self.outbox.post_to_all(|| Letter::Metadata(index, Box::new(state.clone())));
+            self.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone())));
         }
         if state != self.metadata {
             self.routing.update(&state);
             self.coordinator.leader_changed();
-            self.told = key_events(&state);
+            self.key_events = key_events(&state);
             self.metadata = state;
             if self.layout.is_first() {
                 self.housekeeping(metadata_copy::store_ops(index, &self.metadata.encode()));
@@ -102,7 +102,7 @@ impl Core {
                 reached(Mark::CopyOfMetadataTaken);
                 self.adopt_metadata(index, state);
             }
-            Err(why) => self.refuse(from, format!("invalid cluster metadata: {why}")),
+            Err(why) => self.reject(from, format!("invalid cluster metadata: {why}")),
         }
     }
 }

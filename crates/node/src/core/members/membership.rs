@@ -35,17 +35,17 @@ use std::time::Duration;
 use storage::log::Record;
 
 /// How often a replica repeats its removal request, and a leader its configuration report.
-const ASK_AGAIN: Duration = Duration::from_millis(300);
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 /// How often the metadata leader plans moves.
-const PLAN_AGAIN: Duration = Duration::from_millis(500);
+const PLAN_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the metadata leader proposes the next protocol version.
-const RAISE_AGAIN: Duration = Duration::from_millis(100);
+const RAISE_VERSION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a node waits before it restarts for a forced recovery.
-const REFOUND_AFTER: Duration = Duration::from_secs(1);
+const FORCED_RECOVERY_DELAY: Duration = Duration::from_secs(1);
 
 /// The state of replica changes in progress.
 #[derive(Debug, Default)]
-pub(in crate::core) struct Comings {
+pub(in crate::core) struct ReplicaChanges {
     /// When each local replica last asked for permission to be deleted.
     asked: BTreeMap<GroupId, Mono>,
     /// When a leader here last reported its configuration.
@@ -58,7 +58,7 @@ pub(in crate::core) struct Comings {
     /// Since when each silent node has been silent.
     silent_since: BTreeMap<NodeId, Mono>,
     /// Since when a forced recovery has been pending on this node.
-    refounds_since: Option<Mono>,
+    forced_recovery_since: Option<Mono>,
     pub(in crate::core) takeover: Takeover,
     /// The last reports of the nodes (`usage`).
     pub(in crate::core) capacities: Capacities,
@@ -66,7 +66,7 @@ pub(in crate::core) struct Comings {
 
 /// Whether a message about a group is due again. If so, records it as sent now.
 fn is_due(said: &mut BTreeMap<GroupId, Mono>, id: GroupId, now: Mono) -> bool {
-    let is_due = said.get(&id).is_none_or(|last| now - *last >= ASK_AGAIN);
+    let is_due = said.get(&id).is_none_or(|last| now - *last >= RETRY_INTERVAL);
     if is_due {
         said.insert(id, now);
     }
@@ -75,23 +75,23 @@ fn is_due(said: &mut BTreeMap<GroupId, Mono>, id: GroupId, now: Mono) -> bool {
 
 impl Core {
     /// Advances the addition and removal of this worker's replicas.
-    pub(in crate::core) fn look_at_members(&mut self) {
+    pub(in crate::core) fn reconcile_replicas(&mut self) {
         self.begin_new_replicas();
-        self.ask_to_go();
+        self.request_removals();
         self.change_members();
         self.count_missing_votes();
     }
 
     /// Runs the node-wide and cluster-wide membership tasks, on the first worker.
-    pub(in crate::core) fn look_at_cluster(&mut self) {
-        self.start_again_to_refound();
+    pub(in crate::core) fn reconcile_cluster(&mut self) {
+        self.restart_for_forced_recovery();
         self.leave_if_empty();
         self.plan_members();
     }
 
     /// Restarts the node if a forced recovery is pending. It waits until the metadata is on disk,
     /// and a little longer, so that one restart covers several lost groups.
-    fn start_again_to_refound(&mut self) {
+    fn restart_for_forced_recovery(&mut self) {
         let (now, log) = (self.now.mono, &self.log);
         let is_wanted = |id: &GroupId| {
             forced_recovery::wanted(*id, self.me, &self.metadata, (log.replica(*id), log.gone(*id))).is_some()
@@ -99,9 +99,9 @@ impl Core {
         if !self.metadata.membership.groups.keys().any(is_wanted) {
             return;
         }
-        let since = *self.comings.refounds_since.get_or_insert(now);
+        let since = *self.replica_changes.forced_recovery_since.get_or_insert(now);
         let is_stored = !self.jobs.values().any(|purpose| matches!(purpose, Purpose::Housekeeping));
-        if is_stored && now - since >= REFOUND_AFTER && !self.fatal {
+        if is_stored && now - since >= FORCED_RECOVERY_DELAY && !self.fatal {
             self.fatal = true;
             let message = "restarting to force recovery of groups that have lost their quorum".to_owned();
             self.out.push(Output::StartAgain { message });
@@ -144,7 +144,7 @@ impl Core {
     /// longer assigned.
     fn begin_new_replicas(&mut self) {
         let placements = &self.metadata.membership.groups;
-        let unwanted = self.rebuilding.unborn().filter(|(id, replica)| {
+        let unwanted = self.rebuilding.awaiting_snapshot().filter(|(id, replica)| {
             placements.get(id).is_some_and(|placement| placement.on(self.me) != Some(*replica))
         });
         for (id, _) in unwanted.collect::<Vec<_>>() {
@@ -162,13 +162,13 @@ impl Core {
             }
         }
         for (id, replica) in new {
-            self.begin_anew(id, replica);
+            self.begin_rebuild(id, replica);
             self.events.push(Event::ReplicaWanted { group: id });
         }
     }
 
     /// Requests permission to delete the local replicas that are no longer assigned.
-    fn ask_to_go(&mut self) {
+    fn request_removals(&mut self) {
         let membership = &self.metadata.membership;
         let is_unwanted = |id: &GroupId, replica: ReplicaId| {
             // Metadata that predates this replica number cannot show that the replica was removed.
@@ -186,7 +186,7 @@ impl Core {
                 self.drop_replica(id, replica);
                 continue;
             }
-            if !is_due(&mut self.comings.asked, id, self.now.mono) {
+            if !is_due(&mut self.replica_changes.asked, id, self.now.mono) {
                 continue;
             }
             let placement = &self.metadata.membership.groups[&id];
@@ -198,16 +198,16 @@ impl Core {
     }
 
     /// Handles a remote replica's request for permission to be deleted.
-    pub(in crate::core) fn may_go(&mut self, from: NodeId, id: GroupId, replica: ReplicaId) {
+    pub(in crate::core) fn removal_requested(&mut self, from: NodeId, id: GroupId, replica: ReplicaId) {
         let Some(group) = self.groups.get_mut(&id) else { return };
-        match group.may_go(replica) {
+        match group.permit_removal(replica) {
             Some(at) => self.outbox.send(from, Message::Go { group: id, replica, at }),
             None => self.dirty.insert(id),
         }
     }
 
     /// Handles the leader's permission to delete the local replica.
-    pub(in crate::core) fn go(&mut self, id: GroupId, replica: ReplicaId, at: LogIndex) {
+    pub(in crate::core) fn removal_permitted(&mut self, id: GroupId, replica: ReplicaId, at: LogIndex) {
         let Some(group) = self.groups.get(&id) else { return };
         let in_force = group.replica_ref().configuration();
         let is_named_later = group.applied() > at && in_force.has(replica);
@@ -254,7 +254,7 @@ impl Core {
             let report = self.with_group(id, |group, ctx| group.change_members(&wanted, ctx));
             self.dirty.insert(id);
             if let Some(Report { at, seats }) = report.flatten()
-                && is_due(&mut self.comings.reported, id, self.now.mono)
+                && is_due(&mut self.replica_changes.reported, id, self.now.mono)
             {
                 self.propose_to_metadata(&Change::Configured { group: id, at, replicas: seats });
             }
@@ -273,14 +273,14 @@ impl Core {
         let now = self.now.mono;
         let leads = self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves);
         self.note_silence();
-        if leads && now - self.comings.raised >= RAISE_AGAIN {
-            self.comings.raised = now;
+        if leads && now - self.replica_changes.raised >= RAISE_VERSION_INTERVAL {
+            self.replica_changes.raised = now;
             self.raise_version();
         }
-        if !leads || now - self.comings.planned < PLAN_AGAIN || !self.config.moves_replicas {
+        if !leads || now - self.replica_changes.planned < PLAN_INTERVAL || !self.config.moves_replicas {
             return;
         }
-        self.comings.planned = now;
+        self.replica_changes.planned = now;
         for planned in self.plan() {
             self.events.push(Event::MovePlanned { why: planned.why });
             self.propose_to_metadata(&planned.change);
@@ -289,14 +289,14 @@ impl Core {
 
     /// Proposes the next protocol version, if every member supports it.
     fn raise_version(&mut self) {
-        if self.is_going_on() {
+        if self.can_raise_version() {
             let (name, value) = (PROTOCOL_SETTING.to_owned(), (self.metadata.protocol() + 1).to_string());
             self.propose_to_metadata(&Change::Setting { name, value });
         }
     }
 
     /// Whether every member supports a newer protocol version than the cluster uses.
-    fn is_going_on(&self) -> bool {
+    fn can_raise_version(&self) -> bool {
         // Earlier versions may keep a removed node as a member. It will never announce its version,
         // and neither will a replaced node.
         let membership = &self.metadata.membership;
@@ -305,11 +305,11 @@ impl Core {
                 || self.metadata.is_replaced(node)
         };
         let mut members = self.metadata.members.keys();
-        self.may_go_on() && members.all(|node| self.spoken_by(*node).is_some() || is_gone(*node))
+        self.may_raise_version() && members.all(|node| self.spoken_by(*node).is_some() || is_gone(*node))
     }
 
     /// Whether every member supports the next protocol version or has not announced its version.
-    pub fn may_go_on(&self) -> bool {
+    pub fn may_raise_version(&self) -> bool {
         let next = self.metadata.protocol() + 1;
         let is_gone = |node: NodeId| self.metadata.is_replaced(node) && !self.answers(node);
         let mut members = self.metadata.members.keys();
@@ -326,12 +326,12 @@ impl Core {
         let (now, me) = (self.now.mono, self.me);
         for node in self.metadata.members.keys().filter(|node| **node != me) {
             if self.peers.get(*node, now).is_some_and(|(_, is_silent, _)| !is_silent) {
-                self.comings.silent_since.remove(node);
+                self.replica_changes.silent_since.remove(node);
             } else {
-                self.comings.silent_since.entry(*node).or_insert(now);
+                self.replica_changes.silent_since.entry(*node).or_insert(now);
             }
         }
-        self.comings.silent_since.retain(|node, _| self.metadata.members.contains_key(node));
+        self.replica_changes.silent_since.retain(|node, _| self.metadata.members.contains_key(node));
     }
 
     /// The next replica moves, based on this node's view of the cluster.
@@ -346,7 +346,7 @@ impl Core {
 
     /// The state of the nodes, as the first worker sees it.
     pub fn situation(&self) -> Situation {
-        let (silent, replace_after) = (&self.comings.silent_since, self.replace_after());
+        let (silent, replace_after) = (&self.replica_changes.silent_since, self.replace_after());
         let is_lost = |since: &Mono| self.now.mono - *since >= replace_after;
         Situation {
             silent: silent.keys().copied().collect(),
@@ -356,10 +356,10 @@ impl Core {
     }
 
     /// Starts rebuilding the local replica of a group from an empty state machine.
-    pub(in crate::core) fn begin_anew(&mut self, id: GroupId, replica: ReplicaId) {
-        let genesis = MetadataState::genesis(&self.config.founding);
+    pub(in crate::core) fn begin_rebuild(&mut self, id: GroupId, replica: ReplicaId) {
+        let genesis = MetadataState::genesis(&self.config.bootstrap_set);
         let machine = empty_machine(id, &genesis, self.config.planted);
-        self.rebuilding.forget((id, replica), machine, &self.config, &self.folder);
+        self.rebuilding.restart((id, replica), machine, &self.config, &self.data_dir);
         self.coordinator.leader_changed();
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::core::Core;
 use crate::event::Event;
-use crate::group::rebuild::{Reborn, TakenIn};
+use crate::group::rebuild::{RebuiltReplica, Admission};
 use crate::group::snapshot_transfer::WantedSnapshot;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::Rebuild;
@@ -23,15 +23,15 @@ impl Core {
         rebuild: Rebuild,
         base: u64,
     ) {
-        match self.with_group(id, |group, ctx| group.take_in(replica, rebuild, base, ctx)) {
-            None | Some(TakenIn::No) => {}
-            Some(TakenIn::Proposed) => self.dirty.insert(id),
-            Some(TakenIn::Applied) => self.feed(replica, id),
+        match self.with_group(id, |group, ctx| group.admit(replica, rebuild, base, ctx)) {
+            None | Some(Admission::No) => {}
+            Some(Admission::Proposed) => self.dirty.insert(id),
+            Some(Admission::Applied) => self.offer_rebuild_snapshot(replica, id),
         }
     }
 
     /// Offers a snapshot to a replica that is being rebuilt, unless one is being sent.
-    fn feed(&mut self, to: ReplicaId, id: GroupId) {
+    fn offer_rebuild_snapshot(&mut self, to: ReplicaId, id: GroupId) {
         let Some(group) = self.groups.get(&id) else { return };
         if group.replica_ref().frozen() || self.transfers.sends(id, to) || !self.transfers.has_room() {
             return;
@@ -42,14 +42,14 @@ impl Core {
 
     /// Reinstates a local replica whose rebuild is durable.
     pub(in crate::core) fn finish_rebuild(&mut self, id: GroupId) {
-        let Some(reborn) = self.rebuilding.finish(id, &self.config) else { return };
-        let Reborn { group, from, transfer, fetched_slots, kept_slots } = reborn;
+        let Some(rebuilt) = self.rebuilding.finish(id, &self.config) else { return };
+        let RebuiltReplica { group, from, transfer, fetched_slots, kept_slots } = rebuilt;
         let index = group.applied();
-        self.clock.merge_decided(group.machine.last());
+        self.clock.merge_committed(group.machine.last());
         self.groups.insert(id, group);
         self.dirty.insert(id);
         self.with_tentative(|tentative, ctx| tentative.replica_rebuilt(ctx, id));
-        self.events.push(Event::ReplicaReborn { group: id, index, fetched_slots, kept_slots });
+        self.events.push(Event::ReplicaRebuilt { group: id, index, fetched_slots, kept_slots });
         self.snapshot_installed(from, id, transfer);
     }
 
@@ -65,8 +65,8 @@ impl Core {
 
     /// Quarantines the replicas that differ from a majority. A replica stays while a disk operation
     /// in flight needs it.
-    pub(in crate::core) fn forget_condemned(&mut self) {
-        for (id, index) in self.digests.condemned() {
+    pub(in crate::core) fn quarantine_diverged(&mut self) {
+        for (id, index) in self.digests.diverged() {
             if self.is_busy_with(id) {
                 continue;
             }
@@ -79,7 +79,7 @@ impl Core {
             }
             self.forget_group(id);
             self.events.push(Event::Quarantined { group: id, index });
-            self.begin_anew(id, replica);
+            self.begin_rebuild(id, replica);
             // This flush returns the waiting weak requests to their coordinators.
             self.dirty.insert(id);
         }
@@ -96,7 +96,7 @@ impl Core {
     /// Clears the pending work of a group whose replica was removed.
     pub(in crate::core) fn forget_group(&mut self, id: GroupId) {
         self.transfers.leadership_lost(id);
-        let sets = [&mut self.dirty, &mut self.unsealed, &mut self.awaited, &mut self.untold];
+        let sets = [&mut self.dirty, &mut self.unsealed, &mut self.awaited, &mut self.commit_unsent];
         for set in sets.into_iter().chain([&mut self.leased, &mut self.postponed]) {
             set.remove(&id);
         }

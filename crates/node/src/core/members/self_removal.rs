@@ -14,7 +14,7 @@ use proto::versions::Versions;
 
 impl Core {
     /// Handles a metadata change requested on this node.
-    pub(in crate::core) fn order(&mut self, change: &Change) {
+    pub(in crate::core) fn request_change(&mut self, change: &Change) {
         match *change {
             Change::Remove { node, force: false }
                 if self.answers(node) && self.routing.protocol() >= Versions::LEAVES_ITSELF =>
@@ -28,15 +28,15 @@ impl Core {
     /// Handles a metadata change from a peer.
     pub(in crate::core) fn change_arrived(&mut self, change: Bytes) {
         if change == self.own_removal().encode() {
-            self.comings.is_to_leave = true;
+            self.replica_changes.is_to_leave = true;
         } else {
             self.propose_metadata(change);
         }
     }
 
     pub(in crate::core) fn leave_if_empty(&mut self) {
-        self.comings.is_to_leave &= self.metadata.membership.draining.contains(&self.me);
-        if self.comings.is_to_leave
+        self.replica_changes.is_to_leave &= self.metadata.membership.draining.contains(&self.me);
+        if self.replica_changes.is_to_leave
             && self.reports().all(|report| report.is_some_and(|report| report.is_empty))
         {
             self.propose_to_metadata(&self.own_removal());

@@ -36,7 +36,7 @@ impl Core {
     /// knows the number for the whole node.
     pub fn taking_over(&self) -> usize {
         let siblings: usize = self.cores[1..].iter().map(|core| core.report.taking_over).sum();
-        self.comings.takeover.missing_votes + siblings
+        self.replica_changes.takeover.missing_votes + siblings
     }
 
     /// The reachable member that has the same peer address as this silent one.
@@ -46,18 +46,18 @@ impl Core {
 
     /// Counts the groups of this worker in which the node must still get a vote.
     pub(in crate::core) fn count_missing_votes(&mut self) {
-        let takeover = &mut self.comings.takeover;
-        let is_under_way = !takeover.is_complete;
+        let takeover = &mut self.replica_changes.takeover;
+        let is_in_progress = !takeover.is_complete;
         let started = *takeover.started.get_or_insert(self.now.mono);
 
         let metadata = &self.metadata;
         let predecessors: Vec<NodeId> =
             metadata.sharing_address(self.me).filter(|node| !self.answers(*node)).collect();
         let is_joining =
-            is_under_way && metadata.membership.newcomers.contains_key(&self.me) && !is_paused(metadata);
+            is_in_progress && metadata.membership.newcomers.contains_key(&self.me) && !is_paused(metadata);
         if predecessors.is_empty() && !is_joining || !metadata.takes_replicas(self.me) {
-            self.comings.takeover.missing_votes = 0;
-            self.comings.takeover.is_complete = true;
+            self.replica_changes.takeover.missing_votes = 0;
+            self.replica_changes.takeover.is_complete = true;
             return;
         }
 
@@ -69,7 +69,7 @@ impl Core {
         let is_missing = |id: &GroupId, placement: &Placement, hosts: usize| {
             let voters = || placement.now.voters.iter().map(|voter| voter.node());
             if voters().any(|node| node == self.me) {
-                return is_under_way && !self.votes_in(*id);
+                return is_in_progress && !self.votes_in(*id);
             }
             let wanted = match id.shard() {
                 Some(_) => TOLERANT_VOTERS.min(metadata.map.replication_factor as usize),
@@ -85,8 +85,8 @@ impl Core {
         };
         // A peer that is silent for a moment must not end the wait for the votes that follow.
         let (missing_votes, is_complete) = (count(running), count(possible) == 0);
-        self.comings.takeover.missing_votes = missing_votes;
-        self.comings.takeover.is_complete = is_complete;
+        self.replica_changes.takeover.missing_votes = missing_votes;
+        self.replica_changes.takeover.is_complete = is_complete;
     }
 
     /// Whether the local replica is a voter of a configuration that is not joint.

@@ -33,7 +33,7 @@ impl Core {
     /// Keeps a member's report.
     pub(in crate::core) fn usage_reported(&mut self, from: NodeId, usage: Usage) {
         let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
-        let (known, metadata) = (&mut self.comings.capacities, &self.metadata);
+        let (known, metadata) = (&mut self.replica_changes.capacities, &self.metadata);
         known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes });
         known.nodes.retain(|node, _| metadata.members.contains_key(node));
         let groups = &metadata.membership.groups;
@@ -43,10 +43,10 @@ impl Core {
     /// The last reports.
     pub(in crate::core) fn capacities(&self) -> Capacities {
         // A new cluster reaches the protocol version with reports within a second.
-        let will_report = self.metadata.protocol() >= Versions::USAGE || self.may_go_on();
+        let will_report = self.metadata.protocol() >= Versions::USAGE || self.may_raise_version();
         Capacities {
             needs_reports: self.config.reports_usage && will_report,
-            ..self.comings.capacities.clone()
+            ..self.replica_changes.capacities.clone()
         }
     }
 }

@@ -10,7 +10,7 @@
 use crate::core::Core;
 use crate::event::Event;
 use crate::planted::Planted;
-use crate::siblings::messages::{Letter, Report};
+use crate::siblings::messages::{WorkerMessage, Report};
 use bytes::Bytes;
 use metadata::state::Change;
 use proto::ids::{CoreId, GroupId, NodeId};
@@ -23,10 +23,10 @@ impl Core {
     pub(in crate::core) fn announce(&mut self) {
         let now = self.now.mono;
         if self.layout.is_first() {
-            let news = self.time.look(now, self.metadata.active_members(), self.clock.newest());
+            let news = self.time.compare_clocks(now, self.metadata.active_members(), self.clock.newest());
             self.events.extend(news);
             let fresh = self.mesh.fresh();
-            self.tell_links(&fresh);
+            self.send_link_states(&fresh);
             self.outbox.fell_silent(self.peers.tick(now, self.config.silence, &mut self.events));
         }
         let mut eligible = self.peers.eligible();
@@ -48,7 +48,7 @@ impl Core {
             self.dirty.insert(group);
             self.events.push(Event::TransferBegun { group, to });
         }
-        self.look_at_members();
+        self.reconcile_replicas();
         if self.config.planted.is(Planted::CoverageOutsideTheStream) {
             self.with_tentative(|tentative, ctx| tentative.send_coverage(ctx));
         }
@@ -58,17 +58,17 @@ impl Core {
             metadata: self.metadata_index,
             leads: led().map(|(id, group)| (*id, group.view().term)).collect(),
             shard_bytes: led_shards.map(|(id, group)| (*id, group.machine.bytes())).collect(),
-            taking_over: self.comings.takeover.missing_votes,
+            taking_over: self.replica_changes.takeover.missing_votes,
             is_ready: self.are_replicas_ready(),
             is_empty: self.groups.keys().next().is_none() && self.tentative.held() == 0,
             closed: self.with_tentative(|tentative, ctx| tentative.closed_origin_watermarks(ctx)),
         };
         if !self.layout.is_first() {
-            return self.outbox.post(CoreId::FIRST, Letter::Report(report));
+            return self.outbox.post(CoreId::FIRST, WorkerMessage::Report(report));
         }
         self.cores[0].report = report;
         self.register();
-        self.look_at_cluster();
+        self.reconcile_cluster();
         self.send_announcement();
         self.report_usage();
     }

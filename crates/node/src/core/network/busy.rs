@@ -8,7 +8,7 @@
 
 use crate::core::Core;
 use crate::io::{Busy, Input};
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::Mono;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ const REPORT_SPAN: Duration = Duration::from_millis(100);
 pub(in crate::core) struct BusyReports {
     /// When each peer was last reported.
     peers: BTreeMap<NodeId, Mono>,
-    last_drain: Mono,
+    last_flush: Mono,
     /// Deadlines were extended for the time up to this moment.
     credited_until: Mono,
     /// Since the last flush: whether there was a report, and whether one was about this node.
@@ -46,12 +46,12 @@ impl Core {
             Busy::Peer(node) => {
                 self.busy.peers.insert(node, now);
                 if self.layout.is_first() {
-                    self.mesh.heard(node, now);
+                    self.mesh.frame_received(node, now);
                     self.subscriptions.wait_for(node, now);
-                    if self.peers.heard(node, now, &mut self.events) {
+                    if self.peers.frame_received(node, now, &mut self.events) {
                         self.outbox.set_silent(node, false);
                     }
-                    self.outbox.post_to_all(|| Letter::Input(Box::new(Input::Busy(busy))));
+                    self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(busy))));
                 }
                 self.hold_elections(node);
                 self.coordinator.target_is_busy(node, now);
@@ -64,7 +64,7 @@ impl Core {
                     let peers: Vec<NodeId> = self.outbox.reachable().collect();
                     peers.into_iter().for_each(|node| self.hold_elections(node));
                 }
-                if now - self.busy.last_drain > REPORT_SPAN {
+                if now - self.busy.last_flush > REPORT_SPAN {
                     self.time.ignore_echoes_before(now);
                 }
             }
@@ -89,7 +89,7 @@ impl Core {
     /// Extends all timeouts by the reported busy time. Called at the start of a flush.
     pub(in crate::core) fn credit_busy_time(&mut self) {
         let now = self.now.mono;
-        let gap = now - std::mem::replace(&mut self.busy.last_drain, now);
+        let gap = now - std::mem::replace(&mut self.busy.last_flush, now);
         if !std::mem::take(&mut self.busy.is_any_new) {
             return;
         }

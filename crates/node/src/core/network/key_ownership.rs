@@ -20,7 +20,7 @@ use proto::slots::slot_of;
 impl Core {
     /// Whether all keys in a message belong to the shard of its group. A message without keys
     /// passes, and so does one for a group that has no replica here.
-    pub(in crate::core) fn is_of_its_shard(&self, message: &Message) -> bool {
+    pub(in crate::core) fn owns_keys(&self, message: &Message) -> bool {
         match message {
             Message::ForwardRead { group, read, .. } => {
                 self.holds(*group, &query::keys_of(read).unwrap_or_default())

@@ -14,8 +14,8 @@ use crate::group::leader_state::Acceptance;
 use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use crate::resources::disk_health::growth_refusal;
-use crate::siblings::messages::Letter;
+use crate::resources::disk_health::growth_rejection;
+use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
 use crate::state_machine::dedup::ChannelOrder;
@@ -47,30 +47,30 @@ impl Core {
     pub(in crate::core) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
         match Frame::addresses(bytes) {
             Ok(addresses) if addresses.destination != self.me => {
-                self.mesh.heard(from, self.now.mono);
+                self.mesh.frame_received(from, self.now.mono);
                 return self.relay(from, addresses, bytes);
             }
             Ok(Addresses { cores, .. })
                 if cores.destination != self.layout.me && cores.destination <= self.layout.last =>
             {
-                self.mesh.heard(from, self.now.mono);
+                self.mesh.frame_received(from, self.now.mono);
                 return self.pass_on(cores.destination, Input::Frame { from, bytes: bytes.clone() });
             }
             Ok(_) => {}
-            Err(why) => return self.refuse(from, why.to_string()),
+            Err(why) => return self.reject(from, why.to_string()),
         }
         let frame = match Frame::decode(bytes) {
             Ok(frame) => frame,
-            Err(why) => return self.refuse(from, why.to_string()),
+            Err(why) => return self.reject(from, why.to_string()),
         };
         let source = frame.source;
         if source != from && (source == self.me || !self.metadata.members.contains_key(&source)) {
-            return self.refuse(from, format!("a relayed frame from node {source}, which is not a member"));
+            return self.reject(from, format!("a relayed frame from node {source}, which is not a member"));
         }
         if self.layout.is_first() {
-            self.mesh.heard(from, self.now.mono);
+            self.mesh.frame_received(from, self.now.mono);
             self.outbox.set_last_core(source, frame.cores.last);
-            if self.peers.heard(source, self.now.mono, &mut self.events) {
+            if self.peers.frame_received(source, self.now.mono, &mut self.events) {
                 self.outbox.set_silent(source, false);
             }
         }
@@ -81,12 +81,12 @@ impl Core {
             match message {
                 // Link states are accepted only from direct peers.
                 Message::Links { states } if source == from && self.layout.is_first() => {
-                    self.links_told(states)
+                    self.link_states_received(states)
                 }
                 Message::Links { .. } => {}
                 message if self.layout.is_alone() => self.message_of_peer(sender, message),
                 message => match self.layout.recipient(&message).filter(|core| *core != self.layout.me) {
-                    Some(core) => self.outbox.post(core, Letter::Message(sender, message)),
+                    Some(core) => self.outbox.post(core, WorkerMessage::Message(sender, message)),
                     None => self.message_of_peer(sender, message),
                 },
             }
@@ -95,14 +95,14 @@ impl Core {
 
     #[inline]
     pub(in crate::core) fn message_of_peer(&mut self, sender: CoordinatorId, message: Message) {
-        match self.is_of_its_shard(&message) {
+        match self.owns_keys(&message) {
             true => self.message(sender, message),
-            false => self.refuse(sender.node(), "a request for keys of another shard".to_owned()),
+            false => self.reject(sender.node(), "a request for keys of another shard".to_owned()),
         }
     }
 
-    pub(in crate::core) fn refuse(&mut self, node: NodeId, why: String) {
-        self.events.push(Event::PeerRefused { node, why });
+    pub(in crate::core) fn reject(&mut self, node: NodeId, why: String) {
+        self.events.push(Event::PeerRejected { node, why });
     }
 
     /// Dispatches one message from a peer or from this node itself.
@@ -117,7 +117,7 @@ impl Core {
             }
             Message::ForwardWrite { group, forward } => self.forwarded_write(group, forward),
             Message::WriteReply { group, incarnation, number, outcome, dots, lookups } => {
-                if !self.answers_itself(from, group, number, &outcome) {
+                if !self.can_serve_locally(from, group, number, &outcome) {
                     let seen = (&dots, lookups);
                     self.coordinator.handle_write_reply(group, incarnation, number, outcome, seen, now);
                 }
@@ -161,19 +161,19 @@ impl Core {
             Message::StateDigests { digests } => {
                 if self.layout.is_first() {
                     self.outbox.post_to_all(|| {
-                        Letter::Message(sender, Message::StateDigests { digests: digests.clone() })
+                        WorkerMessage::Message(sender, Message::StateDigests { digests: digests.clone() })
                     });
                 }
-                self.with_digests(|known, ctx| known.told(ctx, from, digests));
+                self.with_digests(|known, ctx| known.receive(ctx, from, digests));
             }
-            Message::RebuildWanted { group, replica, nonce, data_dir: folder, base } => {
+            Message::RebuildWanted { group, replica, nonce, data_dir: folder: data_dir, base } => {
                 if replica.node() != from {
-                    return self.refuse(from, "a request to rebuild another node's replica".to_owned());
+                    return self.reject(from, "a request to rebuild another node's replica".to_owned());
                 }
-                self.rebuild_wanted(group, replica, Rebuild { nonce, folder }, base);
+                self.rebuild_wanted(group, replica, Rebuild { nonce, data_dir }, base);
             }
-            Message::MayGo { group, replica } => self.may_go(from, group, replica),
-            Message::Go { group, replica, at } => self.go(group, replica, at),
+            Message::MayGo { group, replica } => self.removal_requested(from, group, replica),
+            Message::Go { group, replica, at } => self.removal_permitted(group, replica, at),
             Message::OriginLeaving { group, origin, since } => {
                 self.with_tentative(|tentative, ctx| {
                     tentative.origin_leaving(ctx, from, group, origin, since)
@@ -205,7 +205,7 @@ impl Core {
                 // Earlier versions reply to the first worker, whichever one asked.
                 if self.layout.is_first() {
                     self.outbox.post_to_all(|| {
-                        Letter::Message(sender, Message::Resolved { group, origin, number, at })
+                        WorkerMessage::Message(sender, Message::Resolved { group, origin, number, at })
                     });
                 }
                 self.tentative.resolved_elsewhere(group, origin, number, at);
@@ -282,7 +282,7 @@ impl Core {
             return; // for a replica that was deleted or does not exist yet
         }
         if replica.node() != from || !is_here {
-            return self.refuse(from, "a Raft message with the wrong sender or recipient".to_owned());
+            return self.reject(from, "a Raft message with the wrong sender or recipient".to_owned());
         }
         let has_forgotten = self.with_group(id, |group, ctx| group.step(replica, message, ctx));
         self.dirty.insert(id);
@@ -308,7 +308,7 @@ impl Core {
 
     /// Whether to ignore another node's failure to serve a read in the log. The local replica will
     /// still reach that entry and serve the read, even if the others have passed it.
-    fn answers_itself(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
+    fn can_serve_locally(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
         from != self.me
             && matches!(outcome, Outcome::Failed(_))
             && (self.groups.contains_key(&id)
@@ -317,8 +317,8 @@ impl Core {
     }
 
     fn announced(&mut self, from: NodeId, announce: Announce) {
-        self.time.heard(from, &announce, self.now.mono);
-        self.clock.merge_told(announce.clock, self.now.wall_ms);
+        self.time.record_reading(from, &announce, self.now.mono);
+        self.clock.merge_reported(announce.clock, self.now.wall_ms);
         self.clock.merge_witnessed(self.time.witnessed());
         for (group, term) in &announce.leads {
             self.learn_leader(*group, *term, from);
@@ -388,7 +388,7 @@ impl Core {
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull => false,
         };
-        let refused = growth_refusal(false, &self.disk_health).filter(|_| grows);
+        let refused = growth_rejection(false, &self.disk_health).filter(|_| grows);
         if refused.is_some() {
             reached(Mark::WriteRefusedForMemory);
         }
@@ -491,7 +491,7 @@ impl Core {
     /// Handles a sequential read. Any replica may serve it once its safe time has reached `at` and
     /// the staleness bound.
     fn safe_read(&mut self, id: GroupId, read: PendingRead, at: Timestamp, max_staleness_ms: Option<u64>) {
-        let asker = (read.coordinator, read.incarnation, read.id);
+        let requester = (read.coordinator, read.incarnation, read.id);
         // The bound counts from this moment. A replica that lacks the time asks the leader for the
         // present, so that the next reader need not ask again.
         let bound = self.oldest(max_staleness_ms);
@@ -500,13 +500,13 @@ impl Core {
         let ask_for = bound.map_or(at, |_| Timestamp::from_wall_ms(self.now.wall_ms));
         let at = at.max(bound.unwrap_or_default());
         let Some(group) = self.groups.get_mut(&id) else {
-            return self.read_not_taken(id, asker, RejectReason::NotLeader { leader: NodeId(0) });
+            return self.read_not_taken(id, requester, RejectReason::NotLeader { leader: NodeId(0) });
         };
         let safe = group.machine.safe_time();
         if group.safe_reads.add(read, at, ask_for, safe) {
             self.dirty.insert(id);
         } else {
-            self.read_not_taken(id, asker, RejectReason::Busy);
+            self.read_not_taken(id, requester, RejectReason::Busy);
         }
     }
 

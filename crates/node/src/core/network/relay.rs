@@ -9,7 +9,7 @@
 
 use crate::core::Core;
 use crate::event::Event;
-use crate::siblings::messages::{Letter, WayChange};
+use crate::siblings::messages::{WorkerMessage, RouteChange};
 use bytes::Bytes;
 use proto::frame::{Addresses, Frame};
 use proto::ids::NodeId;
@@ -19,49 +19,49 @@ impl Core {
     /// The driver has a link to this peer.
     pub(in crate::core) fn link_up(&mut self, node: NodeId) {
         self.mesh.set_linked(node, true, self.now.mono);
-        self.look_at_links();
+        self.update_links();
         self.announce_soon = true;
     }
 
     /// Handles a broken link. The frames on it are lost, even if another route exists.
     pub(in crate::core) fn link_down(&mut self, node: NodeId) {
         self.mesh.set_linked(node, false, self.now.mono);
-        self.way_changed(node, WayChange::Broken);
-        self.look_at_links();
+        self.route_changed(node, RouteChange::Broken);
+        self.update_links();
     }
 
     /// Updates which peers are reachable, and the routes to them.
-    pub(in crate::core) fn look_at_links(&mut self) {
-        let (changes, hears_others) = self.mesh.look(self.now.mono);
+    pub(in crate::core) fn update_links(&mut self) {
+        let (changes, peers_changed) = self.mesh.update(self.now.mono);
         if !(changes.gained.is_empty() && changes.lost.is_empty() && changes.rerouted.is_empty()) {
             self.outbox.set_hops(self.mesh.hops());
-            self.show_view();
+            self.broadcast_view();
         }
-        changes.lost.into_iter().for_each(|node| self.way_changed(node, WayChange::Lost));
-        changes.gained.into_iter().for_each(|node| self.way_changed(node, WayChange::Gained));
+        changes.lost.into_iter().for_each(|node| self.route_changed(node, RouteChange::Lost));
+        changes.gained.into_iter().for_each(|node| self.route_changed(node, RouteChange::Gained));
         for (node, via) in changes.rerouted {
             self.events.push(Event::Rerouted { node, via });
         }
-        if hears_others {
-            self.tell_links(&[]);
+        if peers_changed {
+            self.send_link_states(&[]);
         }
     }
 
     /// Handles a changed route to a node, on every worker.
-    pub(in crate::core) fn way_changed(&mut self, node: NodeId, change: WayChange) {
+    pub(in crate::core) fn route_changed(&mut self, node: NodeId, change: RouteChange) {
         if self.layout.is_first() {
-            self.outbox.post_to_all(|| Letter::Way(node, change));
+            self.outbox.post_to_all(|| WorkerMessage::Route(node, change));
         }
         match change {
-            WayChange::Broken => {
+            RouteChange::Broken => {
                 self.coordinator.target_is_lost(node);
                 self.lost_frames(node);
             }
-            WayChange::Lost => {
+            RouteChange::Lost => {
                 self.coordinator.tentative.link_down(node, self.now.mono);
                 self.lost_frames(node);
             }
-            WayChange::Gained => {
+            RouteChange::Gained => {
                 self.coordinator.tentative.link_up(node);
                 self.with_tentative(|tentative, ctx| tentative.link_up(ctx, node));
                 self.announce_soon = true;
@@ -85,8 +85,8 @@ impl Core {
 
     /// Sends this node's link state to its direct peers, along with the states of those `nodes`
     /// that a peer does not receive from directly.
-    pub(in crate::core) fn tell_links(&mut self, nodes: &[NodeId]) {
-        let own = self.mesh.tell(self.now.mono);
+    pub(in crate::core) fn send_link_states(&mut self, nodes: &[NodeId]) {
+        let own = self.mesh.own_link_state(self.now.mono);
         for (peer, mut states) in self.mesh.pass_on(nodes) {
             states.push(own.clone());
             self.outbox.send_direct(peer, Message::Links { states });
@@ -94,7 +94,7 @@ impl Core {
     }
 
     /// Handles link states from a direct peer.
-    pub(in crate::core) fn links_told(&mut self, states: Vec<LinkState>) {
+    pub(in crate::core) fn link_states_received(&mut self, states: Vec<LinkState>) {
         let members = &self.metadata.members;
         let news = self.mesh.learn(states, self.now.mono, |node| members.contains_key(&node));
         if news.is_empty() {
@@ -105,7 +105,7 @@ impl Core {
                 self.outbox.send_direct(peer, Message::Links { states });
             }
         }
-        self.look_at_links();
+        self.update_links();
     }
 
     /// Relays a frame between two other nodes. It is dropped if its hop limit is reached or there

@@ -3,7 +3,7 @@
 use crate::core::Core;
 use crate::io::{Input, Output};
 use crate::siblings::Layout;
-use crate::siblings::messages::{Letter, Mail, NodeView, Report};
+use crate::siblings::messages::{WorkerMessage, WorkerBatch, NodeView, Report};
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
@@ -30,75 +30,75 @@ impl Core {
         self.routing.protocol() >= Versions::CORES
     }
 
-    pub(in crate::core) fn take_mail(&mut self, now: Now, Mail { from, clock, letters }: Mail) {
+    pub(in crate::core) fn receive_worker_batch(&mut self, now: Now, WorkerBatch { from, clock, worker_messages }: WorkerBatch) {
         self.clock.merge_sibling(&clock);
 
-        for letter in letters {
-            match letter {
-                Letter::Message(sender, message) if sender.node() == self.me => self.message(sender, message),
-                Letter::Message(sender, message) => self.message_of_peer(sender, message),
-                Letter::Reads(reads) => self.sibling_reads.arrived.push((from, reads)),
-                Letter::Found(found) => self.found_at_sibling(from, found),
-                Letter::Program(letter) => {
-                    self.with_coordinator(|coordinator, ctx| coordinator.program_letter(from, letter, ctx))
+        for worker_message in worker_messages {
+            match worker_message {
+                WorkerMessage::Message(sender, message) if sender.node() == self.me => self.message(sender, message),
+                WorkerMessage::Message(sender, message) => self.message_of_peer(sender, message),
+                WorkerMessage::Reads(reads) => self.sibling_reads.arrived.push((from, reads)),
+                WorkerMessage::ReadResults(found) => self.found_at_sibling(from, found),
+                WorkerMessage::Program(worker_message) => {
+                    self.with_coordinator(|coordinator, ctx| coordinator.program_letter(from, worker_message, ctx))
                 }
-                Letter::Input(input) => self.step(now, *input),
-                Letter::Leader(group, term, node) if self.layout.is_first() => {
+                WorkerMessage::Input(input) => self.step(now, *input),
+                WorkerMessage::Leader(group, term, node) if self.layout.is_first() => {
                     self.learn_leader(group, term, node)
                 }
-                Letter::Leader(group, term, node) => {
+                WorkerMessage::Leader(group, term, node) => {
                     self.routing.learn_leader(group, term, node);
                     self.coordinator.leader_changed();
                 }
-                Letter::Watermark(watermark) => {
+                WorkerMessage::Watermark(watermark) => {
                     self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
                 }
-                Letter::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
-                Letter::Cut(at) => self.cut(at),
-                Letter::EndCut(at) => self.end_cut(at),
-                Letter::Follows(is_on) => self.follow_changes(from, is_on),
-                Letter::FollowedSince(times) => self.followed_at_sibling(times),
-                Letter::ChangedUpTo(times) => self.changed.reported(times),
-                Letter::Changed(changes) => self.changed_at_sibling(changes),
-                Letter::Output(Output::Stopped) => self.cores[from.index()].has_stopped = true,
-                Letter::Output(output) => {
+                WorkerMessage::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
+                WorkerMessage::KeepPointInTime(at) => self.keep_point_in_time(at),
+                WorkerMessage::ReleasePointInTime(at) => self.release_point_in_time(at),
+                WorkerMessage::Follows(is_on) => self.follow_changes(from, is_on),
+                WorkerMessage::FollowedSince(times) => self.followed_at_sibling(times),
+                WorkerMessage::ChangedUpTo(times) => self.changed.reported(times),
+                WorkerMessage::Changed(changes) => self.changed_at_sibling(changes),
+                WorkerMessage::Output(Output::Stopped) => self.cores[from.index()].has_stopped = true,
+                WorkerMessage::Output(output) => {
                     self.fatal |= matches!(output, Output::Fatal { .. } | Output::Forgotten { .. });
                     self.out.push(output);
                 }
-                Letter::Records { records, awaited, answers } => {
+                WorkerMessage::Records { records, awaited, answers } => {
                     self.take_records(from, records, awaited, answers)
                 }
-                Letter::Report(report) => {
+                WorkerMessage::Report(report) => {
                     let known = &mut self.cores[from.index()].report;
                     self.announce_soon |= known.leads != report.leads;
                     *known = report;
                 }
-                Letter::Share(share) => {
+                WorkerMessage::Share(share) => {
                     self.with_tentative(|tentative, ctx| tentative.take_share(ctx, from, share))
                 }
-                Letter::Subscribe(connection, subscription, is_on) => {
+                WorkerMessage::Subscribe(connection, subscription, is_on) => {
                     self.subscriptions.set((from, connection), subscription, is_on);
                 }
-                Letter::Order(order, asker) => self.order_subscribers(order, asker),
-                Letter::Durable(letters) => self.records_durable(letters),
-                Letter::Numbered(number) => self.tentative.numbered(self.config.planted, number),
-                Letter::Release(number) => {
+                WorkerMessage::Broadcast(order, requester) => self.broadcast_to_subscribers(order, requester),
+                WorkerMessage::Durable(worker_messages) => self.records_durable(worker_messages),
+                WorkerMessage::Numbered(number) => self.tentative.numbered(self.config.planted, number),
+                WorkerMessage::Release(number) => {
                     self.with_tentative(|tentative, ctx| tentative.release(ctx, number))
                 }
-                Letter::View(view) => self.take_view(now, *view),
-                Letter::Metadata(index, state) => self.adopt_metadata(index, *state),
-                Letter::Way(node, change) => self.way_changed(node, change),
-                Letter::Publish(publication) => {
-                    self.subscriptions.hand_out(&publication, &mut self.outbox, &mut self.out);
+                WorkerMessage::View(view) => self.take_view(now, *view),
+                WorkerMessage::Metadata(index, state) => self.adopt_metadata(index, *state),
+                WorkerMessage::Route(node, change) => self.route_changed(node, change),
+                WorkerMessage::Publish(publication) => {
+                    self.subscriptions.deliver(&publication, &mut self.outbox, &mut self.out);
                 }
-                Letter::Told(asker, reply) => self.tell_asker(asker, reply),
+                WorkerMessage::BroadcastReply(requester, reply) => self.reply_to_requester(requester, reply),
             }
         }
     }
 
     /// Forwards an input to the worker that it is for.
     pub(in crate::core) fn pass_on(&mut self, to: CoreId, input: Input) {
-        self.outbox.post(to, Letter::Input(Box::new(input)));
+        self.outbox.post(to, WorkerMessage::Input(Box::new(input)));
     }
 
     /// Records the leader of a group. The update goes through the first worker, so that no sibling
@@ -107,30 +107,30 @@ impl Core {
         if self.routing.learn_leader(group, term, node) {
             self.coordinator.leader_changed();
             match self.layout.is_first() {
-                true => self.outbox.post_to_all(|| Letter::Leader(group, term, node)),
-                false => self.outbox.post(CoreId::FIRST, Letter::Leader(group, term, node)),
+                true => self.outbox.post_to_all(|| WorkerMessage::Leader(group, term, node)),
+                false => self.outbox.post(CoreId::FIRST, WorkerMessage::Leader(group, term, node)),
             }
         }
     }
 
     /// Sends the first worker's node-wide state to the others: once per tick, and immediately if
     /// they must act on it.
-    pub(in crate::core) fn show_view(&mut self) {
+    pub(in crate::core) fn broadcast_view(&mut self) {
         for core in self.layout.siblings() {
             let view = NodeView {
                 time: self.time.clone(),
                 peers: self.peers.clone(),
                 routes: self.outbox.routes.clone(),
                 disk_health: self.disk_health.clone(),
-                log: self.log.figures_for(Layout { me: core, ..self.layout }),
+                log: self.log.stats_for(Layout { me: core, ..self.layout }),
             };
-            self.outbox.post(core, Letter::View(Box::new(view)));
+            self.outbox.post(core, WorkerMessage::View(Box::new(view)));
         }
     }
 
     fn take_view(&mut self, now: Now, NodeView { time, peers, routes, disk_health, log }: NodeView) {
         (self.time, self.peers, self.outbox.routes, self.disk_health) = (time, peers, routes, disk_health);
-        self.log.set_figures(log);
+        self.log.set_stats(log);
         self.set_now(now);
     }
 
@@ -150,9 +150,9 @@ impl Core {
 
     /// Emits this flush's worker messages. They precede all replies, so they are delivered before a
     /// client's next request.
-    pub(in crate::core) fn send_mail(&mut self) {
-        if let Some(bytes) = self.memory.news_for_siblings() {
-            self.outbox.post_to_all(|| Letter::Memory(bytes));
+    pub(in crate::core) fn send_worker_batches(&mut self) {
+        if let Some(bytes) = self.memory.usage_for_siblings() {
+            self.outbox.post_to_all(|| WorkerMessage::Memory(bytes));
         }
         if self.layout.is_first() {
             self.hold_frames();
@@ -161,15 +161,15 @@ impl Core {
                 matches!(output, Output::Answer { .. } | Output::Push { .. } | Output::Changed { .. })
             };
             for output in self.out.extract_if(.., |output| !is_for_clients(output)) {
-                self.outbox.post(CoreId::FIRST, Letter::Output(output));
+                self.outbox.post(CoreId::FIRST, WorkerMessage::Output(output));
             }
         }
         self.tentative.tell_siblings(&mut self.outbox);
         let (from, clock) = (self.layout.me, self.clock);
 
-        let mail = self.layout.siblings().filter_map(|to| {
-            Some(Output::Mail { to, mail: Mail { from, clock, letters: self.outbox.take_letters(to)? } })
+        let batch = self.layout.siblings().filter_map(|to| {
+            Some(Output::WorkerBatch { to, batch: WorkerBatch { from, clock, worker_messages: self.outbox.take_worker_messages(to)? } })
         });
-        self.out.splice(..0, mail);
+        self.out.splice(..0, batch);
     }
 }

@@ -8,7 +8,7 @@ use super::program::copy_here;
 use super::{ProgramContext, Work};
 use crate::coordinator::Coordinator;
 use crate::marks::{Mark, reached};
-use crate::siblings::messages::Letter;
+use crate::siblings::messages::WorkerMessage;
 use bytes::Bytes;
 use proto::ids::{ConnectionId, CoreId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,7 @@ impl Coordinator {
         while let Some((core, letter)) = self.crossings.letters.pop_front() {
             match core == ctx.layout.me {
                 true => self.program_letter(core, letter, ctx),
-                false => ctx.outbox.post(core, Letter::Program(letter)),
+                false => ctx.outbox.post(core, WorkerMessage::Program(letter)),
             }
         }
         any

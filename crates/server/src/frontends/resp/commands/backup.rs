@@ -12,7 +12,7 @@
 use crate::frontends::resp::state::context::Context;
 use bytes::{Bytes, BytesMut};
 use metadata::state::PROTOCOL_SETTING;
-use node::group::point_in_time::{Cut, KeptState};
+use node::group::point_in_time::{PointInTimeSnapshot, CapturedState};
 use node::io::Input;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
@@ -109,7 +109,7 @@ pub(crate) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
 
 /// A time for a new backup. Backups are named by the millisecond, so each gets its own.
 fn unused_time(context: &Context<'_>) -> Timestamp {
-    let mut at = context.core.time_for_cut(LEAD_TIME);
+    let mut at = context.core.next_point_in_time(LEAD_TIME);
     while context.shared.backups.leases.contains_key(&at) {
         at = Timestamp::from_wall_ms(at.wall_ms() + 1);
     }
@@ -126,13 +126,13 @@ fn keep(at: Timestamp, context: &mut Context<'_>) -> Reply {
         ));
     }
     leases.entry(at).or_default().until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
-    context.shared.core_inputs.push(Input::Cut { at });
+    context.shared.core_inputs.push(Input::KeepPointInTime { at });
     Reply::Int(i64::try_from(at.0).unwrap_or(i64::MAX))
 }
 
 fn end(at: Timestamp, context: &mut Context<'_>) {
     context.shared.backups.leases.remove(&at);
-    context.shared.core_inputs.push(Input::EndCut { at });
+    context.shared.core_inputs.push(Input::ReleasePointInTime { at });
 }
 
 /// The state of this node's point-in-time snapshots, and the cluster settings.
@@ -140,23 +140,23 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
     let node = context.node();
     let (metadata_index, metadata) = node.first().metadata_copy();
     let shards = metadata.map.shards.iter().filter_map(|place| {
-        let cut = node.cut_of(place.shard, at)?;
+        let cut = node.point_in_time_of(place.shard, at)?;
         let mut shown = serde_json::json!({
             "shard": place.shard.0,
             "first_slot": place.first_slot.0,
             "last_slot": place.last_slot.0,
             "at": at.0,
             "state": match cut {
-                Cut::Wanted(_) => "waits",
-                Cut::Missed(_) => "missed",
-                Cut::Kept(_) => "kept",
+                PointInTimeSnapshot::Wanted(_) => "waits",
+                PointInTimeSnapshot::Missed(_) => "missed",
+                PointInTimeSnapshot::Kept(_) => "kept",
             },
         });
-        if let Cut::Kept(kept) = cut {
+        if let PointInTimeSnapshot::Kept(kept) = cut {
             shown["index"] = kept.point.index.0.into();
             shown["keys"] = kept.content.keys().into();
             shown["digest"] = format!("{:032x}", kept.content.digest()).into();
-            shown["left_out"] = node.of(place.shard.group()).left_out_of_cut(place.shard, at).into();
+            shown["left_out"] = node.of(place.shard.group()).writes_missing_at(place.shard, at).into();
         }
         Some(shown)
     });
@@ -165,8 +165,8 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
     let all = serde_json::json!({
         "node": context.core.node().0,
         "shards": shards.collect::<Vec<_>>(),
-        "undecided": node.undecided(),
-        "hints_left_out": node.cores().map(|core| core.hints_left_out_of_cut(at)).sum::<u64>(),
+        "undecided": node.unresolved_writes(),
+        "hints_left_out": node.cores().map(|core| core.hints_missing_at(at)).sum::<u64>(),
         "replicas": metadata.map.replication_factor,
         "count": metadata.map.shards.len(),
         "settings": settings,
@@ -178,17 +178,17 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
 /// The chunk of a shard's file at `offset`; empty at the end. Reading renews the backup.
 fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -> Reply {
     let node = context.node();
-    let (Some(Cut::Kept(kept)), Some(lease)) =
-        (node.cut_of(shard, at), context.shared.backups.leases.get_mut(&at))
+    let (Some(PointInTimeSnapshot::Kept(kept)), Some(lease)) =
+        (node.point_in_time_of(shard, at), context.shared.backups.leases.get_mut(&at))
     else {
         return Reply::error(NOT_KEPT);
     };
     lease.until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
-    context.shared.core_inputs.push(Input::Cut { at });
+    context.shared.core_inputs.push(Input::KeepPointInTime { at });
     let is_at_start =
         lease.reading.as_ref().is_some_and(|reading| reading.shard == shard && reading.chunk.0 == 0);
     if offset == 0 && !is_at_start {
-        let KeptState { point, content, .. } = &**kept;
+        let CapturedState { point, content, .. } = &**kept;
         let (slots, tables) = (content.slots.clone(), content.tables.clone());
         let writer = SnapshotWriter::new(shard.group(), point.clone(), slots, tables);
         lease.reading = Some(Reading { shard, writer, chunk: (0, Bytes::new()) });

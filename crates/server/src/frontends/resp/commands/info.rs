@@ -10,7 +10,7 @@ use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
 use crate::os::memory::{Resident, resident};
 use bytes::Bytes;
-use node::core::inspect::info_stats::Figures;
+use node::core::inspect::info_stats::InfoStats;
 use node::resources::status::Status;
 use proto::level::Level;
 use std::fmt::Write;
@@ -40,7 +40,7 @@ pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
     let all = sections.is_empty()
         || sections.iter().any(|name| ["all", "default", "everything"].contains(&name.as_str()));
     let status = context.node().status(context.now);
-    let figures = context.node().figures(context.now);
+    let figures = context.node().info_stats(context.now);
     let mut out = String::new();
     for section in DEFAULT {
         if all || sections.iter().any(|name| name == section) {
@@ -65,7 +65,7 @@ fn field(name: &'static str, value: impl ToString) -> Field {
     (name, value.to_string())
 }
 
-fn fields(section: &str, status: &Status, figures: &Figures, context: &Context<'_>) -> Vec<Field> {
+fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
     match section {
         "server" => server(status, context),
         "clients" => vec![
@@ -101,7 +101,7 @@ fn fields(section: &str, status: &Status, figures: &Figures, context: &Context<'
         ],
         "cluster" => vec![field("cluster_enabled", 1)],
         "keyspace" if status.keys > 0 => {
-            let Figures { expiring_keys, mean_ttl_ms, numbered_keys, .. } = figures;
+            let InfoStats { expiring_keys, mean_ttl_ms, numbered_keys, .. } = figures;
             let (numbered, expiring) = numbered_keys
                 .iter()
                 .fold((0, 0), |sum, (keys, expiring)| (sum.0 + *keys as u64, sum.1 + *expiring as u64));
@@ -181,7 +181,7 @@ fn tracking(context: &Context<'_>) -> [usize; 4] {
     std::array::from_fn(|at| context.frontends().map(|frontend| frontend.client_caches.counts()[at]).sum())
 }
 
-fn stats(figures: &Figures, context: &Context<'_>) -> Vec<Field> {
+fn stats(figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
     let shared = &*context.shared;
     let before = &shared.figures_before;
     let [commands, input_bytes, output_bytes] = std::array::from_fn(|at| {

@@ -34,7 +34,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         }
         ServerCommand::ConfigSet => context.shared.set(rest),
         ServerCommand::ConfigResetStat => {
-            context.shared.figures_before = context.node().figures(context.now);
+            context.shared.figures_before = context.node().info_stats(context.now);
             context.shared.counts_before = context.counts();
             Reply::OK
         }
@@ -70,7 +70,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             Err(rejection) => rejection,
         },
         ServerCommand::QuartetWhere => match argv.get(2) {
-            Some(key) => json(&context.node().where_key(key)),
+            Some(key) => json(&context.node().locate_key(key)),
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
         ServerCommand::Help => help(row.container().unwrap_or(row.name)),

@@ -15,7 +15,7 @@ use crate::frontends::resp::{Buffers, Sibling};
 use crate::trace::Trace;
 use bytes::Bytes;
 use node::core::Core;
-use node::core::inspect::info_stats::Figures;
+use node::core::inspect::info_stats::InfoStats;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use observe::metrics::Metrics;
@@ -81,7 +81,7 @@ pub(crate) struct Shared {
     /// Commands, input bytes and output bytes per second.
     pub rates: Rates,
     /// The core's counters as they were at CONFIG RESETSTAT.
-    pub figures_before: Figures,
+    pub figures_before: InfoStats,
     /// This node's faults as its status shows them.
     pub faults: Arc<FaultView>,
     /// The script cache.
