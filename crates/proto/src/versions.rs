@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 /// The version of Redis that clients and scripts are shown.
 pub const REDIS_VERSION: &str = "7.4.0";
 
+/// The error text for a request that needs a newer protocol version than the cluster uses.
+pub const UPGRADE_INCOMPLETE: &str = "this request is not supported until the upgrade is complete: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)";
+
 /// The range of versions that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {

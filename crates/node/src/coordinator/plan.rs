@@ -16,12 +16,10 @@ use proto::ops::{KeyRead, KeyWrite, Read, Step, StringRead, StringWrite, Transac
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::versions::Versions;
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::Cursor;
 
-/// Why a command of a later version is refused.
-pub(crate) const TOO_EARLY: &str = "some node still runs an earlier version, which does not have this; upgrade all nodes first (`quartet status` names their versions)";
 
 /// A part of a command, for one group.
 #[derive(Clone, Debug, PartialEq)]
@@ -85,7 +83,7 @@ pub fn plan(
     if routing.protocol() < Versions::OURS.newest
         && command.protocol() > routing.protocol().max(Versions::TOGETHER)
     {
-        return Err(Failure::new(ErrorKind::Retry, TOO_EARLY));
+        return Err(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
     }
     let group_of = |slot: Slot| routing.shard_of(slot).group();
     let everywhere = |operation: Operation| -> Vec<(GroupId, Operation)> {

@@ -13,7 +13,6 @@
 //! See `proto::script::Interpreter` for the language, and `script_costs` for the cost of commands.
 
 use super::{script_costs, script_replies};
-use crate::coordinator::plan::TOO_EARLY;
 use crate::state_machine::split::apply_split;
 use crate::state_machine::types::work;
 use crate::state_machine::{apply, arbitration, query};
@@ -31,7 +30,7 @@ use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Part, Program, Script};
 use proto::stream_id::StreamId;
 use proto::subscribers::Publication;
-use proto::versions::Versions;
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::{Item, ShardState};
@@ -410,7 +409,7 @@ impl Data for ScriptData<'_, '_> {
             Err(rejection) => return to_script_error(rejection),
         };
         if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
-            return Reply::error(format!("TRYAGAIN {TOO_EARLY}"));
+            return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
         if !self.run.has(command.slots()) {
             if command.slots().is_none() {

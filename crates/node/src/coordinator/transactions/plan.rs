@@ -18,10 +18,9 @@ use proto::script::{Part, Program, Script};
 use proto::slots::slot_of;
 use proto::subscribers::ToSubscribers;
 use proto::two_phase::{Commit, Prepare, TransactionId};
-use proto::versions::Versions;
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeMap;
 
-const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, which has no transactions over several; upgrade all nodes first";
 const KEY_SPACE: &str = "a command on all keys cannot be in one transaction with a script or a cross-shard command; nothing was applied: send it separately, or use a numbered database (SELECT 1)";
 const SCAN: &str =
     "SCAN cannot be part of a transaction that spans shards; nothing was applied: send it outside MULTI";
@@ -100,7 +99,7 @@ fn several(
     seed: u64,
 ) -> Result<(Gather, Vec<(GroupId, Operation)>), Failure> {
     if routing.protocol() < Versions::TWO_PHASE {
-        return Err(Failure::new(ErrorKind::Retry, TOO_EARLY));
+        return Err(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
     }
     let group_of = |slot: Slot| routing.shard_of(slot).group();
     let mut shards: BTreeMap<GroupId, Transaction> = BTreeMap::new();

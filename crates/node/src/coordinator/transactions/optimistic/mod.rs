@@ -44,13 +44,12 @@ use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::time::Mono;
-use proto::versions::Versions;
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use siblings::About;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use turns::Turns;
 
-const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, in which they must be in one; upgrade all nodes first, or give the keys one {hash tag}";
 const TOO_BUSY: &str = "other clients kept modifying these keys until the deadline; nothing was applied: retry, or give the keys the same {hash tag}";
 
 /// What a request is at.
@@ -150,7 +149,7 @@ impl Coordinator {
 
     fn begin_copying(&mut self, connection: ConnectionId, now: Mono, routing: &Routing) {
         if routing.protocol() < Versions::ACROSS {
-            return self.fail_crossing(connection, Failure::new(ErrorKind::Retry, TOO_EARLY));
+            return self.fail_crossing(connection, Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
         }
         let Some(crossing) = self.crossings.in_progress.get_mut(&connection) else { return };
         crossing.body.ladder = Ladder::default();

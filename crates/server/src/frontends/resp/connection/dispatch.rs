@@ -4,7 +4,7 @@ use node::core::Core;
 use proto::commands::Row;
 use proto::reply::Reply;
 use proto::time::Mono;
-use proto::versions::Versions;
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 
 /// Metadata of the command being executed.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +36,7 @@ pub(crate) enum Dispatch {
 pub(crate) fn upgrade_required(core: &Core) -> Option<Reply> {
     (core.metadata().protocol() < Versions::TOGETHER).then(|| {
         Reply::error(
-            "TRYAGAIN this command is unavailable: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)",
+            format!("TRYAGAIN {UPGRADE_INCOMPLETE}"),
         )
     })
 }
