@@ -268,7 +268,7 @@ def sort_leading_space(case: Case) -> bool:
 def not_in_script_or_transaction(case: Case) -> bool:
     """DUMP is rejected in scripts and transactions, and FLUSHALL in scripts."""
     if case.named("FLUSHALL"):
-        return case.context.mode == "script" and error(case.quartet, "looks at all shards")
+        return case.context.mode == "script" and error(case.quartet, "reads all shards")
     return case.named("DUMP") and error(case.quartet, "not allowed (from script|inside a transaction)")
 
 
@@ -349,7 +349,7 @@ def function_flag_type(case: Case, redis: Reply, quartet: Reply) -> Reply | None
 def whole_database_in_script(case: Case) -> bool:
     """A script in database 0 cannot call commands that use all keys, nor SORT with patterns."""
     in_script = case.context.mode == "script" and case.context.database == 0
-    return in_script and case.command.reads_unnamed_keys and error(case.quartet, "looks at all shards")
+    return in_script and case.command.reads_unnamed_keys and error(case.quartet, "reads all shards")
 
 
 @effect
@@ -357,7 +357,7 @@ def sort_pattern_in_sharded_transaction(case: Case) -> bool:
     """A transaction over several shards cannot contain SORT with patterns."""
     is_sharded = case.context.mode == "multi" and case.context.several_shards
     has_patterns = case.named("SORT(_RO)?") and case.command.reads_unnamed_keys
-    return is_sharded and has_patterns and error(case.quartet, "looks at all shards")
+    return is_sharded and has_patterns and error(case.quartet, "reads all shards")
 
 
 @effect

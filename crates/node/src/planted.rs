@@ -72,7 +72,7 @@ planted! {
     /// election timeout.
     LeaseTooLong,
     /// The coordinator accepts replies to pipelined reads in arrival order.
-    ReadsOutOfLine,
+    ReadsOutOfOrder,
     /// A leader serves a read before it has applied the read index.
     ReadBeforeApplied,
     /// A replica serves a sequential read immediately, however much newer the session's time is.
@@ -84,7 +84,7 @@ planted! {
     /// A replica accepts a causal write although it lacks some of the session's dependencies.
     CausalWriteDoesNotWait,
     /// An origin sends a watermark that covers unresolved writes.
-    FoldIsNoPrefix,
+    WatermarkCoversUnresolved,
     /// An origin announces regularly up to where it has sent all its writes. Nothing ties that to
     /// the messages before it, which may be lost.
     CoverageOutsideTheStream,
@@ -138,11 +138,11 @@ planted! {
     /// A removed leader keeps leading.
     RemovedLeaderStays,
     /// A replica ignores messages from replicas outside its own configuration.
-    StrangersRefused,
+    UnknownPeersIgnored,
     /// Only the leader that began a joint change leaves the joint configuration.
     OnlyBeginnerLeavesJoint,
     /// A leader changes voters whether or not the new ones respond.
-    PromotedOnOldWord,
+    PromotedWithoutCatchUp,
     /// A replica is deleted as soon as the cluster metadata omits it, without asking its group.
     DestroyedAtOnce,
     /// Stale cluster metadata recreates a deleted replica.
@@ -156,13 +156,13 @@ planted! {
     /// An origin leaves a shard's list although its node still holds unresolved writes.
     LeavesWithReplica,
     /// A delayed leave message ends a newer listing of its origin.
-    OldWordUnlists,
+    StaleLeaveUnlists,
     /// A new replica assumes that it has all earlier writes of its origins.
     CoverageInSnapshot,
     /// A shard forgets the write channels of a removed node.
-    FrontRowDropped,
+    DedupRowDropped,
     /// Startup creates the replicas of the bootstrap set, including those that were removed since.
-    GroupsFromFoundingSet,
+    GroupsFromBootstrapSet,
     /// A point-in-time snapshot includes the first entry after its time.
     CutTooLate,
     /// A replica takes a point-in-time snapshot when its own clock reaches the time.
@@ -174,13 +174,13 @@ planted! {
     /// A transaction is committed although a shard has failed to prepare its part.
     CommittedWithoutAll,
     /// The deciding shard reports "aborted" to a participant without logging that.
-    RefusalNotWritten,
+    AbortNotLogged,
     /// A transaction is prepared or committed after its latest time.
     PreparesTooLate,
     /// The shard that decides forgets a commit before all participants have it.
     ForgottenEarly,
     /// A client whose commit got no reply receives an error stating that nothing was applied.
-    AbsenceToldAsRefusal,
+    UnknownReportedAsAbort,
     /// A commit may be earlier than the time at which a part was prepared.
     TimestampOfFirstPart,
     /// A participant applies its part at its own time, which may be before the commit.
@@ -199,7 +199,7 @@ planted! {
     /// key depends on.
     DotsStayInTheirShard,
     /// Only the client's node compares the versions of what a script has read.
-    WatchedByTheFront,
+    WatchCheckedByCoordinator,
     /// A shard in which a transaction only watches is free again as soon as it has compared.
     WatchedNotLocked,
     /// A command starts while an earlier transaction on its connection is in flight.
@@ -207,9 +207,9 @@ planted! {
     /// A snapshot lacks prepared parts and commits.
     LocksNotInSnapshot,
     /// A cross-shard script does not validate its read set.
-    LooksOnce,
+    ReadSetNotValidated,
     /// Blocked clients are not registered with a new leader.
-    LinesDieWithLeader,
+    WaitersLostOnFailover,
     /// An element added by a transaction or a script wakes no blocked client.
     WokenByPushesOnly,
     /// A client that waits in two shards pops at both at once.

@@ -100,7 +100,7 @@ fn nothing_is_committed_unless_all_have_prepared() {
 
 #[test]
 fn a_commit_is_rejected_after_a_participant_received_an_abort() {
-    story(Planted::RefusalNotWritten, |cluster| {
+    story(Planted::AbortNotLogged, |cluster| {
         send_losing(cluster, transaction(vec![], &BOTH), is_commit, 500);
         is_whole(cluster)
     });
@@ -116,7 +116,7 @@ fn a_commit_is_remembered_until_all_have_it() {
 
 #[test]
 fn a_commit_without_a_reply_is_unknown() {
-    story(Planted::AbsenceToldAsRefusal, |cluster| {
+    story(Planted::UnknownReportedAsAbort, |cluster| {
         let has_left = Rc::new(Cell::new(false));
         let seen = has_left.clone();
         cluster.tampers = Some(Box::new(move |_, message| seen.set(seen.get() || is_commit(message))));
@@ -242,7 +242,7 @@ fn a_value_derived_by_a_script_waits_for_the_dependencies_of_its_source() {
 
 #[test]
 fn the_shards_validate_the_read_set_of_a_script() {
-    story(Planted::WatchedByTheFront, |cluster| {
+    story(Planted::WatchCheckedByCoordinator, |cluster| {
         let body = Request::new(script("a b", "GET a;SET a ?;INCR b"));
         (0..3).for_each(|at| _ = cluster.send_request(at, body.clone()));
         is_whole(cluster)
@@ -251,7 +251,7 @@ fn the_shards_validate_the_read_set_of_a_script() {
 
 #[test]
 fn a_script_does_not_answer_from_a_replica_that_is_behind() {
-    story(Planted::LooksOnce, |cluster| {
+    story(Planted::ReadSetNotValidated, |cluster| {
         cluster.lost = Some(Box::new(|message| is_news(message, B, CLIENT)));
         cluster.call(A, "SET b new");
         let request = cluster.send_request(CLIENT, Request::new(script("a b", "GET a;GET b")));
@@ -269,7 +269,7 @@ fn left_after(cluster: &mut Cluster, happens: impl Fn(&mut Cluster)) -> Reply {
 
 #[test]
 fn blocked_clients_register_with_a_new_leader() {
-    story(Planted::LinesDieWithLeader, |cluster| {
+    story(Planted::WaitersLostOnFailover, |cluster| {
         Reply::Int(0)
             == left_after(cluster, |cluster| {
                 cluster.kill(B);

@@ -149,7 +149,7 @@ fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
 
 #[test]
 fn a_fold_that_is_no_prefix_is_caught() {
-    is_caught_below_sequential(Planted::FoldIsNoPrefix, 5);
+    is_caught_below_sequential(Planted::WatermarkCoversUnresolved, 5);
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn a_read_under_a_lease_that_expired_during_a_pause_is_caught() {
 
 #[test]
 fn reordered_pipelined_reads_are_caught() {
-    is_caught(Planted::ReadsOutOfLine, 147);
+    is_caught(Planted::ReadsOutOfOrder, 147);
 }
 
 #[test]
@@ -244,7 +244,7 @@ fn a_joint_configuration_that_only_its_beginner_leaves_is_caught() {
 
 #[test]
 fn promoting_an_unresponsive_replica_is_caught() {
-    is_caught_where(Planted::PromotedOnOldWord, Aim::Members, 1);
+    is_caught_where(Planted::PromotedWithoutCatchUp, Aim::Members, 1);
 }
 
 #[test]

@@ -109,7 +109,7 @@ fn a_missing_wal_is_not_treated_as_a_first_start() {
         }
     }
     let words = refuses_to_start(&mut cluster, 3);
-    assert!(words.contains("the log is gone") && words.contains("quartet rebuild"), "{words}");
+    assert!(words.contains("the write-ahead log is missing") && words.contains("quartet rebuild"), "{words}");
     expect_exit(&run(Command::new(QUARTET).arg("rebuild").arg(&data), b""), 0);
     cluster.restart(3).expect("it starts");
     cluster.wait_for_service();

@@ -456,7 +456,7 @@ impl Coordinator {
     /// Records that the leader of some group has changed.
     pub fn leader_changed(&mut self) {
         self.check_all_channels = true;
-        if !self.planted.is(Planted::LinesDieWithLeader) {
+        if !self.planted.is(Planted::WaitersLostOnFailover) {
             self.blocked.leaders_moved();
         }
     }

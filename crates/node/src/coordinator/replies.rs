@@ -136,7 +136,7 @@ impl Coordinator {
     /// Checks whether a reply is in order. Only linearizable reads are ordered. A failure exposes
     /// no state, so it is always accepted.
     fn reply_order(&mut self, id: PartId, outcome: &Outcome) -> ReplyOrder {
-        if self.planted.is(Planted::ReadsOutOfLine) {
+        if self.planted.is(Planted::ReadsOutOfOrder) {
             return ReplyOrder::Now;
         }
         let (Some(flight), Some(as_of)) = (self.in_flight.get(&id.flight), as_of(outcome)) else {

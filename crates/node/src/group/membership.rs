@@ -177,7 +177,7 @@ fn next_step(
         seats.voters.contains(voter)
             || matched(voter).is_some_and(|matched| matched.0 + CAUGHT_UP_ENTRIES >= last.0)
     };
-    let is_careful = !planted.is(Planted::PromotedOnOldWord);
+    let is_careful = !planted.is(Planted::PromotedWithoutCatchUp);
     if is_careful && (answering < goal.needed() || !goal.voters.iter().all(is_caught_up)) {
         return Step::Wait;
     }

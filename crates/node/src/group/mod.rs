@@ -246,7 +246,7 @@ impl Group {
         if ctx.planted.is(Planted::VoteCountedTwice) {
             self.count_vote_twice(from, &message);
         }
-        if ctx.planted.is(Planted::StrangersRefused) && !self.replica.0.configuration().has(from) {
+        if ctx.planted.is(Planted::UnknownPeersIgnored) && !self.replica.0.configuration().has(from) {
             return false;
         }
         if !ctx.takes_entries && message.kind == ConsensusKind::Append && !message.entries.is_empty() {

@@ -87,7 +87,7 @@ impl Group {
                     Fate::Refused => None,
                     // It would be rejected.
                     Fate::Open if shard.state.last() > id.latest => None,
-                    Fate::Open if shard.arbitration.planted.is(Planted::RefusalNotWritten) => None,
+                    Fate::Open if shard.arbitration.planted.is(Planted::AbortNotLogged) => None,
                     Fate::Open => {
                         leader.outcomes.entry(id).or_insert(None);
                         return None; // the participant asks again

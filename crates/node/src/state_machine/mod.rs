@@ -281,7 +281,7 @@ impl StateMachine {
                     Some(LogEntry::Closed { origin, .. }) => {
                         shard.arbitration.close(origin);
                         shard.origins.close(origin);
-                        if shard.arbitration.planted.is(Planted::FrontRowDropped) {
+                        if shard.arbitration.planted.is(Planted::DedupRowDropped) {
                             shard.dedup.forget_coordinator(CoordinatorId(origin.node.0));
                         }
                         Applied::Quietly

@@ -83,7 +83,7 @@ impl Tentative {
         if origin.node != from {
             return;
         }
-        let is_old_taken = ctx.config.planted.is(Planted::OldWordUnlists) && listed.is_some();
+        let is_old_taken = ctx.config.planted.is(Planted::StaleLeaveUnlists) && listed.is_some();
         let since = if is_old_taken && since.is_some() { listed } else { since };
         if since.is_some() && since == listed {
             leader_state.propose_left(origin, since.unwrap_or_default());

@@ -291,7 +291,7 @@ impl Tentative {
         }
         if self.prune(id, marks, machine.state.last(), view.applied) {
             self.send_ready_replies(ctx);
-            if ctx.config.planted.is(Planted::FoldIsNoPrefix) {
+            if ctx.config.planted.is(Planted::WatermarkCoversUnresolved) {
                 self.own.forget_unresolved();
             }
         }

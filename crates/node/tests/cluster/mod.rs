@@ -321,7 +321,7 @@ impl Cluster {
                     Output::Changed { changes } => {
                         self.changed.extend(changes.into_iter().map(|change| (at, change)));
                     }
-                    Output::Event(_) | Output::MembersChanged | Output::Mail { .. } | Output::Stopped => {}
+                    Output::Event(_) | Output::MembersChanged | Output::WorkerBatch { .. } | Output::Stopped => {}
                 }
             }
         }

@@ -18,7 +18,7 @@ const LONG_SOAK_SEEDS: u64 = 20_000;
 const RAREST: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
-        "lost words about copies were asked for again",
+        "lost replica acknowledgements were requested again",
         "an acknowledgement that a reply waits for must be lost while its write is resolved",
     ),
     (
@@ -37,29 +37,29 @@ const RARE: &[(Family, &str, &str)] = &[
     ),
     (
         Family::Branches,
-        "a late message of a higher term made a replica forget its leader, and it kept from voting",
+        "a late message with a higher term made a replica forget its leader, and it withheld its vote",
         "a response must arrive after its election is over",
     ),
     (Family::Incidents, "a node left", "few worlds have more nodes than replicas, and enough time"),
     (Family::Incidents, "a node was permanently lost and removed", "as a node left"),
     (
         Family::Branches,
-        "the library did not take proposals at once",
+        "the Raft library did not accept proposals immediately",
         "a leader must receive writes just as it transfers leadership or is removed",
     ),
     (
         Family::Branches,
-        "a forward came from an earlier start of its front",
+        "a forward came from an earlier incarnation of its coordinator",
         "the first forward of a start must be held up for longer than a restart takes",
     ),
     (
         Family::Branches,
-        "a weak write that was refused was asked for again",
+        "a rejected weak write was retried",
         "the session must be ahead of a replica's clock by more than peers accept",
     ),
     (
         Family::Branches,
-        "a recovered shard went on without a tentative write that nobody has",
+        "a recovered shard skipped a lost tentative write",
         "the lost quorum must have resolved a write whose successor is still held",
     ),
     (
@@ -69,11 +69,11 @@ const RARE: &[(Family, &str, &str)] = &[
     ),
     (
         Family::Branches,
-        "a start found what a broken transfer had left behind",
+        "startup found a partial snapshot from an interrupted transfer",
         "a receiver must die in the middle of a transfer",
     ),
     (Family::Branches, "a received snapshot was not needed any more", "entries must overtake a snapshot"),
-    (Family::Branches, "a snapshot was offered to who needed none", "an offer must be late"),
+    (Family::Branches, "a snapshot was offered to a replica that needed none", "an offer must be late"),
     (Family::Messages, "directory-wanted", "a node must have lost its metadata replica with its disk"),
     (Family::Messages, "directory-copy", "as directory-wanted"),
     (
@@ -86,7 +86,7 @@ const RARE: &[(Family, &str, &str)] = &[
         "a lease ended between a read and its answer, and the read waited for a round",
         "a process must sleep between reading and replying",
     ),
-    (Family::Branches, "a node without a replica of the directory took a copy", "as directory-wanted"),
+    (Family::Branches, "a node without a metadata replica fetched the cluster metadata", "as directory-wanted"),
     (
         Family::Branches,
         "a write of several fields lost some of them",
@@ -158,7 +158,7 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     ),
     (
         Family::Branches,
-        "an entry came from an earlier start of its front",
+        "an entry came from an earlier incarnation of its coordinator",
         "a leader accepts nothing of an earlier start; the tests of `node::state_machine::dedup` have it",
     ),
     (

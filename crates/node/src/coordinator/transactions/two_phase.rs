@@ -320,7 +320,7 @@ impl Coordinator {
             Stage::Commits if last.as_ref().is_some_and(|failure| failure.kind != ErrorKind::Unknown) => {
                 self.give_up_two_phase(flight_id, Outcome::Failed(no_quorum()));
             }
-            Stage::Commits if self.planted.is(Planted::AbsenceToldAsRefusal) => {
+            Stage::Commits if self.planted.is(Planted::UnknownReportedAsAbort) => {
                 self.end_two_phase(flight_id, &Outcome::Failed(no_quorum()))
             }
             Stage::Commits | Stage::Finishes => {

@@ -284,7 +284,7 @@ impl RecoveredCore {
             let replica = match recovers.or(found.replica) {
                 Some(replica) => replica,
                 None if found.gone.is_none() && wanted == Some(bootstrap_replica(me)) => bootstrap_replica(me),
-                None if config.planted.is(Planted::GroupsFromFoundingSet) && initial_members.contains(&me) => {
+                None if config.planted.is(Planted::GroupsFromBootstrapSet) && initial_members.contains(&me) => {
                     bootstrap_replica(me)
                 }
                 None => continue,

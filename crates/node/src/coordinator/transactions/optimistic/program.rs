@@ -239,7 +239,7 @@ impl ProgramRun {
             Stage::Looks(result) => Copy::all_of(reply).map_or_else(Next::Answer, |newest| {
                 let are_true =
                     self.copies.values().map(|copy| copy.seen).eq(newest.iter().map(|copy| copy.seen));
-                match result.filter(|_| are_true || self.planted.is(Planted::LooksOnce)) {
+                match result.filter(|_| are_true || self.planted.is(Planted::ReadSetNotValidated)) {
                     Some((result, steps)) => self.commit(result, steps, &newest),
                     None => {
                         reached(Mark::CommandCrossesAgain);
@@ -262,7 +262,7 @@ impl ProgramRun {
         if steps.is_empty() && watches.is_empty() {
             return Next::Answer(result);
         }
-        if !self.planted.is(Planted::WatchedByTheFront) {
+        if !self.planted.is(Planted::WatchCheckedByCoordinator) {
             watches.extend(self.copies.keys().zip(newest).map(|(key, copy)| copy.watch(key)));
         }
         self.stage = Stage::Writes(result);
