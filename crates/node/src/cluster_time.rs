@@ -297,7 +297,7 @@ impl ClusterTime {
     fn follow(&mut self, agreed_us: i64, passed_us: i64, newest: Timestamp, events: &mut Vec<Event>) {
         let now = self.looked;
         let is_near = agreed_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64;
-        // A majority replaces a guess at once.
+        // A majority replaces an estimate immediately.
         if is_near || self.basis != Basis::Majority {
             self.replace_guess(agreed_us);
             (self.basis, self.strays_since) = (Basis::Majority, None);

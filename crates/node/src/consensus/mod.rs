@@ -65,8 +65,8 @@ pub struct InitialState {
     pub pace: RaftTimeouts,
 }
 
-/// The work that one round of the library asks for, in our own types. The group sends the messages
-/// of `now` at once, hands entries and hard state to the log, and applies `committed`. Once the WAL
+/// The work of one round of the Raft library. The group sends the messages
+/// of `now` immediately, queues entries and hard state for the WAL, and applies `committed`. Once the WAL
 /// batch is durable, it sends `after_persist` and calls `Replica::persisted(number)`.
 #[derive(Debug, Default)]
 pub struct Work {

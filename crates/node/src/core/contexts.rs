@@ -74,7 +74,7 @@ impl Core {
             time: &self.time,
             clock: &mut self.clock,
             takes_entries: !self.disk_health.is_out(),
-            refusal: growth_rejection(self.memory.is_full(), &self.disk_health),
+            rejection: growth_rejection(self.memory.is_full(), &self.disk_health),
             log: &mut self.log,
             outbox: &mut self.outbox,
             events: &mut self.events,

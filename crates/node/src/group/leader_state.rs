@@ -490,7 +490,7 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
         }
         Proposal::Admitted(replica, rebuild, base) => {
             let Rebuild { nonce, data_dir } = rebuild;
-            let entry = LogEntry::Admitted { proposed, replica, nonce, data_dir: folder: data_dir, base };
+            let entry = LogEntry::Admitted { proposed, replica, nonce, data_dir, base };
             (encode(&entry), Proposal::Admitted(replica, rebuild, base))
         }
         Proposal::Closed(origin) => {

@@ -113,7 +113,7 @@ pub struct Group {
     pub machine: StateMachine,
     /// The volatile state of a leader.
     pub leader_state: LeaderState,
-    /// Sequential reads that wait here. Any replica may answer them.
+    /// Sequential reads that wait here. Any replica may serve them.
     pub safe_reads: SafeReads,
     /// Followers that need a snapshot, with the state for it. The core offers it to them.
     pub snapshots_wanted: Vec<WantedSnapshot>,

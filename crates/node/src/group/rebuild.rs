@@ -147,7 +147,7 @@ impl RebuildingReplicas {
         self.replicas.len()
     }
 
-    /// The event for the start of the node, if a replica is to be rebuilt. It also counts those
+    /// The startup event, if a replica is to be rebuilt. It also counts those
     /// that have no other replica to be rebuilt from.
     pub(crate) fn begun(&self, routing: &Routing) -> Option<Event> {
         let alone = self.ids().filter(|id| routing.replicas(*id).len() < 2).count();
@@ -168,7 +168,7 @@ impl RebuildingReplicas {
             for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
                 ctx.outbox.send(
                     peer,
-                    Message::RebuildWanted { group: *id, replica, nonce, data_dir: folder: data_dir, base },
+                    Message::RebuildWanted { group: *id, replica, nonce, data_dir, base },
                 );
             }
         }

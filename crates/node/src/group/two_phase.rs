@@ -23,9 +23,9 @@ use std::time::Duration;
 
 /// After this long without the outcome a participant asks for it.
 const OUTCOME_TIMEOUT: Duration = Duration::from_millis(300);
-/// After this long participants are told the outcome again.
+/// The interval at which the outcome is resent to participants.
 const TOLD_AGAIN: Duration = Duration::from_secs(1);
-/// This many of them at a time.
+/// The maximum number of outcomes resent at a time.
 const TOLD_TOGETHER: usize = 256;
 
 /// What a leader remembers of transactions across shards, until its leadership ends.

@@ -16,7 +16,7 @@ use storage::state::ShardState;
 /// turn.
 const HEAVY: u64 = MAX_COMMAND_WORK / 20;
 
-/// What the leader does with a write.
+/// The result of checking a write.
 pub(super) enum Verdict {
     Propose,
     /// It is proposed as the first entry of a later batch.

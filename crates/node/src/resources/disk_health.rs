@@ -54,7 +54,7 @@ pub struct DiskHealth {
     is_out: bool,
     /// When the core sealed the newest batch.
     sealed: Option<Mono>,
-    /// The same, while that batch is in flight.
+    /// When the batch in flight was sealed.
     syncing_since: Option<Mono>,
     is_stalled: bool,
     stalled_until: Option<Mono>,

@@ -205,7 +205,7 @@ pub struct TransferStatus {
     pub outgoing: bool,
     /// Bytes transferred so far.
     pub bytes: u64,
-    /// About how many there are, if this node sends them and knows it.
+    /// The estimated total, if this node is the sender.
     pub of_bytes: Option<u64>,
     /// For how long it has been running, in milliseconds.
     pub running_ms: u64,

@@ -241,11 +241,11 @@ impl StateMachine {
         let entry = decoded(data);
         let at = self.stamp(entry.as_ref());
         match entry {
-            Some(LogEntry::Rebuilt { replica, nonce, data_dir: folder, .. }) => {
-                self.take_in(replica, Rebuild { nonce, data_dir: folder }, None);
+            Some(LogEntry::Rebuilt { replica, nonce, data_dir, .. }) => {
+                self.take_in(replica, Rebuild { nonce, data_dir }, None);
             }
-            Some(LogEntry::Admitted { replica, nonce, data_dir: folder, base, .. }) => {
-                self.take_in(replica, Rebuild { nonce, data_dir: folder }, Some((at, base)));
+            Some(LogEntry::Admitted { replica, nonce, data_dir, base, .. }) => {
+                self.take_in(replica, Rebuild { nonce, data_dir }, Some((at, base)));
             }
             _ => {}
         }

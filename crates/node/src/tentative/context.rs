@@ -40,7 +40,7 @@ pub(crate) struct TentativeContext<'a> {
     /// Whether the log has room for more than votes.
     pub(crate) takes_entries: bool,
     /// Why writes that grow the data are rejected, if they are.
-    pub(crate) refusal: Option<GrowthRejection>,
+    pub(crate) rejection: Option<GrowthRejection>,
     /// The log that all groups of this node share. The tentative journal is part of it.
     pub(crate) log: &'a mut SharedLog,
     /// Messages to send, also to this node itself.
@@ -64,7 +64,7 @@ pub(crate) struct TentativeContext<'a> {
 impl TentativeContext<'_> {
     /// Why this write must be rejected for lack of space, if it must.
     pub(super) fn rejection_of(&self, write: &Write) -> Option<GrowthRejection> {
-        self.refusal.filter(|_| !self.takes_entries || grows(write))
+        self.rejection.filter(|_| !self.takes_entries || grows(write))
     }
 
     /// Requests that the safe time of a shard that this node leads advance to `at`, for local

@@ -493,7 +493,7 @@ mod tests {
             let sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 64 << 10 };
             let (log, _) =
                 storage::log::Log::open_sized(&mut NullDisk, &owner, sizes).expect("this disk never fails");
-            let log = SharedLog::keeping(log, None);
+            let log = SharedLog::owned(log, None);
             let resolved = |_| Some((Dots::NONE, Timestamp::ZERO));
             let found = RecoveredGroup::default();
             let (tentative, _) = Tentative::recover(node, 1, found, &[SHARD], resolved).expect("it is empty");
@@ -522,12 +522,12 @@ mod tests {
         /// Makes the log's batch durable and completes the resulting maintenance.
         fn sync(&mut self) {
             let newest = self.tentative.journal.newest();
-            if let Some((batch, _)) = self.log.keeper().seal() {
-                self.log.keeper().completed(batch);
+            if let Some((batch, _)) = self.log.owned_mut().seal() {
+                self.log.owned_mut().completed(batch);
             }
             self.tentative.journal.completed(newest);
-            while self.log.keeper().maintenance().is_some() {
-                self.log.keeper().maintenance_done(true);
+            while self.log.owned_mut().maintenance().is_some() {
+                self.log.owned_mut().maintenance_done(true);
             }
         }
 
@@ -566,7 +566,7 @@ mod tests {
         assert_eq!(node.tick(0), 0, "they are being written to disk");
         node.sync();
         assert_eq!(node.log.pin(), None);
-        assert!(node.log.keeper().statistics().segments <= 2, "all others are released");
+        assert!(node.log.owned_mut().statistics().segments <= 2, "all others are released");
         assert_eq!(node.tick(0), 0);
     }
 

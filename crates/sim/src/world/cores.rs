@@ -83,7 +83,7 @@ impl Cores {
     }
 
     /// [`Core::flush`] of all cores that are due, and of those that their messages wake at once.
-    pub fn drain(&mut self, now: Now) -> Vec<Output> {
+    pub fn flush(&mut self, now: Now) -> Vec<Output> {
         if let [only] = &mut self.node.0[..] {
             return only.flush(now);
         }

@@ -18,7 +18,7 @@ fn scrape() -> String {
     metrics.group(0, 1, 0);
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });
-    metrics.observe(&Event::ClockJudged { node, is_own: true, is_wrong: false, ahead_ms: 0 });
+    metrics.observe(&Event::ClockChecked { node, is_own: true, is_wrong: false, ahead_ms: 0 });
     let text = metrics.text();
     // The encoder omits a labelled family without samples, but the registry lists it.
     let registered = format!("{metrics:?}").matches("Descriptor {").count();

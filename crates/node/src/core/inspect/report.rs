@@ -58,7 +58,7 @@ impl Core {
         self.tentative.hints()
     }
 
-    /// The same as `held_operations`.
+    /// `held_operations` as a `u64`.
     pub fn unresolved_writes(&self) -> u64 {
         self.held_operations() as u64
     }

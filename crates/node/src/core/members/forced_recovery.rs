@@ -59,7 +59,7 @@ pub(in crate::core) fn force_recover(
     } else {
         // This nonce marks the group as force-recovered (`Rebuilds::was_force_recovered`).
         let (nonce, data_dir) = (replica.0, data_dir.number);
-        LogEntry::Admitted { proposed, replica, nonce, data_dir: folder: data_dir, base: 0 }
+        LogEntry::Admitted { proposed, replica, nonce, data_dir, base: 0 }
     };
     let first = Bytes::from(postcard::to_stdvec(&first).expect("writing to memory cannot fail"));
     // Nodes compare copies of the metadata by index, so the new index must exceed that of every

@@ -166,7 +166,7 @@ impl Core {
                 }
                 self.with_digests(|known, ctx| known.receive(ctx, from, digests));
             }
-            Message::RebuildWanted { group, replica, nonce, data_dir: folder: data_dir, base } => {
+            Message::RebuildWanted { group, replica, nonce, data_dir, base } => {
                 if replica.node() != from {
                     return self.reject(from, "a request to rebuild another node's replica".to_owned());
                 }
