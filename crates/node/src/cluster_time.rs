@@ -229,11 +229,12 @@ impl ClusterTime {
             .filter(|echo| echo.incarnation == self.incarnation && echo.sent_ns >= self.echoes_since.0)
             .and_then(|echo| now.0.checked_sub(echo.sent_ns)?.checked_sub(echo.kept_ns))
             .map(|ns| i64::try_from(ns / 2_000).unwrap_or(i64::MAX / 4));
-        let shown_us =
-            delay_us.map(|delay_us| ((us(reading.wall_ms) - mono_us(now)).saturating_add(delay_us), delay_us));
+        let shown_us = delay_us
+            .map(|delay_us| ((us(reading.wall_ms) - mono_us(now)).saturating_add(delay_us), delay_us));
         let before = self.peers.get(&node).filter(|peer| peer.incarnation == incarnation);
         let shown_us = shown_us.or_else(|| before.and_then(|peer| peer.shown_us));
-        self.peers.insert(node, Peer { incarnation, newest, sent_ns: reading.sent_ns, received_at: now, shown_us });
+        self.peers
+            .insert(node, Peer { incarnation, newest, sent_ns: reading.sent_ns, received_at: now, shown_us });
     }
 
     /// The time that some log has reached according to at least two peers. A majority of a log's

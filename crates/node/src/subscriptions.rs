@@ -180,7 +180,8 @@ impl Subscriptions {
             let step = SubscribersStep::Request(order.clone());
             outbox.send(*node, Message::Subscribers { incarnation, number: self.last, step });
         }
-        let sent = Broadcast { order, requester, missing: others, replies: vec![reply], until: now + REPLY_TIMEOUT };
+        let sent =
+            Broadcast { order, requester, missing: others, replies: vec![reply], until: now + REPLY_TIMEOUT };
         self.broadcasts.insert(self.last, sent);
         None
     }
@@ -206,7 +207,12 @@ impl Subscriptions {
 
     /// Records another node's reply. If it was the last one, returns the requester and the merged
     /// reply.
-    pub(crate) fn reply_received(&mut self, from: NodeId, number: u64, reply: Reply) -> Option<(Requester, Reply)> {
+    pub(crate) fn reply_received(
+        &mut self,
+        from: NodeId,
+        number: u64,
+        reply: Reply,
+    ) -> Option<(Requester, Reply)> {
         let sent = self.broadcasts.get_mut(&number)?;
         if sent.missing.remove(&from) {
             sent.replies.push(reply);
@@ -224,7 +230,8 @@ impl Subscriptions {
 
     /// Completes the next broadcast that has timed out.
     pub(crate) fn overdue(&mut self, now: Mono) -> Option<(Requester, Reply)> {
-        while let Some((number, _)) = self.broadcasts.first_key_value().filter(|(_, sent)| now >= sent.until) {
+        while let Some((number, _)) = self.broadcasts.first_key_value().filter(|(_, sent)| now >= sent.until)
+        {
             let number = *number;
             if let Some(answer) = self.end(number) {
                 return Some(answer);
@@ -263,7 +270,9 @@ fn merge_replies(replies: Vec<Reply>) -> Reply {
                 && one.len() == other.len()
                 && !one.is_empty() =>
         {
-            Reply::Array(one.into_iter().zip(other).map(|(one, other)| merge_replies(vec![one, other])).collect())
+            Reply::Array(
+                one.into_iter().zip(other).map(|(one, other)| merge_replies(vec![one, other])).collect(),
+            )
         }
         (Reply::Array(one), Reply::Array(other)) => {
             let names = one.into_iter().chain(other).filter_map(|name| match name {
@@ -298,8 +307,7 @@ mod tests {
     fn publish(subscriptions: &Subscriptions, channel: &'static str, is_sharded: bool) -> (i64, usize) {
         let mut out = Vec::new();
         let publication = Publication { channel: name(channel), message: name("m"), is_sharded };
-        match subscriptions.execute(&ToSubscribers::Publish(publication), &mut Outbox::default(), &mut out)
-        {
+        match subscriptions.execute(&ToSubscribers::Publish(publication), &mut Outbox::default(), &mut out) {
             Reply::Int(receivers) => (receivers, out.len()),
             other => panic!("{other:?}"),
         }

@@ -3,7 +3,7 @@
 
 use crate::cluster::Cluster;
 use node::core::Core;
-use node::group::point_in_time::{PointInTimeSnapshot, CapturedState};
+use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use node::io::Input;
 use node::planted::Planted;
 use node::state_machine::arbitration::Verdict;
@@ -24,7 +24,9 @@ const SHARDS: u32 = 4;
 /// The state machine of a shard with the state that a node keeps.
 fn machine(core: &Core, shard: u32, at: Timestamp, planted: Planted) -> (StateMachine, Timestamp, u128) {
     let place = core.metadata().map.shards[shard as usize].clone();
-    let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(ShardId(shard), at) else { panic!("shard {shard} is not kept") };
+    let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(ShardId(shard), at) else {
+        panic!("shard {shard} is not kept")
+    };
     let CapturedState { at, content, .. } = &**kept;
     let count = place.last_slot.0 - place.first_slot.0 + 1;
     let mut machine = StateMachine::shard(place.first_slot, count)
@@ -70,8 +72,10 @@ fn trouble(planted: Planted) -> Option<String> {
         cluster.call(round % 3, &format!("INCR {first}"));
         cluster.call((round + 1) % 3, &format!("INCR {second}"));
     }
-    let is_kept =
-        |core: &Core| (0..SHARDS).all(|s| matches!(core.point_in_time_of(ShardId(s), at), Some(PointInTimeSnapshot::Kept(_))));
+    let is_kept = |core: &Core| {
+        (0..SHARDS)
+            .all(|s| matches!(core.point_in_time_of(ShardId(s), at), Some(PointInTimeSnapshot::Kept(_))))
+    };
     cluster.until("all is kept", |cluster| cluster.cores.iter().flatten().all(is_kept));
     let cores: Vec<&Core> = cluster.cores.iter().flatten().collect();
     for shard in 0..SHARDS {
@@ -141,14 +145,16 @@ fn tentative_writes_missing_from_a_snapshot_are_counted_before_and_after_resolut
     for number in 2..=6 {
         assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(number));
     }
-    let at = cluster.cores[2].as_ref().expect("the node is running").next_point_in_time(Duration::from_millis(50));
+    let at =
+        cluster.cores[2].as_ref().expect("the node is running").next_point_in_time(Duration::from_millis(50));
     (0..3).for_each(|node| cluster.inputs.push_back((node, Input::KeepPointInTime { at })));
     cluster.pass(200);
     assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(7), "this write is after the snapshot");
     let left_out = |cluster: &Cluster| {
         cluster.cores.iter().flatten().map(|core| core.writes_missing_at(ShardId(0), at)).max()
     };
-    let is_kept = |core: &Core| matches!(core.point_in_time_of(ShardId(0), at), Some(PointInTimeSnapshot::Kept(_)));
+    let is_kept =
+        |core: &Core| matches!(core.point_in_time_of(ShardId(0), at), Some(PointInTimeSnapshot::Kept(_)));
     cluster
         .until("two keep it", |cluster| cluster.cores.iter().flatten().filter(|c| is_kept(c)).count() == 2);
     cluster.part(&[]);
@@ -172,7 +178,8 @@ fn tentative_writes_missing_from_a_snapshot_are_counted_before_and_after_resolut
 fn an_unread_snapshot_is_released() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
-    let at = cluster.cores[0].as_ref().expect("the node is running").next_point_in_time(Duration::from_millis(50));
+    let at =
+        cluster.cores[0].as_ref().expect("the node is running").next_point_in_time(Duration::from_millis(50));
     cluster.inputs.push_back((0, Input::KeepPointInTime { at }));
     let has = |cluster: &Cluster| {
         cluster.cores[0].as_ref().is_some_and(|core| core.point_in_time_of(ShardId(0), at).is_some())
@@ -184,7 +191,8 @@ fn an_unread_snapshot_is_released() {
 
 /// Requests a point-in-time snapshot at the only node, and waits until the node has it.
 fn kept_cut(cluster: &mut Cluster) -> Timestamp {
-    let at = cluster.cores[0].as_ref().expect("the node is running").next_point_in_time(Duration::from_millis(50));
+    let at =
+        cluster.cores[0].as_ref().expect("the node is running").next_point_in_time(Duration::from_millis(50));
     cluster.inputs.push_back((0, Input::KeepPointInTime { at }));
     cluster.until("it is kept", |cluster| counter_at(cluster, at).is_some());
     at

@@ -308,7 +308,9 @@ fn a_session_that_has_seen_one_part_sees_them_all() {
 fn kept(core: &Core, key: &str, at: Timestamp) -> i64 {
     let map = &core.metadata().map;
     let place = map.placement(map.shard_of(slot_of(key.as_bytes()))).expect("there is one");
-    let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(place.shard, at) else { panic!("{key} is not kept") };
+    let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(place.shard, at) else {
+        panic!("{key} is not kept")
+    };
     let mut machine = StateMachine::shard(place.first_slot, place.last_slot.0 - place.first_slot.0 + 1);
     assert!(machine.restore(kept.content.slots.iter().cloned().collect(), &kept.content.tables));
     let item = machine.as_shard().and_then(|shard| shard.state.get(key.as_bytes()));
@@ -333,8 +335,11 @@ fn a_backup_holds_whole_transactions() {
             cluster.send_by(client % 3, ConnectionId(client as u64 + 1), transaction(vec![], &ADD));
             cluster.pass(3);
         }
-        let all =
-            |core: &Core| (0..4).all(|shard| matches!(core.point_in_time_of(ShardId(shard), at), Some(PointInTimeSnapshot::Kept(_))));
+        let all = |core: &Core| {
+            (0..4).all(|shard| {
+                matches!(core.point_in_time_of(ShardId(shard), at), Some(PointInTimeSnapshot::Kept(_)))
+            })
+        };
         cluster.until("all is kept", |cluster| cluster.cores.iter().flatten().all(all));
         for core in cluster.cores.iter().flatten() {
             let values = KEYS.map(|key| kept(core, key, at));

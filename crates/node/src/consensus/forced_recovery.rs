@@ -12,14 +12,19 @@ use std::collections::BTreeSet;
 
 /// The changes, in order, that leave only `replica` in the group, whatever configuration is active
 /// after these entries.
-pub fn sole_voter_changes(replica: ReplicaId, point: &Configuration, entries: &[ConsensusEntry]) -> [Bytes; 3] {
+pub fn sole_voter_changes(
+    replica: ReplicaId,
+    point: &Configuration,
+    entries: &[ConsensusEntry],
+) -> [Bytes; 3] {
     let changed = entries.iter().filter_map(configuration_change);
     let changed = changed.flat_map(|change| change.changes.into_iter().map(|single| single.node_id));
     let named = [&point.voters, &point.voters_outgoing, &point.learners, &point.learners_next];
     let others: BTreeSet<ReplicaId> =
         named.into_iter().flatten().copied().chain(changed.map(ReplicaId)).collect();
     let others = others.into_iter().filter(|other| *other != replica).map(Reconfiguration::Remove);
-    let steps: Vec<Reconfiguration> = std::iter::once(Reconfiguration::AddVoter(replica)).chain(others).collect();
+    let steps: Vec<Reconfiguration> =
+        std::iter::once(Reconfiguration::AddVoter(replica)).chain(others).collect();
     // The first change has no effect unless the configuration is joint.
     [(&[][..], false), (&steps[..], true), (&[][..], false)].map(|(steps, is_joint)| {
         let change = reconfiguration(steps, is_joint);

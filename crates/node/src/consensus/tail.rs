@@ -164,7 +164,11 @@ impl Storage for Tail {
         if low <= self.compacted.0 {
             return Err(Error::Store(StorageError::Compacted));
         }
-        assert!(high <= self.last() + 1, "entries up to {high} were requested, but the log ends at {}", self.last());
+        assert!(
+            high <= self.last() + 1,
+            "entries up to {high} were requested, but the log ends at {}",
+            self.last()
+        );
         let max_bytes = max_size.into().unwrap_or(u64::MAX);
         let skip = usize::try_from(low - self.compacted.0 - 1).expect("within memory");
         let take = usize::try_from(high.saturating_sub(low)).expect("within memory");

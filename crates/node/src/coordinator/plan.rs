@@ -20,7 +20,6 @@ use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::Cursor;
 
-
 /// A part of a command, for one group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operation {

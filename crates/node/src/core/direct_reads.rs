@@ -121,7 +121,14 @@ impl Core {
         let age_ms =
             if level == Level::Linearizable { 0 } else { self.now.wall_ms.saturating_sub(safe.wall_ms()) };
         let certificate = Certificate { version: answered.version, as_of, served_by: self.me };
-        Some(DirectReadResult { reply: answered.reply, certificate, level, session, age_ms, lookups: answered.lookups })
+        Some(DirectReadResult {
+            reply: answered.reply,
+            certificate,
+            level,
+            session,
+            age_ms,
+            lookups: answered.lookups,
+        })
     }
 
     pub(super) fn answer_directly(

@@ -13,7 +13,8 @@ impl Core {
     /// Subscribes or unsubscribes a client of this worker.
     pub(super) fn subscribe(&mut self, connection: ConnectionId, subscription: Subscription, is_on: bool) {
         if !self.layout.is_first() {
-            self.outbox.post(CoreId::FIRST, WorkerMessage::Subscribe(connection, subscription.clone(), is_on));
+            self.outbox
+                .post(CoreId::FIRST, WorkerMessage::Subscribe(connection, subscription.clone(), is_on));
         }
         self.subscriptions.set((self.layout.me, connection), subscription, is_on);
     }
@@ -26,7 +27,11 @@ impl Core {
     }
 
     /// Replies to the client that started a broadcast.
-    pub(super) fn reply_to_requester(&mut self, requester @ (core, connection, request): Requester, reply: Reply) {
+    pub(super) fn reply_to_requester(
+        &mut self,
+        requester @ (core, connection, request): Requester,
+        reply: Reply,
+    ) {
         match core == self.layout.me {
             true => self.coordinator.told((connection, request), reply),
             false => self.outbox.post(core, WorkerMessage::BroadcastReply(requester, reply)),
@@ -46,7 +51,8 @@ impl Core {
         };
         let others = self.metadata.members.keys().filter(is_reached).copied().collect();
         let times = (self.config.identity.incarnation, now);
-        let answer = self.subscriptions.broadcast(order, requester, others, times, &mut self.outbox, &mut self.out);
+        let answer =
+            self.subscriptions.broadcast(order, requester, others, times, &mut self.outbox, &mut self.out);
         if let (Some(reply), Some(requester)) = (answer, requester) {
             self.reply_to_requester(requester, reply);
         }

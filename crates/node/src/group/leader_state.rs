@@ -632,12 +632,16 @@ mod tests {
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         leader_state.expire(Timestamp(5), 7);
         leader_state.expire(Timestamp(5), 7);
-        let (entries, taken) = leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None));
+        let (entries, taken) =
+            leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None));
         let first: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!((entries.len(), first), (2, LogEntry::Expire { proposed: Timestamp(9), most: 7 }));
         leader_state.put_back(taken);
         leader_state.expire(Timestamp(9), 7);
-        assert_eq!(leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None)).0.len(), 2);
+        assert_eq!(
+            leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None)).0.len(),
+            2
+        );
         leader_state.expire(Timestamp(8), 7);
         assert!(!leader_state.proposals_wait());
         leader_state.expire(Timestamp(9), 7);

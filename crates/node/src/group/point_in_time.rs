@@ -54,7 +54,11 @@ impl Group {
     /// Requests the state at this time. The request is missed if the group is already past it.
     pub(crate) fn request_point_in_time(&mut self, at: Timestamp) {
         if self.point_in_time_snapshots.iter().all(|snapshot| snapshot.at() != at) {
-            self.point_in_time_snapshots.push(if self.machine.last() > at { PointInTimeSnapshot::Missed(at) } else { PointInTimeSnapshot::Wanted(at) });
+            self.point_in_time_snapshots.push(if self.machine.last() > at {
+                PointInTimeSnapshot::Missed(at)
+            } else {
+                PointInTimeSnapshot::Wanted(at)
+            });
         }
     }
 

@@ -163,13 +163,11 @@ impl RebuildingReplicas {
                 continue;
             }
             rebuilding.asked = Some(ctx.now);
-            let (nonce, data_dir, base) = (rebuilding.nonce, ctx.data_dir, ctx.tentative.base(*id, ctx.planted));
+            let (nonce, data_dir, base) =
+                (rebuilding.nonce, ctx.data_dir, ctx.tentative.base(*id, ctx.planted));
             let replica = rebuilding.replica;
             for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
-                ctx.outbox.send(
-                    peer,
-                    Message::RebuildWanted { group: *id, replica, nonce, data_dir, base },
-                );
+                ctx.outbox.send(peer, Message::RebuildWanted { group: *id, replica, nonce, data_dir, base });
             }
         }
     }
@@ -196,7 +194,8 @@ impl RebuildingReplicas {
     pub(crate) fn persist(&mut self, ctx: &mut RebuildContext<'_>, id: GroupId, complete: CompleteSnapshot) {
         let Some(rebuilding) = self.replicas.get_mut(&id) else { return };
         let vote = complete.leader();
-        let CompleteSnapshot { from, transfer, term, point, slots, tables, fetched: fetched_slots } = complete;
+        let CompleteSnapshot { from, transfer, term, point, slots, tables, fetched: fetched_slots } =
+            complete;
         let kept_slots = slots.len() - fetched_slots;
         if !rebuilding.machine.restore(slots, &tables) {
             let step = SnapshotStep::Finished { transfer, installed: false };

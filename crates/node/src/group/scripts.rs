@@ -162,7 +162,9 @@ impl Sandbox {
                         run.work = work;
                         script_replies::for_protocol(reply, run.sandbox.protocol)
                     }
-                    (Part::Script(_), None) => return Err(Reply::error("ERR scripting is not enabled on this node")),
+                    (Part::Script(_), None) => {
+                        return Err(Reply::error("ERR scripting is not enabled on this node"));
+                    }
                 };
                 if has_script { run.admit(reply) } else { Ok(reply) }
             })

@@ -320,7 +320,9 @@ impl SnapshotTransfers {
         let stale: Vec<GroupId> = self
             .incoming
             .iter()
-            .filter(|(_, incoming)| incoming.writer.is_none() && now - incoming.last_progress > TRANSFER_TIMEOUT)
+            .filter(|(_, incoming)| {
+                incoming.writer.is_none() && now - incoming.last_progress > TRANSFER_TIMEOUT
+            })
             .map(|(group, _)| *group)
             .collect();
         for group in stale {
@@ -384,8 +386,7 @@ impl SnapshotTransfers {
                 }
                 if outgoing.current.is_none() {
                     let Some(slot) = outgoing.wanted.pop_front() else { break };
-                    let content =
-                        outgoing.content.remove(&slot).expect("only offered slots are requested");
+                    let content = outgoing.content.remove(&slot).expect("only offered slots are requested");
                     outgoing.current = Some((slot, SlotPieces::new(content)));
                 }
                 let Some((slot, pieces)) = &mut outgoing.current else { break };

@@ -165,14 +165,16 @@ impl Mesh {
             };
             health.update(now, timeout);
         }
-        let hears: BTreeSet<NodeId> =
-            self.link_health.iter().filter(|(_, health)| health.is_usable(now)).map(|(peer, _)| *peer).collect();
+        let hears: BTreeSet<NodeId> = self
+            .link_health
+            .iter()
+            .filter(|(_, health)| health.is_usable(now))
+            .map(|(peer, _)| *peer)
+            .collect();
         let fresh: BTreeSet<NodeId> = self
             .states
             .iter()
-            .filter(|(_, known)| {
-                now - known.pulse.last() <= known.pulse.timeout(self.interval, self.silence)
-            })
+            .filter(|(_, known)| now - known.pulse.last() <= known.pulse.timeout(self.interval, self.silence))
             .map(|(node, _)| *node)
             .collect();
         let peers_changed = hears != self.hears;

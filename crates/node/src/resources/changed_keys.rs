@@ -147,7 +147,8 @@ mod tests {
         assert_eq!(keys(changed.changes_after(SHARD, Timestamp(0), Timestamp(10), Mono(1))), [None]);
         changed.touched(SHARD, Timestamp(11), &touched("a"));
         changed.touched(SHARD, Timestamp(12), &touched("b"));
-        let mut changes_after = |after, last| keys(changed.changes_after(SHARD, Timestamp(after), Timestamp(last), Mono(1)));
+        let mut changes_after =
+            |after, last| keys(changed.changes_after(SHARD, Timestamp(after), Timestamp(last), Mono(1)));
         assert_eq!(changes_after(10, 12), [named("a"), named("b")]);
         assert_eq!(changes_after(11, 12), [named("b")]);
         assert_eq!(changes_after(12, 12), []);

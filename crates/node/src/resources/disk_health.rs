@@ -130,7 +130,8 @@ impl DiskHealth {
         let is_again = !backoff.is_zero() && now < over + BACKOFF_RESET;
         let backoff = if is_again { (backoff * 2).min(MAX_BACKOFF) } else { MIN_BACKOFF };
         self.backoff = (backoff, now + backoff);
-        self.out_of_space = Some(OutOfSpace { until: now + backoff, free_bytes: self.free_bytes.unwrap_or(0) });
+        self.out_of_space =
+            Some(OutOfSpace { until: now + backoff, free_bytes: self.free_bytes.unwrap_or(0) });
     }
 
     /// Whether the log may make its next segment now.
@@ -242,7 +243,9 @@ pub fn fatal_disk_message(error: &DiskError) -> String {
     } else {
         "check the disk (cables, `dmesg`, SMART) and restart the node, which then verifies its data. The operation is not retried, because the state on disk after a failed fsync is unknown"
     };
-    format!("{what}: {error}. The node is stopping because it cannot determine which writes are durable; {advice}")
+    format!(
+        "{what}: {error}. The node is stopping because it cannot determine which writes are durable; {advice}"
+    )
 }
 
 #[cfg(test)]

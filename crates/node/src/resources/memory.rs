@@ -237,8 +237,12 @@ impl GroupGrowth {
             self.argument_bytes += if from_arguments { bytes } else { 0 };
             let first = enlarged.next();
             self.in_flight.push_back(InFlightWrite { index: None, bytes, from_arguments, enlarged: first });
-            let others =
-                enlarged.map(|key| InFlightWrite { index: None, bytes: 0, from_arguments: false, enlarged: Some(key) });
+            let others = enlarged.map(|key| InFlightWrite {
+                index: None,
+                bytes: 0,
+                from_arguments: false,
+                enlarged: Some(key),
+            });
             self.in_flight.extend(others);
         }
         room
@@ -266,7 +270,8 @@ impl GroupGrowth {
 
     /// Everything up to this index is applied. `None` means that nothing is in flight any more.
     pub fn applied(&mut self, index: Option<LogIndex>, memory: &mut Memory) {
-        let is_over = |write: &InFlightWrite| index.is_none_or(|index| write.index.is_some_and(|at| at <= index));
+        let is_over =
+            |write: &InFlightWrite| index.is_none_or(|index| write.index.is_some_and(|at| at <= index));
         while self.in_flight.front().is_some_and(is_over) {
             let write = self.in_flight.pop_front().expect("just seen");
             self.forget(&write, memory);
@@ -354,7 +359,10 @@ mod tests {
         let delete = Write::Key(KeyWrite::Del { keys: vec![key("a")] });
         assert_eq!(growing.room_for(GROUP, &state, [&delete], &mut memory), Room::Available);
         let mut tight = Memory::new(Some(MIB));
-        assert_eq!(GroupGrowth::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tight), Room::Available);
+        assert_eq!(
+            GroupGrowth::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tight),
+            Room::Available
+        );
         let mut tighter = Memory::new(Some(MIB / 2));
         assert_eq!(
             GroupGrowth::default().room_for(GROUP, &state, [&copy("a", "b")], &mut tighter),

@@ -64,7 +64,11 @@ impl Outbox {
 
     /// The outbox of one of several workers.
     pub(crate) fn of_core(me: NodeId, layout: Layout) -> Outbox {
-        Outbox { layout, worker_messages: (0..layout.count()).map(|_| Vec::new()).collect(), ..Outbox::new(me) }
+        Outbox {
+            layout,
+            worker_messages: (0..layout.count()).map(|_| Vec::new()).collect(),
+            ..Outbox::new(me)
+        }
     }
 
     /// The coordinator of this worker.
@@ -166,7 +170,8 @@ impl Outbox {
 
     /// Takes the worker messages for a sibling, if there are any.
     pub(crate) fn take_worker_messages(&mut self, to: CoreId) -> Option<Vec<WorkerMessage>> {
-        let worker_messages = Some(&mut self.worker_messages[to.index()]).filter(|worker_messages| !worker_messages.is_empty())?;
+        let worker_messages = Some(&mut self.worker_messages[to.index()])
+            .filter(|worker_messages| !worker_messages.is_empty())?;
         Some(std::mem::replace(worker_messages, Vec::with_capacity(worker_messages.len().min(KEPT_MESSAGES))))
     }
 

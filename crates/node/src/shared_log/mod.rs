@@ -58,7 +58,8 @@ impl SharedLog {
 
     /// For another worker.
     pub(crate) fn remote(log: &Log, layout: Layout) -> SharedLog {
-        let pushed = |id| (id, GroupState { replica: log.replica(id), gone: log.gone(id), mark: log.mark(id) });
+        let pushed =
+            |id| (id, GroupState { replica: log.replica(id), gone: log.gone(id), mark: log.mark(id) });
         let groups = shards_of(layout).map(pushed).chain([(JOURNAL, GroupState::default())]).collect();
         SharedLog(Role::Remote { records: Vec::new(), groups, stats: LogStats::default() })
     }

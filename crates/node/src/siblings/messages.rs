@@ -45,16 +45,18 @@ impl WorkerBatch {
                     0
                 }
             }
-            WorkerMessage::Publish(publication) | WorkerMessage::Broadcast(ToSubscribers::Publish(publication), _) => {
-                publication.message.len()
-            }
+            WorkerMessage::Publish(publication)
+            | WorkerMessage::Broadcast(ToSubscribers::Publish(publication), _) => publication.message.len(),
             WorkerMessage::Changed(changes) => changes
                 .iter()
                 .map(|(_, change)| size_of::<Change>() + change.key.as_ref().map_or(0, |key| key.len()))
                 .sum(),
             _ => 0,
         };
-        self.worker_messages.iter().map(|worker_message| size_of::<WorkerMessage>() + content(worker_message)).sum()
+        self.worker_messages
+            .iter()
+            .map(|worker_message| size_of::<WorkerMessage>() + content(worker_message))
+            .sum()
     }
 }
 

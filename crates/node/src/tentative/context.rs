@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::consensus::View;
 use crate::event::Event;
 use crate::group::Group;
-use crate::group::leader_state::{LeaderState, GrowthRejection};
+use crate::group::leader_state::{GrowthRejection, LeaderState};
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshots::Snapshots;
 use crate::resources::outbox::Outbox;

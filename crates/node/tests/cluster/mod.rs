@@ -321,7 +321,10 @@ impl Cluster {
                     Output::Changed { changes } => {
                         self.changed.extend(changes.into_iter().map(|change| (at, change)));
                     }
-                    Output::Event(_) | Output::MembersChanged | Output::WorkerBatch { .. } | Output::Stopped => {}
+                    Output::Event(_)
+                    | Output::MembersChanged
+                    | Output::WorkerBatch { .. }
+                    | Output::Stopped => {}
                 }
             }
         }

@@ -40,7 +40,8 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
             return Err(Failure::liveness("every node is ready", format!("node {}", id_of(node))));
         }
         if core.unresolved_writes() > 0 {
-            let explanation = format!("node {} holds {} unresolved writes", id_of(node), core.unresolved_writes());
+            let explanation =
+                format!("node {} holds {} unresolved writes", id_of(node), core.unresolved_writes());
             return Err(Failure::liveness("tentative writes are resolved", explanation));
         }
         settled(node, core)?;

@@ -86,7 +86,11 @@ const RARE: &[(Family, &str, &str)] = &[
         "a lease ended between a read and its answer, and the read waited for a round",
         "a process must sleep between reading and replying",
     ),
-    (Family::Branches, "a node without a metadata replica fetched the cluster metadata", "as directory-wanted"),
+    (
+        Family::Branches,
+        "a node without a metadata replica fetched the cluster metadata",
+        "as directory-wanted",
+    ),
     (
         Family::Branches,
         "a write of several fields lost some of them",

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
 use metadata::map::ShardPlacement;
 use node::core::disk::restore::empty_shard;
-use node::group::point_in_time::{PointInTimeSnapshot, CapturedState};
+use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use node::io::Input;
 use node::state_machine::{StateMachine, query};
 use proto::hlc::Timestamp;
@@ -118,7 +118,8 @@ impl World {
                         self.backups.in_progress = Some(in_progress);
                     }
                     if is_over {
-                        (0..self.nodes()).for_each(|node| self.enqueue(node, Input::ReleasePointInTime { at }));
+                        (0..self.nodes())
+                            .for_each(|node| self.enqueue(node, Input::ReleasePointInTime { at }));
                         if self.plan.is_none() {
                             return;
                         }
@@ -149,7 +150,10 @@ impl World {
         for (node, machine) in self.machines.iter().enumerate() {
             let Some(core) = machine.core() else { continue };
             for place in &core.first().metadata().map.shards {
-                let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(place.shard, backup.at) else { continue };
+                let Some(PointInTimeSnapshot::Kept(kept)) = core.point_in_time_of(place.shard, backup.at)
+                else {
+                    continue;
+                };
                 if !compared.insert((node, place.shard)) {
                     continue;
                 }

@@ -71,7 +71,9 @@ impl World {
         let machine = &self.machines[node];
         self.damaged() < (self.params.replicas - 1) / 2
             && !machine.is_damaged
-            && machine.core().is_some_and(|core| core.rebuilding().next().is_none() && core.unresolved_writes() == 0)
+            && machine
+                .core()
+                .is_some_and(|core| core.rebuilding().next().is_none() && core.unresolved_writes() == 0)
             && self.is_fully_replicated()
     }
 

@@ -473,7 +473,7 @@ impl Cluster {
 }
 
 /// Flushes a node's cores in order, and again each core that received a message, until no message
-/// is left. Unlike `Cores::drain`, this never delays a core at random.
+/// is left. Unlike `Cores::flush`, this never delays a core at random.
 fn drain_all(cores: &mut [Core], now: Now) -> Vec<Output> {
     let mut outputs = Vec::new();
     let mut due: BTreeSet<usize> = (0..cores.len()).collect();

@@ -95,7 +95,10 @@ impl Cores {
         let is_due = |thread: &Thread| thread.due.is_some_and(|due| due <= now.mono);
         while let Some(core) = self.threads.iter().rposition(is_due) {
             self.threads[core].due = None;
-            self.threads[core].mail.drain(..).for_each(|mail| self.node.0[core].step(now, Input::WorkerBatch(mail)));
+            self.threads[core]
+                .mail
+                .drain(..)
+                .for_each(|mail| self.node.0[core].step(now, Input::WorkerBatch(mail)));
             for output in self.node.0[core].flush(now) {
                 match output {
                     Output::WorkerBatch { to, batch: mail } => {

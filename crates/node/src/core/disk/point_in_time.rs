@@ -35,7 +35,9 @@ impl Core {
     /// Releases the state as of this time.
     pub(in crate::core) fn release_point_in_time(&mut self, at: Timestamp) {
         self.point_in_time_leases.remove(&at);
-        self.groups.values_mut().for_each(|group| group.point_in_time_snapshots.retain(|snapshot| snapshot.at() != at));
+        self.groups
+            .values_mut()
+            .for_each(|group| group.point_in_time_snapshots.retain(|snapshot| snapshot.at() != at));
     }
 
     /// Releases expired snapshots, and asks the leaders of idle shards for an entry after the time
@@ -44,12 +46,19 @@ impl Core {
         if self.point_in_time_leases.is_empty() {
             return;
         }
-        while let Some((&at, _)) = self.point_in_time_leases.iter().find(|(_, until)| self.now.mono >= **until) {
+        while let Some((&at, _)) =
+            self.point_in_time_leases.iter().find(|(_, until)| self.now.mono >= **until)
+        {
             self.release_point_in_time(at);
         }
         for (id, group) in self.groups.iter() {
             let leader = group.view().leader;
-            let earliest = group.point_in_time_snapshots.iter().filter(|snapshot| matches!(snapshot, PointInTimeSnapshot::Wanted(_))).map(PointInTimeSnapshot::at).min();
+            let earliest = group
+                .point_in_time_snapshots
+                .iter()
+                .filter(|snapshot| matches!(snapshot, PointInTimeSnapshot::Wanted(_)))
+                .map(PointInTimeSnapshot::at)
+                .min();
             if let Some(at) = earliest
                 && leader.0 != 0
             {

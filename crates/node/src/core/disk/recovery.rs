@@ -269,7 +269,8 @@ impl RecoveredCore {
         let mut clock = Clock::default();
         clock.set_wall_guessed(true);
         for id in all_groups(&genesis) {
-            let Replicas { groups, rebuilding, force_recovered, partials } = &mut cores[layout.core_of(id).index()];
+            let Replicas { groups, rebuilding, force_recovered, partials } =
+                &mut cores[layout.core_of(id).index()];
             let mut found = recovered.groups.remove(&id).unwrap_or_default();
             let initial_members = initial_members(id, &genesis);
             // The cluster metadata may have moved a replica away from an emptied data directory.
@@ -283,8 +284,12 @@ impl RecoveredCore {
                 copy.as_ref().and_then(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas));
             let replica = match recovers.or(found.replica) {
                 Some(replica) => replica,
-                None if found.gone.is_none() && wanted == Some(bootstrap_replica(me)) => bootstrap_replica(me),
-                None if config.planted.is(Planted::GroupsFromBootstrapSet) && initial_members.contains(&me) => {
+                None if found.gone.is_none() && wanted == Some(bootstrap_replica(me)) => {
+                    bootstrap_replica(me)
+                }
+                None if config.planted.is(Planted::GroupsFromBootstrapSet)
+                    && initial_members.contains(&me) =>
+                {
                     bootstrap_replica(me)
                 }
                 None => continue,
@@ -310,7 +315,14 @@ impl RecoveredCore {
                     found.entries.clear();
                 }
                 let copy = (*index, copy);
-                force_recovered.push(force_recover(&mut log, (id, replica), &mut found, &point, data_dir, copy));
+                force_recovered.push(force_recover(
+                    &mut log,
+                    (id, replica),
+                    &mut found,
+                    &point,
+                    data_dir,
+                    copy,
+                ));
                 // One batch for each group: together their logs may be large.
                 sync_new_replicas(&mut log, disk)?;
             }

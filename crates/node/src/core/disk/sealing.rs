@@ -90,8 +90,10 @@ impl Core {
 
     fn send_records(&mut self) {
         let (awaited, answers) = (std::mem::take(&mut self.awaited), self.tentative.unsealed_replies());
-        self.outbox
-            .post(CoreId::FIRST, WorkerMessage::Records { records: self.log.take_records(), awaited, answers });
+        self.outbox.post(
+            CoreId::FIRST,
+            WorkerMessage::Records { records: self.log.take_records(), awaited, answers },
+        );
         let part = self.close_part();
         self.handovers.parts.push_back(part);
     }

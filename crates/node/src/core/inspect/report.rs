@@ -10,7 +10,7 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
-    GroupStatus, LocalKey, LogStatus, MetadataPlacement, NodeStatus, ShardStatus, Status, KeyLocation,
+    GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus, ShardStatus, Status,
 };
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;

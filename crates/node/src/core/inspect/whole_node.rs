@@ -6,7 +6,7 @@ use crate::consensus::View;
 use crate::core::Core;
 use crate::core::inspect::report::Probe;
 use crate::group::point_in_time::PointInTimeSnapshot;
-use crate::resources::status::{Status, KeyLocation};
+use crate::resources::status::{KeyLocation, Status};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;

@@ -126,17 +126,15 @@ impl Core {
     /// Why a group cannot be force-recovered. `None` if it can: it has no leader, and most of its
     /// voters are on unreachable nodes.
     pub fn why_not_recover(&self, id: GroupId) -> Option<String> {
-        let name = id.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
+        let name =
+            id.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
         let Some(placement) = self.metadata.membership.groups.get(&id) else {
             return Some(format!("{name} does not exist"));
         };
         let voters = &placement.now.voters;
         let answering = voters.iter().filter(|voter| self.answers(voter.node())).count();
         (2 * answering > voters.len()).then(|| {
-            format!(
-                "{name} is not lost: {answering} of its {} replicas are on reachable nodes",
-                voters.len()
-            )
+            format!("{name} is not lost: {answering} of its {} replicas are on reachable nodes", voters.len())
         })
     }
 

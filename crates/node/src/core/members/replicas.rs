@@ -6,7 +6,7 @@
 
 use crate::core::Core;
 use crate::event::Event;
-use crate::group::rebuild::{RebuiltReplica, Admission};
+use crate::group::rebuild::{Admission, RebuiltReplica};
 use crate::group::snapshot_transfer::WantedSnapshot;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::Rebuild;

@@ -10,7 +10,7 @@
 use crate::core::Core;
 use crate::event::Event;
 use crate::planted::Planted;
-use crate::siblings::messages::{WorkerMessage, Report};
+use crate::siblings::messages::{Report, WorkerMessage};
 use bytes::Bytes;
 use metadata::state::Change;
 use proto::ids::{CoreId, GroupId, NodeId};

@@ -9,7 +9,7 @@
 
 use crate::core::Core;
 use crate::event::Event;
-use crate::siblings::messages::{WorkerMessage, RouteChange};
+use crate::siblings::messages::{RouteChange, WorkerMessage};
 use bytes::Bytes;
 use proto::frame::{Addresses, Frame};
 use proto::ids::NodeId;

@@ -3,7 +3,7 @@
 use crate::core::Core;
 use crate::io::{Input, Output};
 use crate::siblings::Layout;
-use crate::siblings::messages::{WorkerMessage, WorkerBatch, NodeView, Report};
+use crate::siblings::messages::{NodeView, Report, WorkerBatch, WorkerMessage};
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
@@ -30,18 +30,24 @@ impl Core {
         self.routing.protocol() >= Versions::CORES
     }
 
-    pub(in crate::core) fn receive_worker_batch(&mut self, now: Now, WorkerBatch { from, clock, worker_messages }: WorkerBatch) {
+    pub(in crate::core) fn receive_worker_batch(
+        &mut self,
+        now: Now,
+        WorkerBatch { from, clock, worker_messages }: WorkerBatch,
+    ) {
         self.clock.merge_sibling(&clock);
 
         for worker_message in worker_messages {
             match worker_message {
-                WorkerMessage::Message(sender, message) if sender.node() == self.me => self.message(sender, message),
+                WorkerMessage::Message(sender, message) if sender.node() == self.me => {
+                    self.message(sender, message)
+                }
                 WorkerMessage::Message(sender, message) => self.message_of_peer(sender, message),
                 WorkerMessage::Reads(reads) => self.sibling_reads.arrived.push((from, reads)),
                 WorkerMessage::ReadResults(found) => self.found_at_sibling(from, found),
-                WorkerMessage::Program(worker_message) => {
-                    self.with_coordinator(|coordinator, ctx| coordinator.program_letter(from, worker_message, ctx))
-                }
+                WorkerMessage::Program(worker_message) => self.with_coordinator(|coordinator, ctx| {
+                    coordinator.program_letter(from, worker_message, ctx)
+                }),
                 WorkerMessage::Input(input) => self.step(now, *input),
                 WorkerMessage::Leader(group, term, node) if self.layout.is_first() => {
                     self.learn_leader(group, term, node)
@@ -168,7 +174,10 @@ impl Core {
         let (from, clock) = (self.layout.me, self.clock);
 
         let batch = self.layout.siblings().filter_map(|to| {
-            Some(Output::WorkerBatch { to, batch: WorkerBatch { from, clock, worker_messages: self.outbox.take_worker_messages(to)? } })
+            Some(Output::WorkerBatch {
+                to,
+                batch: WorkerBatch { from, clock, worker_messages: self.outbox.take_worker_messages(to)? },
+            })
         });
         self.out.splice(..0, batch);
     }

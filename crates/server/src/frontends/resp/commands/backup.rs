@@ -12,7 +12,7 @@
 use crate::frontends::resp::state::context::Context;
 use bytes::{Bytes, BytesMut};
 use metadata::state::PROTOCOL_SETTING;
-use node::group::point_in_time::{PointInTimeSnapshot, CapturedState};
+use node::group::point_in_time::{CapturedState, PointInTimeSnapshot};
 use node::io::Input;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;

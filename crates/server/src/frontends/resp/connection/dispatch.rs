@@ -34,11 +34,8 @@ pub(crate) enum Dispatch {
 
 /// The error for a command that earlier versions lack, while a member may still run one.
 pub(crate) fn upgrade_required(core: &Core) -> Option<Reply> {
-    (core.metadata().protocol() < Versions::TOGETHER).then(|| {
-        Reply::error(
-            format!("TRYAGAIN {UPGRADE_INCOMPLETE}"),
-        )
-    })
+    (core.metadata().protocol() < Versions::TOGETHER)
+        .then(|| Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")))
 }
 
 /// The error for a command that `execution` routes to another handler. Only a routing bug causes
