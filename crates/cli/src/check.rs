@@ -5,8 +5,8 @@
 //! on stdout, and as SVG if the person asks for it.
 
 use crate::arguments::Check;
-use crate::exit::{Exit, Failure};
-use crate::{output, text};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output; use crate::terminal::text;
 use checker::{
     Class, Scope, SearchLimits, ShrinkLimits, check_history, counterexamples, parse_history, to_svg,
 };

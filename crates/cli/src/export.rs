@@ -8,15 +8,15 @@
 //! value belong together all the same. The versions of the answers show whether somebody wrote the
 //! key between them; then it is read again.
 
-use crate::access::Access;
+use crate::connect::access::Access;
 use crate::arguments::Export;
-use crate::exit::{Exit, Failure};
-use crate::keys::{at_once, beginning_with, each_page};
+use crate::terminal::exit::{Exit, Failure};
+use crate::data::keys::{at_once, beginning_with, each_page};
 use crate::transfer::pages::{Pages, expiries};
-use crate::transfer::progress::{self, Progress};
+use crate::terminal::progress::{self, Progress};
 use crate::transfer::{Kind, Part, Unread, groups, libraries, line, quoted};
-use crate::view::View;
-use crate::{output, reach};
+use crate::connect::view::View;
+use crate::terminal::output; use crate::connect;
 use client::blocking::Client;
 use client::core::{self, Command};
 use client::{Bytes, ErrorKind, Reply};
@@ -40,7 +40,7 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     if let Err(error) = restrict_new_file() {
         progress.say(format_args!("quartet: cannot make the file readable by its owner only: {error}"));
     }
-    let client = reach::client(&arguments.access)?;
+    let client = connect::client(&arguments.access)?;
     let protocol = protocol(&arguments.access)?;
     let has_databases = protocol >= Versions::TOGETHER;
     let databases: Vec<u8> = match arguments.db {
@@ -93,7 +93,7 @@ fn restrict_new_file() -> io::Result<()> {
 
 /// The protocol version of the cluster.
 fn protocol(access: &Access) -> Result<u8, Failure> {
-    let status = reach::ask(access, &[b"QUARTET", b"STATUS"], reach::Kind::Question)?;
+    let status = connect::ask(access, &[b"QUARTET", b"STATUS"], connect::Kind::Question)?;
     Ok(View::from_reply(&status).map_err(Failure::bad_input)?.protocol)
 }
 

@@ -15,53 +15,34 @@
 //!
 //! No module imports one that imports it.
 
-mod access;
+mod admin;
 mod arguments;
 mod backup;
 mod bench;
 pub mod cart;
 mod check;
-mod columns;
-mod conflicts;
+mod connect;
 mod data;
 mod demo;
 pub mod dev;
-mod doctor;
-mod exit;
 mod export;
-mod fault;
 #[doc(hidden)]
 pub mod fuzz_entry;
 mod import;
-mod keys;
-mod locate;
 mod manual;
-mod members;
-mod moment;
-mod operator;
-mod order;
-mod output;
-mod pinned_session;
-mod reach;
-mod rebuild;
-mod recover;
-mod reply;
 mod run;
-mod secret;
-mod settings;
 mod start;
-mod status;
-mod text;
-mod trace;
+mod terminal;
 mod transfer;
-mod values;
-pub mod view;
-mod wait;
 
-pub use exit::Exit;
+pub use connect::view;
+pub use terminal::exit::Exit;
 
+use admin::{doctor, fault, locate, members, rebuild, recover, settings, status, trace, wait};
 use arguments::Command;
+use data::{conflicts, key_value, keys};
 use std::process::ExitCode;
+use terminal::output;
 
 /// Reads the arguments of the process and runs their command.
 pub fn run() -> ExitCode {
@@ -69,13 +50,13 @@ pub fn run() -> ExitCode {
     let done = match arguments.command {
         Command::Start(arguments) => start::run(&arguments),
         Command::Dev(arguments) => dev::run(&arguments),
-        Command::Get(arguments) => data::get(&arguments),
-        Command::Put(arguments) => data::put(&arguments),
-        Command::Del(arguments) => data::del(&arguments),
+        Command::Get(arguments) => key_value::get(&arguments),
+        Command::Put(arguments) => key_value::put(&arguments),
+        Command::Del(arguments) => key_value::del(&arguments),
         Command::Keys(arguments) => keys::run(&arguments),
-        Command::Cas(arguments) => data::cas(&arguments),
-        Command::Incr(arguments) => data::incr(&arguments),
-        Command::Append(arguments) => data::append(&arguments),
+        Command::Cas(arguments) => key_value::cas(&arguments),
+        Command::Incr(arguments) => key_value::incr(&arguments),
+        Command::Append(arguments) => key_value::append(&arguments),
         Command::Conflicts(arguments) => conflicts::run(&arguments),
         Command::Export(arguments) => export::run(&arguments),
         Command::Import(arguments) => import::run(&arguments),

@@ -4,8 +4,8 @@
 //! Packages run both commands, so the files that they install are never older than the program.
 
 use crate::arguments::{Arguments, Completions, Man};
-use crate::exit::{Exit, Failure};
-use crate::output;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use clap::{Command, CommandFactory};
 use std::path::Path;
 

@@ -2,9 +2,9 @@
 
 use crate::arguments::Start;
 use crate::dev;
-use crate::exit::{Exit, Failure};
-use crate::output;
-use crate::secret::{self, CLUSTER_SECRET, REQUIREPASS, from_file_or_environment};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::connect::secret::{self, CLUSTER_SECRET, REQUIREPASS, from_file_or_environment};
 use metadata::Address;
 use server::config::Config;
 use std::os::unix::process::CommandExt;

@@ -1,8 +1,8 @@
 //! The arguments of `bench`: what load, on whom, and what to tell of it. What they mean is in
 //! `crate::bench`.
 
-use crate::access::Access;
-use crate::values::milliseconds;
+use crate::connect::access::Access;
+use crate::terminal::values::milliseconds;
 use clap::{Args, ValueEnum};
 use proto::level::Level;
 use std::path::PathBuf;

@@ -7,7 +7,7 @@
 //! Invariant: quotes and comments never silently become part of a value. Not here: which options
 //! exist and which values they take (`given`).
 
-use crate::text;
+use crate::terminal::text;
 use toml_edit::{Document, Value};
 
 /// One `name = value` of a file.

@@ -1,7 +1,7 @@
 //! The arguments of the commands by which nodes and replicas go.
 
-use crate::access::Access;
-use crate::values::seconds;
+use crate::connect::access::Access;
+use crate::terminal::values::seconds;
 use clap::Args;
 use proto::limits::MAX_REPLICAS;
 use std::time::Duration;

@@ -6,15 +6,15 @@
 mod bench;
 pub(crate) mod config_file;
 mod examples;
-mod given;
+mod sources;
 mod members;
 mod usage;
 
-use crate::access::{Access, Promise, Safety};
-use crate::exit;
+use crate::connect::access::{Access, Promise, Safety};
+use crate::terminal::exit;
 use crate::import::Import;
 use crate::run::Run;
-use crate::values::{bytes, delay, level_port, milliseconds, seconds};
+use crate::terminal::values::{bytes, delay, level_port, milliseconds, seconds};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
@@ -61,7 +61,7 @@ const OTHER_NAMES: [(&str, &str); 14] = [
 /// The process's arguments. Help and usage errors are printed here, and end the process, the latter
 /// with 2.
 pub(crate) fn parse() -> Arguments {
-    let given = given::all(std::env::args_os().collect(), |name| std::env::var_os(name));
+    let given = sources::all(std::env::args_os().collect(), |name| std::env::var_os(name));
     let given = given.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
     let mut arguments: Arguments = usage::parse(&given.words).unwrap_or_else(|error| with_tip(error).exit());
     if let Command::Start(start) = &mut arguments.command {
@@ -293,7 +293,7 @@ pub(crate) struct Start {
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) exit_with_parent: Option<u32>,
     #[arg(skip)]
-    pub(crate) sources: given::Sources,
+    pub(crate) sources: sources::Sources,
 }
 
 #[derive(Debug, Args)]

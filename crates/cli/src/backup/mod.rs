@@ -5,9 +5,9 @@
 //! them.
 
 mod bucket;
-mod folder;
+mod local;
 mod node;
-mod place;
+mod location;
 mod repository;
 mod s3;
 mod source;
@@ -15,9 +15,9 @@ mod source;
 mod tests;
 
 use crate::arguments::{Backup, Restore};
-use crate::exit::{Exit, Failure};
-use crate::transfer::progress::{Progress, keys};
-use crate::{moment, output, settings};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::progress::{Progress, keys};
+use crate::terminal::time; use crate::terminal::output; use crate::admin::settings;
 use metadata::Change;
 use proto::hlc::Timestamp;
 use repository::{Repository, Reuse};
@@ -74,7 +74,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     progress.say(format_args!(
         "{} as of {}; {unchanged} of {count} shards are as in the backup before",
         keys(found),
-        moment::utc(at)
+        time::utc(at)
     ));
     if manifest.undecided > 0 {
         progress.say(format_args!(
@@ -120,7 +120,7 @@ fn verified(place: &Path) -> Result<Exit, Failure> {
     output::print(format_args!(
         "{place} is whole: {} as of {}",
         keys(found),
-        moment::utc(Timestamp(manifest.at))
+        time::utc(Timestamp(manifest.at))
     ))?;
     Ok(Exit::Done)
 }
@@ -133,7 +133,7 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
     let manifest = backup::restore(&mut *files, data, Options { shards: *shards, replicas: *replicas }, each)
         .map_err(|why| Failure::new(Exit::Refused, why.to_string()))?;
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
-    progress.say(format_args!("{} as of {}", keys(found), moment::utc(Timestamp(manifest.at))));
+    progress.say(format_args!("{} as of {}", keys(found), time::utc(Timestamp(manifest.at))));
     let settings: String = manifest
         .settings
         .iter()

@@ -6,11 +6,11 @@
 //! Nodes of earlier versions do not know KEEP. They keep one state, and their commands name no
 //! time.
 
-use crate::access::Access;
-use crate::exit::Failure;
-use crate::reach::Member;
-use crate::reply::json_of;
-use crate::view::View;
+use crate::connect::access::Access;
+use crate::terminal::exit::Failure;
+use crate::connect::Member;
+use crate::connect::reply::json_of;
+use crate::connect::view::View;
 use client::Reply;
 use proto::hlc::Timestamp;
 use proto::key_events;

@@ -2,11 +2,11 @@
 //! base of the next one, and which ones `--keep` removes.
 
 use super::bucket::Bucket;
-use super::folder::{self, Folder};
-use super::place::Place;
+use super::local::{self, Folder};
+use super::location::Place;
 use super::s3::Store;
-use crate::exit::Failure;
-use crate::{moment, output};
+use crate::terminal::exit::Failure;
+use crate::terminal::time; use crate::terminal::output;
 use proto::hlc::Timestamp;
 use server::backup::{Files, MANIFEST, Manifest, ShardFile};
 use std::path::{Path, PathBuf};
@@ -70,7 +70,7 @@ pub(super) fn find(place: &Path) -> Result<(Box<dyn Files>, String), Failure> {
     }
     let path = server::backup::newest(place).map_err(|why| Failure::bad_input(why.to_string()))?;
     let chosen = path.display().to_string();
-    warn_of_skipped(&folder::skipped(place, &path), &chosen);
+    warn_of_skipped(&local::skipped(place, &path), &chosen);
     Ok((Box::new(path), chosen))
 }
 
@@ -84,7 +84,7 @@ fn warn_of_skipped(skipped: &[String], chosen: &str) {
 
 /// The name of the backup as of this time, such as `2026-12-20T02-23-55.911Z`.
 pub(super) fn name_of(at: Timestamp) -> String {
-    moment::utc(at).replace(" UTC", "Z").replace(' ', "T").replace(':', "-")
+    time::utc(at).replace(" UTC", "Z").replace(' ', "T").replace(':', "-")
 }
 
 /// The newest of these backups that belongs to the cluster.

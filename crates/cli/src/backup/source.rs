@@ -5,10 +5,10 @@
 //! again from another.
 
 use super::node::{Kept, Node, NotKept, State};
-use crate::access::Access;
-use crate::exit::{Exit, Failure};
-use crate::reach::{self, Kind};
-use crate::view::View;
+use crate::connect::access::Access;
+use crate::terminal::exit::{Exit, Failure};
+use crate::connect::{self, Kind};
+use crate::connect::view::View;
 use proto::hlc::Timestamp;
 use server::backup::{FORMAT, Manifest, ShardFile, checksum};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub(super) struct Source {
 impl Source {
     /// Lets all nodes keep their state as of one time.
     pub(super) fn begin(access: &Access) -> Result<Source, Failure> {
-        let view = View::from_reply(&reach::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
+        let view = View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
             .map_err(Failure::bad_input)?;
         let nodes = Node::all_up(access, &view)?;
         let mut source = Source {

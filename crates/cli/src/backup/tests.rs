@@ -2,10 +2,10 @@
 //! one cluster, and concurrent backups do not disturb each other.
 
 use super::bucket::Bucket;
-use super::folder::{self, Folder};
+use super::local::{self, Folder};
 use super::repository::{Repository, Reuse, name_of, newest_of, prune};
 use super::s3::mock::{Fault, MODIFIED_MS, Mock};
-use crate::exit::Failure;
+use crate::terminal::exit::Failure;
 use proto::hlc::Timestamp;
 use server::backup::{self, Files, MANIFEST, Manifest};
 use std::path::{Path, PathBuf};
@@ -231,7 +231,7 @@ fn newer_backups_without_a_manifest_are_reported_as_skipped() {
         let skipped = match &place {
             Place::Folder(root) => {
                 incomplete.iter().for_each(|file| std::fs::remove_file(root.path().join(file)).unwrap());
-                folder::skipped(root.path(), &backup::newest(root.path()).unwrap())
+                local::skipped(root.path(), &backup::newest(root.path()).unwrap())
             }
             Place::Bucket(mock) => {
                 mock.state().objects.retain(|key, _| !incomplete.iter().any(|file| key.ends_with(file)));

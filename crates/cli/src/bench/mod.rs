@@ -6,11 +6,11 @@ mod page;
 mod report;
 
 use crate::arguments::{Bench, BenchKeys, BenchLoad, BenchStore};
-use crate::exit::{Exit, Failure};
-use crate::output;
-use crate::reach::{self, Kind};
-use crate::transfer::progress::Progress;
-use crate::view::View;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::connect::{self, Kind};
+use crate::terminal::progress::Progress;
+use crate::connect::view::View;
 use proto::level::Level;
 use report::Report;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -23,7 +23,7 @@ use workload::{etcd, resp};
 const WARMUP: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
-    let password = reach::password(&arguments.access)?;
+    let password = connect::password(&arguments.access)?;
     let load = load_of(arguments, addresses(arguments)?);
     if arguments.follow_slots && (arguments.store != BenchStore::Quartet || load.choice != Choice::Uniform) {
         return Err(Failure::bad_input(
@@ -86,7 +86,7 @@ fn addresses(arguments: &Bench) -> Result<(Vec<SocketAddr>, Vec<usize>), Failure
     let access = &arguments.access;
     let named = match arguments.store {
         BenchStore::Quartet => {
-            let view = View::from_reply(&reach::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?);
+            let view = View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?);
             let view = view.map_err(|_| {
                 Failure::bad_input("this is no Quartet; name what it is with --store redis or --store etcd")
             })?;

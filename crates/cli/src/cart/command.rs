@@ -6,9 +6,9 @@
 use super::state_file::{self, Kept};
 use super::{Cart, Shape};
 use crate::arguments;
-use crate::exit::{Exit, Failure};
-use crate::moment::utc;
-use crate::{output, pinned_session, reach, text};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::time::utc;
+use crate::terminal::output; use crate::connect::pinned_session; use crate::connect; use crate::terminal::text;
 use client::Session;
 use client::blocking::PinnedSession;
 use proto::hlc::Timestamp;
@@ -162,14 +162,14 @@ impl Shopper<'_> {
         let access = &self.arguments.access;
         // The addresses that the person names come first. Those of the last call follow, in case
         // none of the first answers.
-        let mut known = reach::addresses(access)?;
+        let mut known = connect::addresses(access)?;
         let kept_nodes: Vec<String> =
             kept.nodes.iter().filter(|node| !known.contains(node)).cloned().collect();
         known.extend(kept_nodes);
         let (places, home) = pinned_session::places_at(&known, access)?;
         let given = self.arguments.session.as_ref().and_then(Session::token);
         let session =
-            PinnedSession::new(places, home, pinned_session::random_name(), reach::options(access)?)
+            PinnedSession::new(places, home, pinned_session::random_name(), connect::options(access)?)
                 .with_acks(self.arguments.safety.acks)
                 .in_session(&joined(kept.token.clone(), given)?);
         let shape = if self.arguments.list { Shape::List } else { kept.shape() };

@@ -17,8 +17,8 @@ mod state_file;
 pub(crate) use command::run;
 pub use entry::{Entry, Stamp};
 
-use crate::pinned_session::random_name;
-use crate::reply::text_of;
+use crate::connect::pinned_session::random_name;
+use crate::connect::reply::text_of;
 use client::blocking::PinnedSession;
 use client::{Error, ErrorKind, Level, Reply};
 use proto::hlc::Timestamp;

@@ -2,8 +2,8 @@
 //! addresses of the nodes, so that the next call finds another node if this one is down.
 
 use super::Shape;
-use crate::exit::Failure;
-use crate::text;
+use crate::terminal::exit::Failure;
+use crate::terminal::text;
 use client::blocking::Place;
 use serde::{Deserialize, Serialize};
 use std::path::Path;

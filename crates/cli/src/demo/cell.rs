@@ -1,7 +1,7 @@
 //! One answer in a few words for a table: the value or the error word, whether it is committed, and
 //! how long it took.
 
-use crate::reply::text_of;
+use crate::connect::reply::text_of;
 use client::blocking::PinnedAnswer;
 use client::{Error, Reply, State};
 use std::time::Duration;

@@ -9,10 +9,10 @@
 //! Each row is a plain line and appears when it is answered, so the demo needs no terminal.
 
 use super::cell;
-use super::stage::Stage;
-use crate::conflicts;
-use crate::exit::{Exit, Failure};
-use crate::output;
+use super::cluster::Stage;
+use crate::data::conflicts;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use client::blocking::{PinnedAnswer, PinnedSession};
 use client::{Error, Level, Reply, Session, State};
 use proto::superseded::Superseded;

@@ -4,10 +4,10 @@
 
 mod cell;
 mod levels;
-mod stage;
+mod cluster;
 
 use crate::arguments::{Demo, Demonstration};
-use crate::exit::{Exit, Failure};
+use crate::terminal::exit::{Exit, Failure};
 
 pub(crate) fn run(arguments: &Demo) -> Result<Exit, Failure> {
     match &arguments.what {

@@ -8,10 +8,10 @@
 use super::cluster::DevError;
 use super::command::{announce, plan};
 use super::plan::Plan;
-use super::presence;
+use super::lock;
 use crate::arguments::Dev;
-use crate::exit::{Exit, Failure};
-use crate::{output, wait};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output; use crate::admin::wait;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader};
@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     let plan = plan(arguments)?;
-    if presence::running(&plan.data)?.is_some() {
+    if lock::running(&plan.data)?.is_some() {
         if arguments.json {
             return Err(DevError(format!("the cluster in {} runs already", plan.data.display())).into());
         }
@@ -96,7 +96,7 @@ fn last_words(log: &Path, from: u64) -> String {
 
 pub(super) fn stop(arguments: &Dev) -> Result<Exit, Failure> {
     let folder = arguments.data.display();
-    let Some(pid) = presence::running(&arguments.data)? else {
+    let Some(pid) = lock::running(&arguments.data)? else {
         output::say(format_args!("no cluster runs in {folder}"));
         return Ok(Exit::Done);
     };
@@ -106,7 +106,7 @@ pub(super) fn stop(arguments: &Dev) -> Result<Exit, Failure> {
         return Err(Failure::bad_input(format!("cannot stop process {pid}: {error}")));
     }
     let end = Instant::now() + STOP_LIMIT;
-    while presence::running(&arguments.data)?.is_some() {
+    while lock::running(&arguments.data)?.is_some() {
         if Instant::now() >= end {
             let sentence = format!(
                 "process {pid} has not stopped the cluster in {folder} after {} s",

@@ -4,10 +4,10 @@
 //! A `Cluster` that is dropped kills the nodes that still run. Each node has a process group of its
 //! own, so Ctrl-C in a terminal reaches `dev` alone, which then stops the nodes in order.
 
-use super::folder::{self, Remembered};
-use super::occupied;
+use super::layout::{self, Remembered};
+use super::availability;
 use super::plan::{NodePlan, Plan};
-use crate::view::View;
+use crate::connect::view::View;
 use client::blocking::Connection;
 use proto::limits::MAX_CORES;
 use rustix::process::{Pid, Signal, kill_process};
@@ -70,10 +70,10 @@ impl Cluster {
     /// The folder holds another cluster, or a process cannot be started. Or other processes have
     /// the places of more nodes than the cluster can spare.
     pub fn start(plan: Plan) -> Result<Cluster, DevError> {
-        let settled = folder::settle(&plan.data, Some(plan.nodes), Some(plan.port))?;
+        let settled = layout::settle(&plan.data, Some(plan.nodes), Some(plan.port))?;
         let mut cluster = Cluster { nodes: Vec::with_capacity(plan.nodes), plan, left_out: Vec::new() };
         for node in cluster.plan.node_plans() {
-            if let Err(why) = occupied::wait_until_free(&node) {
+            if let Err(why) = availability::wait_until_free(&node) {
                 cluster.left_out.push((node.id, why));
             }
             cluster.nodes.push(Node { plan: node, process: None });
@@ -84,7 +84,7 @@ impl Cluster {
         {
             return Err(why.clone());
         }
-        folder::remember(&cluster.plan.data, Remembered { ..settled })?;
+        layout::remember(&cluster.plan.data, Remembered { ..settled })?;
         for id in free {
             cluster.restart(id)?;
         }
@@ -321,7 +321,7 @@ impl Cluster {
         let by_hand: Vec<NodePlan> =
             absent.filter(|node| end_by_hand(&node.plan)).map(|node| node.plan.clone()).collect();
         let mut ends: Vec<_> = ids.into_iter().map(|id| self.stopped(id)).collect();
-        ends.extend(by_hand.iter().map(occupied::wait_until_free));
+        ends.extend(by_hand.iter().map(availability::wait_until_free));
         ends.into_iter().collect()
     }
 
@@ -358,7 +358,7 @@ fn place(id: u64) -> usize {
 
 /// Asks a node that a person has started again by hand to stop. `false` if there is none.
 fn end_by_hand(node: &NodePlan) -> bool {
-    let process = occupied::by_hand(node).and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
+    let process = availability::by_hand(node).and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
     process.is_some_and(|process| kill_process(process, Signal::TERM).is_ok())
 }
 

@@ -3,10 +3,10 @@
 
 use super::cluster::{Cluster, Death, DevError};
 use super::plan::{Plan, shown};
-use super::{background, folder, presence};
+use super::{background, layout, lock};
 use crate::arguments::Dev;
-use crate::exit::{Exit, Failure};
-use crate::{output, secret};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output; use crate::connect::secret;
 use serde::Serialize;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use std::path::{Path, PathBuf};
@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
     output::say(format_args!("starting {} nodes; data below {}", plan.nodes, plan.data.display()));
     let mut cluster = Cluster::start(plan)?;
     // An earlier `dev` of this folder may have been ending until now.
-    let _presence = presence::take(&cluster.plan().data)?;
+    let _presence = lock::take(&cluster.plan().data)?;
     for (id, why) in cluster.left_out() {
         output::say(format_args!("{why}; going on without node {id}"));
     }
@@ -91,7 +91,7 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
 
 pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     let nodes = arguments.nodes.map(|nodes| usize::try_from(nodes).expect("at most 7"));
-    let settled = folder::settle(&arguments.data, nodes, arguments.port)?;
+    let settled = layout::settle(&arguments.data, nodes, arguments.port)?;
     let program = std::env::current_exe()
         .map_err(|error| Failure::bad_input(format!("cannot find this program's own file: {error}")))?;
     let data = std::path::absolute(&arguments.data)

@@ -16,14 +16,14 @@
 mod background;
 mod cluster;
 mod command;
-mod folder;
-mod occupied;
+mod layout;
+mod availability;
 mod parent;
 mod plan;
-mod presence;
+mod lock;
 
 pub use cluster::{Cluster, Death, DevError};
-pub use occupied::check_port;
+pub use availability::check_port;
 pub use plan::{Host, NodePlan, Plan};
 
 pub(crate) use command::run;

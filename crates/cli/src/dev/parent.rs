@@ -5,7 +5,7 @@
 //! from its main thread, and a test from a thread that lives as long as the cluster. Only Linux has
 //! the call. On other systems a node outlives a `dev` that was killed with -9.
 
-use crate::exit::{Exit, Failure};
+use crate::terminal::exit::{Exit, Failure};
 
 /// Asks the kernel to end this process with its parent, which must have this process id.
 pub(crate) fn exit_with_parent(parent: u32) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 //! an address of its own kind.
 
 use super::address::{self, Address};
-use crate::access::Access;
+use crate::connect::access::Access;
 use clap::Args;
 use std::path::PathBuf;
 

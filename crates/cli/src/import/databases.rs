@@ -6,7 +6,7 @@
 //! | `--db N`, or `/N` in the URL | N | 0, or `--into-db` |
 //! | `--into-db` alone | the first with keys; others are listed | `--into-db` |
 
-use super::found::Remark;
+use super::item::Remark;
 use super::report::Report;
 use crate::transfer::Part;
 use proto::database::Database;

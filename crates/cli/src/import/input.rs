@@ -4,11 +4,11 @@
 //! which also shows whether commands follow. For a pipe the preamble's own declaration decides.
 
 use super::aof::{self, manifest};
-use super::found::{Found, Remark, Take};
+use super::item::{Found, Remark, Take};
 use super::report::Report;
 use super::{lines, rdb};
-use crate::exit::Failure;
-use crate::transfer::progress::{self, Progress};
+use crate::terminal::exit::Failure;
+use crate::terminal::progress::{self, Progress};
 use proto::printable::redact_url;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek};

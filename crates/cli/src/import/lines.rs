@@ -8,9 +8,9 @@
 //! JSON writes a line end inside a text as `\n` or `\r`, so either byte ends a line, whatever
 //! editor saved the file.
 
-use super::found::{Found, Remark, Subject, Take};
-use crate::exit::{Exit, Failure};
-use crate::text;
+use super::item::{Found, Remark, Subject, Take};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::text;
 use crate::transfer::line::Line;
 use crate::transfer::{Kind, Part, line, quoted};
 use client::Bytes;

@@ -16,34 +16,34 @@ mod aof;
 mod arguments;
 mod commands;
 mod databases;
-mod found;
-mod gather;
+mod item;
+mod collector;
 mod input;
 mod lines;
 mod rdb;
 mod report;
-mod running;
-mod server;
+mod live;
+mod connection;
 mod stream_order;
 mod writers;
 
 pub(crate) use arguments::Import;
 
-use crate::exit::{Exit, Failure};
-use crate::reach::{self, Kind};
+use crate::terminal::exit::{Exit, Failure};
+use crate::connect::{self, Kind};
 use crate::transfer::line::{self, Line};
-use crate::transfer::progress::{self, Progress};
+use crate::terminal::progress::{self, Progress};
 use crate::transfer::{Part, libraries, now_ms, quoted, words};
-use crate::view::View;
+use crate::connect::view::View;
 use address::Address;
 use client::Bytes;
 use client::blocking::Client;
 use client::core::{Access, Command};
 use databases::Databases;
-use found::{Found, Remark, Take};
+use item::{Found, Remark, Take};
 use input::Input;
 use report::Report;
-use running::Running;
+use live::Running;
 use stream_order::StreamOrder;
 use writers::Writers;
 
@@ -55,7 +55,7 @@ enum Source {
 
 pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     let mut progress = Progress::new(false);
-    let client = reach::client(&arguments.access)?;
+    let client = connect::client(&arguments.access)?;
     // Whoever has no cluster learns it before a long file is read.
     client.execute(&["PING"])?;
     let mut report = Report::default();
@@ -101,7 +101,7 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
 fn connect(address: &Address, arguments: &Import) -> Result<Running, Failure> {
     let mut running = Running::open(address, arguments.access.deadline)?;
     if let Some(cluster) = running.cluster()? {
-        let reply = reach::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
+        let reply = connect::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
         if View::from_reply(&reply).is_ok_and(|view| view.cluster == cluster) {
             return Err(Failure::bad_input(format!(
                 "{} is a node of the cluster that --at names, and a cluster cannot be imported into itself",

@@ -1,8 +1,8 @@
 //! What became of the keys of an import: counts, and a list of what could not be taken and why.
 
-use super::found::Remark;
-use crate::exit::{Exit, Failure};
-use crate::transfer::progress::{Progress, and_libraries, keys};
+use super::item::Remark;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::progress::{Progress, and_libraries, keys};
 use proto::limits::MAX_IMPORT_REMARKS;
 
 /// The outcome of an import.

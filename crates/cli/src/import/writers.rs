@@ -9,9 +9,9 @@
 //! script runs them, because a script can be numbered and so is applied once.
 
 use super::commands::{self, Step};
-use super::found::Subject;
+use super::item::Subject;
 use super::report::Report;
-use crate::exit::{Exit, Failure};
+use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Content, Part};
 use client::blocking::Client;
 use client::core::{Access, Command};

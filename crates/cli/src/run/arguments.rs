@@ -1,7 +1,7 @@
 //! The arguments of `run`. They are here and not with the others, because `--each` takes a request.
 
 use super::line::{self, Line};
-use crate::access::{Access, Safety};
+use crate::connect::access::{Access, Safety};
 use clap::Args;
 use std::path::PathBuf;
 

@@ -11,8 +11,8 @@
 use super::line::{Action, Line, Request};
 use super::record::{Asked, End, Record};
 use super::script::Script;
-use crate::exit::Failure;
-use crate::reply::text_of;
+use crate::terminal::exit::Failure;
+use crate::connect::reply::text_of;
 use checker::{Commitment, Dot, OpName, Record as Seen, Status};
 use client::blocking::PinnedSession;
 use client::{Achieved, ErrorKind, Level, State};

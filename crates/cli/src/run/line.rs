@@ -4,7 +4,7 @@
 //!
 //! An older program with four consistency levels had these lines. Its files run as they are.
 
-use crate::values::seconds;
+use crate::terminal::values::seconds;
 use client::Level;
 use std::time::Duration;
 

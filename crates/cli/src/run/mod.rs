@@ -19,13 +19,13 @@ mod line;
 mod record;
 mod report;
 mod script;
-mod sheet;
+mod spreadsheet;
 
 pub(crate) use arguments::Run;
 
-use crate::exit::{Exit, Failure};
-use crate::reply::text_of;
-use crate::{output, pinned_session, reach};
+use crate::terminal::exit::{Exit, Failure};
+use crate::connect::reply::text_of;
+use crate::terminal::output; use crate::connect::pinned_session; use crate::connect;
 use client::blocking::{PinnedAnswer, PinnedSession};
 use client::{Error, Reply};
 use history::History;
@@ -41,7 +41,7 @@ const RESULTS: usize = 1_024;
 
 pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     let access = &arguments.access;
-    let options = reach::options(access)?;
+    let options = connect::options(access)?;
     let (places, _) = pinned_session::places(access)?;
     let scripts = script::read(arguments, places.len())?;
     let name = pinned_session::random_name();

@@ -1,7 +1,7 @@
 //! The outcome of one line, as text for a person and as a JSON object for a program.
 
 use super::line::Request;
-use crate::moment;
+use crate::terminal::time;
 use client::{Achieved, ErrorKind, Level, State};
 use proto::hlc::Timestamp;
 use serde::Serialize;
@@ -141,8 +141,8 @@ impl Record {
     fn written(&self) -> Option<String> {
         let (End::Answered { achieved, .. }, Some(asked)) = (&self.end, &self.asked) else { return None };
         match achieved.state {
-            State::Committed if achieved.version > Timestamp::ZERO => Some(moment::utc(achieved.version)),
-            _ if achieved.dot.is_some() => Some(moment::utc_ms(asked.sent_at_ms)),
+            State::Committed if achieved.version > Timestamp::ZERO => Some(time::utc(achieved.version)),
+            _ if achieved.dot.is_some() => Some(time::utc_ms(asked.sent_at_ms)),
             _ => None,
         }
     }

@@ -1,8 +1,8 @@
 //! Statistics of a run by level: requests, failures, and the times of requests that succeeded.
 
 use super::record::{End, Record, ms};
-use crate::columns::columns;
-use crate::exit::Exit;
+use crate::terminal::columns::columns;
+use crate::terminal::exit::Exit;
 use client::Level;
 use serde::Serialize;
 use std::collections::BTreeMap;

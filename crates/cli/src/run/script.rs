@@ -3,9 +3,9 @@
 
 use super::arguments::Run;
 use super::line::{self, Line};
-use super::sheet;
-use crate::exit::Failure;
-use crate::text;
+use super::spreadsheet;
+use crate::terminal::exit::Failure;
+use crate::terminal::text;
 use proto::printable::redact_url;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -92,7 +92,7 @@ fn of_file(name: String, bytes: &[u8]) -> Script {
     // Where files were joined, a byte order mark may stand before any line.
     let texts: Vec<&str> =
         lines.iter().map(|(_, line)| line.unwrap_or_default().trim_start_matches('\u{feff}')).collect();
-    let typed = sheet::typed(&texts);
+    let typed = spreadsheet::typed(&texts);
     let parsed = lines.iter().zip(typed).filter_map(|((number, line), typed)| {
         let request = match line {
             Some(_) => line::parse(&typed).transpose()?,

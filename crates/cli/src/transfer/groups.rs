@@ -6,7 +6,7 @@
 //! milliseconds since 1970), and how often.
 
 use super::{Content, Unread, field, now_ms, words};
-use crate::exit::Failure;
+use crate::terminal::exit::Failure;
 use client::{Bytes, Reply};
 use proto::commands::number::parse_u64;
 use proto::stream_id::StreamId;

@@ -11,9 +11,9 @@ pub(crate) mod groups;
 pub(crate) mod libraries;
 pub(crate) mod line;
 pub(crate) mod pages;
-pub(crate) mod progress;
 
-use crate::exit::Failure;
+
+use crate::terminal::exit::Failure;
 use client::{Bytes, Reply};
 use proto::score::Score;
 use std::ffi::OsStr;

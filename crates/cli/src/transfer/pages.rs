@@ -5,7 +5,7 @@
 //! throughout comes at least once. Of a list, elements may come twice or not at all.
 
 use super::{Content, Kind, Unread, is_unknown_command};
-use crate::exit::Failure;
+use crate::terminal::exit::Failure;
 use client::{Bytes, Reply};
 use proto::stream_id::StreamId;
 

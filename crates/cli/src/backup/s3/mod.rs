@@ -11,7 +11,7 @@ mod tests;
 mod transport;
 
 use super::failed;
-use crate::exit::{Exit, Failure};
+use crate::terminal::exit::{Exit, Failure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};

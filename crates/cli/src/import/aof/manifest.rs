@@ -1,7 +1,7 @@
 //! The manifest of a multi-part AOF, which Redis writes since 7.0: a line for each file, such as
 //! `file appendonly.aof.1.base.rdb seq 1 type b`.
 
-use crate::exit::Failure;
+use crate::terminal::exit::Failure;
 use crate::import::input::{name, unread};
 use bytes::BytesMut;
 use proto::resp::RequestDecoder;

@@ -14,10 +14,10 @@ mod values;
 
 pub(super) use replay::Replay;
 
-use super::found::{Found, Remark, Take};
+use super::item::{Found, Remark, Take};
 use super::input::read_up_to;
 use super::rdb;
-use crate::exit::Failure;
+use crate::terminal::exit::Failure;
 use crate::transfer::quoted;
 use bytes::{Buf, Bytes, BytesMut};
 use proto::limits::MAX_INLINE_BYTES;

@@ -5,9 +5,9 @@
 //! gone by then. Here time stands still, so nothing expires, as when Redis loads an AOF.
 
 use super::{rewrite, values};
-use crate::exit::{Exit, Failure};
-use crate::import::found::{Found, Subject, Take};
-use crate::import::gather::Owner;
+use crate::terminal::exit::{Exit, Failure};
+use crate::import::item::{Found, Subject, Take};
+use crate::import::collector::Owner;
 use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
 use crate::transfer::{Part, libraries, now_ms, words};

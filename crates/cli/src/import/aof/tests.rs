@@ -1,10 +1,10 @@
 //! Replays the AOFs of real servers, and compares the result with the RDB file that they saved.
 
-use crate::exit::{Exit, Failure};
-use crate::import::found::Found;
+use crate::terminal::exit::{Exit, Failure};
+use crate::import::item::Found;
 use crate::import::input::Input;
 use crate::import::report::Report;
-use crate::transfer::progress::Progress;
+use crate::terminal::progress::Progress;
 use crate::transfer::{Content, groups, line, now_ms};
 use std::io::Cursor;
 use std::path::Path;

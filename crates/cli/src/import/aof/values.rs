@@ -1,8 +1,8 @@
 //! Turns a key of a replayed AOF into parts.
 
-use crate::exit::Failure;
-use crate::import::found::Take;
-use crate::import::gather::{Gather, Owner};
+use crate::terminal::exit::Failure;
+use crate::import::item::Take;
+use crate::import::collector::{Gather, Owner};
 use crate::transfer::{Content, Kind};
 use client::Bytes;
 use rdb::{Consumer, Counters, Elements, Pending, Text};

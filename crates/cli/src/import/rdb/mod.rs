@@ -6,9 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use super::found::{Found, Remark, Take};
-use super::gather::{Gather, Owner};
-use crate::exit::Failure;
+use super::item::{Found, Remark, Take};
+use super::collector::{Gather, Owner};
+use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use rdb::{Dialect, Input, SUPPORTED, Text, foreign};

@@ -1,0 +1,92 @@
+//! `doctor`: reports what is wrong with a cluster, or will be when a node fails, and what to do.
+//!
+//! A node runs the checks (`server::doctor`). During an upgrade it may be too old for that, or
+//! unable to ask the others. Then this command collects the statuses itself and runs the same
+//! checks. It changes nothing.
+
+use crate::connect::access::Access;
+use crate::arguments::Doctor;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::connect::{self, Kind, Member};
+use crate::connect::reply::{json_of, text_of};
+use crate::connect::view::View;
+use client::Reply;
+use server::doctor::{CATCH_UP, Report, Survey};
+use std::time::Duration;
+
+/// How long one node may take to send its status.
+const ATTEMPT: Duration = Duration::from_secs(2);
+/// How long a node may take for its checks. It may have to finish an earlier run first.
+const CHECKS: Duration = Duration::from_secs(10);
+const STATUS: &[&[u8]] = &[b"QUARTET", b"STATUS"];
+
+pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
+    let access = &arguments.access;
+    // This waits for a node until the deadline, and explains why there is none.
+    connect::status(access)?;
+    let report = match report_of_node(access) {
+        Some(report) if report.is_complete() => report,
+        _ => own_report(access)?,
+    };
+    if arguments.json {
+        output::print_json(serde_json::json!(report))?;
+    } else if report.findings.is_empty() {
+        output::print(format_args!("nothing is wrong: any one node may fail"))?;
+    } else {
+        report.findings.iter().try_for_each(|finding| output::print(format_args!("{finding}")))?;
+    }
+    Ok(if report.findings.is_empty() { Exit::Done } else { Exit::Refused })
+}
+
+fn report_of_node(access: &Access) -> Option<Report> {
+    let patient = Access { deadline: CHECKS, ..access.clone() };
+    // Sent once, because a question would be repeated after a second.
+    let reply = connect::ask(&patient, &[b"QUARTET", b"DOCTOR"], Kind::Order).ok()?;
+    serde_json::from_str(json_of(&reply).ok()?).ok()
+}
+
+fn own_report(access: &Access) -> Result<Report, Failure> {
+    let first = survey(access)?;
+    if !first.needs_second() {
+        return Ok(first.report());
+    }
+    std::thread::sleep(CATCH_UP);
+    let mut second = survey(access)?;
+    second.follow(&first);
+    Ok(second.report())
+}
+
+fn survey(access: &Access) -> Result<Survey, Failure> {
+    let reply = connect::ask(access, STATUS, Kind::Question)?;
+    let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
+    let mut survey =
+        json_of(&reply).and_then(|json| Survey::new(json.as_bytes())).map_err(Failure::bad_input)?;
+    let mut members =
+        view.nodes.iter().map(|node| Member::new(access, &view, node)).collect::<Result<Vec<_>, _>>()?;
+    let (others, limit) = (survey.others(), ATTEMPT.min(access.deadline));
+    let replies = connect::in_parallel(&mut members, |member| {
+        others.contains(&member.id).then(|| (member.id, member.call(STATUS, limit)))
+    });
+    for (node, reply) in replies.into_iter().flatten() {
+        match reply {
+            Ok(Reply::Error(why)) | Err(client::Error { message: why, .. }) => survey.add(node, Err(why)),
+            Ok(reply) => survey.add(node, json_of(&reply).map(str::as_bytes)),
+        }
+    }
+    let unknown = survey.unknown_passwords();
+    for member in members.iter_mut().filter(|member| unknown.contains(&member.id)) {
+        if let Some(has_password) = has_password(member, limit) {
+            survey.set_password(member.id, has_password);
+        }
+    }
+    Ok(survey)
+}
+
+/// Asks a node whose status is too old to say it. The setting is empty or a placeholder.
+fn has_password(member: &mut Member, limit: Duration) -> Option<bool> {
+    match member.call(&[b"CONFIG", b"GET", b"requirepass"], limit).ok()? {
+        Reply::Map(settings) => Some(!text_of(&settings.first()?.1)?.is_empty()),
+        _ => None,
+    }
+}

@@ -1,0 +1,43 @@
+//! `where KEY`: the slot, shard, leader and replicas of a key.
+
+use crate::arguments::Where;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::connect::{self, Kind};
+use crate::connect::reply::json_of;
+use client::Reply;
+use serde::Deserialize;
+use std::os::unix::ffi::OsStrExt;
+
+/// The answer to `QUARTET WHERE key`.
+#[derive(Debug, Deserialize)]
+struct Place {
+    slot: u16,
+    shard: u32,
+    leader: Option<u64>,
+    replicas: Vec<u64>,
+}
+
+pub(crate) fn run(arguments: &Where) -> Result<Exit, Failure> {
+    let words: [&[u8]; 3] = [b"QUARTET", b"WHERE", arguments.key.as_bytes()];
+    let reply = connect::ask(&arguments.access, &words, Kind::Question)?;
+    if let Reply::Error(text) = &reply {
+        return Err(Failure::bad_input(text.as_str()));
+    }
+    let text = json_of(&reply).map_err(Failure::bad_input)?;
+    if arguments.json {
+        return output::print_json(text).map(|()| Exit::Done);
+    }
+    let place: Place = serde_json::from_str(text).map_err(|error| {
+        Failure::bad_input(format!("the node answered in words that this version does not know ({error})"))
+    })?;
+    output::print(format_args!("slot      {}", place.slot))?;
+    output::print(format_args!("shard     {}", place.shard))?;
+    match place.leader {
+        Some(leader) => output::print(format_args!("leader    node {leader}"))?,
+        None => output::print(format_args!("leader    none known"))?,
+    }
+    let replicas: Vec<String> = place.replicas.iter().map(u64::to_string).collect();
+    output::print(format_args!("replicas  nodes {}", replicas.join(", ")))?;
+    Ok(Exit::Done)
+}

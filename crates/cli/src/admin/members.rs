@@ -1,0 +1,306 @@
+//! `drain`, `leave` and `plan`: nodes that go, and the plan that gives nodes their replicas.
+//!
+//! The directory does the work, and goes on with it whatever becomes of this process. The command
+//! only asks, and then tells how far it is.
+
+use crate::connect::access::Access;
+use crate::arguments::{Checks, Drain, Leave, Plan};
+use crate::terminal::exit::{Exit, Failure};
+use crate::admin::request::{self, Moves, Order, PAUSE, Step};
+use crate::terminal::output;
+use crate::connect::{self, Kind};
+use crate::connect::view::{NodeView, View};
+use metadata::Address;
+use proto::versions::Versions;
+use std::net::IpAddr;
+
+pub(crate) fn drain(arguments: &Drain) -> Result<Exit, Failure> {
+    let Drain { node, undo, no_wait, checks, access } = arguments;
+    let node = find(&view(access)?.nodes, node, true)?;
+    if !undo {
+        return drain_node(access, node, *checks, *no_wait);
+    }
+    let limit = no_wait.then_some(access.deadline);
+    Order::new(&["MEMBER", "KEEP", &node.to_string()]).repeat(access, limit, || {
+        let is_marked = member(&view(access)?, node).is_some_and(|member| member.leaving != "no");
+        Ok(if is_marked { Step::Unconfirmed } else { Step::Over })
+    })
+}
+
+fn drain_node(access: &Access, node: u64, checks: Checks, no_wait: bool) -> Result<Exit, Failure> {
+    let mut order = Order::new(&["MEMBER", "DRAIN", &node.to_string()]);
+    if !order.check(access, checks)? && !checks.allow_unsafe {
+        check_at_old_node(&view(access)?, node)?;
+    }
+    if checks.dry_run {
+        return Ok(Exit::Done);
+    }
+    order.repeat(access, no_wait.then_some(access.deadline), || {
+        Ok(match member(&view(access)?, node) {
+            Some(member) if member.leaving == "no" => Step::Unconfirmed,
+            Some(member) if member.replicas > 0 && !no_wait => Step::Waits(left(member)),
+            _ => Step::Over,
+        })
+    })
+}
+
+pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
+    let Leave { node, force, checks, access } = arguments;
+    let before = view(access)?;
+    let node = find(&before.nodes, node, !force)?;
+    let id = node.to_string();
+    let order = if *force {
+        let mut order = Order::new(&["MEMBER", "REMOVE", &id, "FORCE"]);
+        order.check(access, *checks)?;
+        order
+    } else {
+        check_reachable(access, &before, node)?;
+        drain_node(access, node, *checks, false)?;
+        Order::new(&["MEMBER", "REMOVE", &id])
+    };
+    if checks.dry_run {
+        return Ok(Exit::Done);
+    }
+    if !force {
+        check_still_answers(&view(access)?, node)?;
+        if before.protocol < Versions::LEAVES_ITSELF {
+            hand_over(access, node)?;
+        }
+    }
+    // A node exits when it is removed, so another member must confirm that.
+    let is_asked_itself = before.node == node;
+    let mut at = connect::addresses(access)?;
+    let others =
+        before.nodes.iter().filter(|other| is_asked_itself && other.id != node && other.state == "up");
+    at.extend(others.map(|other| other.resp.clone()));
+    let access = &Access { at, ..access.clone() };
+    let removed = order.repeat(access, None, || {
+        let now = view(access)?;
+        if now.cluster != before.cluster {
+            return Err(Failure::new(Exit::Unreachable, "a node of another cluster has answered"));
+        }
+        if !force {
+            check_still_answers(&now, node)?;
+        }
+        Ok(member(&now, node).map_or(Step::Over, |member| Step::Waits(left(member))))
+    });
+    removed.map_err(|failure| match failure.exit {
+        Exit::Unreachable if is_asked_itself => Failure::new(
+            Exit::Unknown,
+            format!(
+                "node {node} has stopped answering and has probably left, but no other member can be reached to confirm that; run `quartet status` at another node"
+            ),
+        ),
+        _ => failure,
+    })
+}
+
+/// The id of the member that an operator means: by id, advertised address, host name, or the first
+/// label of its host name. With `prefers_running`, a node wins over those that it has replaced.
+fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Failure> {
+    let is_host = |host: &str| {
+        let label = host.split('.').next().filter(|_| host.parse::<IpAddr>().is_err());
+        host.eq_ignore_ascii_case(name.trim_matches(['[', ']']))
+            || label.is_some_and(|label| label.eq_ignore_ascii_case(name))
+    };
+    let is_meant = |node: &&NodeView| match name.parse::<u64>() {
+        Ok(id) => node.id == id,
+        Err(_) => [&node.resp, &node.http, &node.peer].into_iter().any(|address| {
+            address.eq_ignore_ascii_case(name)
+                || address.parse::<Address>().is_ok_and(|address| is_host(&address.host))
+        }),
+    };
+    let is_replaced = |node: &NodeView| {
+        node.state != "up" && nodes.iter().any(|other| other.state == "up" && other.peer == node.peer)
+    };
+    let mut found: Vec<&NodeView> = nodes.iter().filter(is_meant).collect();
+    if prefers_running && found.iter().any(|node| !is_replaced(node)) {
+        found.retain(|node| !is_replaced(node));
+    }
+    match found[..] {
+        [node] => Ok(node.id),
+        [] => Err(Failure::bad_input(format!("the cluster has no node {name}; `quartet status` lists them"))),
+        _ => {
+            let shown = |node: &&NodeView| format!("node {} at {} ({})", node.id, node.peer, node.state);
+            let all: Vec<String> = found.iter().map(shown).collect();
+            Err(Failure::bad_input(format!("{name} matches {}; give the node's id", all.join(" and "))))
+        }
+    }
+}
+
+fn is_silent(member: &NodeView) -> bool {
+    !matches!(member.state.as_str(), "up" | "stopping")
+}
+
+/// Fails if a member that is to leave does not answer. The node itself is asked too, because the
+/// others need a moment to notice that it has stopped.
+fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failure> {
+    let Some(member) = member(view, node) else { return Ok(()) };
+    let failed = |cause: Option<&client::Error>| no_answer(node, cause, "Nothing was changed");
+    if is_silent(member) {
+        return Err(failed(None));
+    }
+    // Without the relay, a running node may be unreachable from this machine.
+    if view.protocol < Versions::ADMIN_RELAY {
+        return Ok(());
+    }
+    match connect::Member::new(access, view, member)?.view(access.deadline) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(failed(Some(&error))),
+    }
+}
+
+/// Fails if a member has stopped answering since its drain began.
+fn check_still_answers(view: &View, node: u64) -> Result<(), Failure> {
+    if member(view, node).is_some_and(is_silent) { Err(silent_after_drain(node, None)) } else { Ok(()) }
+}
+
+fn silent_after_drain(node: u64, cause: Option<&client::Error>) -> Failure {
+    let state = format!("The node stays drained; to keep it, run `quartet drain --undo {node}`");
+    no_answer(node, cause, &state)
+}
+
+fn no_answer(node: u64, cause: Option<&client::Error>, state: &str) -> Failure {
+    let cause = cause.map(|error| format!(" ({})", error.message)).unwrap_or_default();
+    Failure::new(
+        Exit::Unreachable,
+        format!(
+            "node {node} does not answer{cause}, so it is not known whether it holds writes that nobody else has; start it, or give these up with --force. {state}"
+        ),
+    )
+}
+
+/// Waits until the node has dropped its replicas, and holds no unresolved write. From
+/// `Versions::LEAVES_ITSELF` on, the node waits for that itself.
+fn hand_over(access: &Access, node: u64) -> Result<(), Failure> {
+    loop {
+        let all = view(access)?;
+        check_still_answers(&all, node)?;
+        let Some(member) = member(&all, node) else { return Ok(()) };
+        let own = connect::Member::new(access, &all, member)?.view(access.deadline);
+        let own = own.map_err(|error| silent_after_drain(node, Some(&error)))?;
+        if own.undecided == 0 && own.shards.iter().all(|shard| shard.local.is_none()) {
+            return Ok(());
+        }
+        std::thread::sleep(PAUSE);
+    }
+}
+
+pub(crate) fn plan(arguments: &Plan) -> Result<Exit, Failure> {
+    let access = &arguments.access;
+    if arguments.pause || arguments.resume {
+        let word = if arguments.pause { "PAUSE" } else { "RESUME" };
+        return Order::new(&["PLAN", word]).repeat(access, None, || {
+            Ok(if view(access)?.moves_paused == arguments.pause { Step::Over } else { Step::Unconfirmed })
+        });
+    }
+    for line in planned(&request::moves(access)?) {
+        output::print(format_args!("{line}"))?;
+    }
+    Ok(Exit::Done)
+}
+
+fn planned(moves: &Moves) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (label, sentences) in [("now", &moves.now), ("next", &moves.next), ("blocked", &moves.blocked)] {
+        lines.extend(sentences.iter().map(|sentence| format!("{label}: {sentence}")));
+    }
+    if moves.paused {
+        lines.push("paused: nothing else begins until `quartet plan --resume`".to_owned());
+    } else if lines.is_empty() {
+        lines.push("every shard is where it should be".to_owned());
+    }
+    lines
+}
+
+/// How many replicas a node has to hand over.
+fn left(member: &NodeView) -> String {
+    format!("node {} has {} replicas left", member.id, member.replicas)
+}
+
+/// The check of a drain for nodes that are too old to make their own: it is rejected while another
+/// node is down, if shards would lose replicas.
+fn check_at_old_node(view: &View, node: u64) -> Result<(), Failure> {
+    let others = || view.nodes.iter().filter(|other| other.id != node && other.leaving == "no");
+    if member(view, node).is_some_and(|member| member.replicas == 0) {
+        return Ok(()); // it is drained already
+    }
+    let replicas = view.shards.iter().map(|shard| shard.replicas.len()).max().unwrap_or_default();
+    if others().filter(|other| other.state == "up").count() >= replicas {
+        return Ok(());
+    }
+    let Some(silent) = others().find(|other| other.state != "up") else {
+        output::say(format_args!("warning: shards will have fewer than {replicas} replicas"));
+        return Ok(());
+    };
+    Err(Failure::new(
+        Exit::Refused,
+        format!(
+            "node {id} does not answer, and without node {node} too the shards would have fewer replicas; start node {id}, add a node, or remove node {id} first (`quartet remove {id} --force`)",
+            id = silent.id
+        ),
+    ))
+}
+
+fn view(access: &Access) -> Result<View, Failure> {
+    View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
+        .map_err(Failure::bad_input)
+}
+
+fn member(view: &View, node: u64) -> Option<&NodeView> {
+    view.nodes.iter().find(|member| member.id == node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(name: &str, prefers_running: bool) -> Result<u64, String> {
+        let node = |id: u64, host: &str, port: u16, state: &str| {
+            let at = |above: u16| format!("{host}:{}", port + above);
+            serde_json::from_value(serde_json::json!({ "id": id, "resp": at(0), "http": at(100),
+                "peer": at(200), "state": state, "heard_ms_ago": 1, "hears": [], "leads": 0 }))
+            .expect("a member")
+        };
+        let nodes = [
+            node(1, "10.0.0.7", 7001, "up"),
+            node(2, "10.0.0.7", 7002, "up"),
+            node(3, "quartet-2.quartet.svc", 7001, "silent"),
+            node(4, "quartet-2.quartet.svc", 7001, "up"),
+            node(5, "quartet-21.quartet.svc", 7001, "silent"),
+            node(6, "[fd00::6]", 7001, "up"),
+        ];
+        find(&nodes, name, prefers_running).map_err(|failure| failure.sentence.unwrap_or_default())
+    }
+
+    #[test]
+    fn a_node_is_found_by_id_address_or_host_name() {
+        for (name, id) in [
+            ("3", 3),
+            ("10.0.0.7:7002", 2),
+            ("10.0.0.7:7201", 1),
+            ("quartet-2", 4),
+            ("Quartet-21.quartet.svc", 5),
+            ("fd00::6", 6),
+            ("[fd00::6]:7101", 6),
+        ] {
+            assert_eq!(found(name, true), Ok(id), "{name}");
+        }
+        for unknown in ["10", "quartet", "10.0.0.7:1", ""] {
+            assert!(found(unknown, true).unwrap_err().contains("has no node"), "{unknown}");
+        }
+    }
+
+    #[test]
+    fn a_failure_after_the_drain_says_how_to_undo_it() {
+        let failure = silent_after_drain(3, None);
+        assert_eq!(failure.exit, Exit::Unreachable);
+        assert!(failure.sentence.unwrap().contains("`quartet drain --undo 3`"));
+    }
+
+    #[test]
+    fn an_ambiguous_name_is_rejected() {
+        assert!(found("10.0.0.7", true).unwrap_err().contains("node 1 at 10.0.0.7:7201 (up) and node 2"));
+        assert!(found("quartet-2", false).unwrap_err().contains("give the node's id"));
+    }
+}

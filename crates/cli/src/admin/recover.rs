@@ -1,0 +1,581 @@
+//! `recover`: lets a cluster continue after it has permanently lost a majority of some replicas.
+//!
+//! It asks every member what it has, and says what would be lost. With `--force` each group
+//! continues from the node with the longest log. The nodes do the work (`node::core`); this command
+//! gives the orders, and repeats them until their effect shows.
+//!
+//! Invariant: a node counts as lost only if neither this machine nor any member that answers
+//! reaches it. The nodes check that again before they obey.
+
+use crate::connect::access::Access;
+use crate::arguments::Recover;
+use crate::terminal::exit::{Exit, Failure};
+use crate::connect::{self, Member};
+use crate::connect::view::{ShardView, View};
+use crate::terminal::time; use crate::terminal::output;
+use client::Reply;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+/// How long one node may take to answer.
+const ATTEMPT: Duration = Duration::from_secs(1);
+const PAUSE: Duration = Duration::from_millis(200);
+/// The nodes notice within this time that another does not answer.
+const NOTICED: Duration = Duration::from_secs(5);
+/// How often an order is repeated whose effect does not show.
+const ASK_AGAIN: Duration = Duration::from_secs(3);
+/// After so long the command gives up. A node that goes on with a lost group starts again for it,
+/// and reads all its data.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
+    let Recover { what, force, access } = arguments;
+    let wanted = Wanted::read(what)?;
+    let (cluster, mut members) = Cluster::ask(access)?;
+    let (plan, everything) = (cluster.plan(&wanted), cluster.plan(&Wanted::ALL));
+    cluster.check(&wanted, &plan, &everything)?;
+    let rest = everything.rest_after(&plan);
+    for line in plan.lines(&cluster, rest.is_some()) {
+        output::print(format_args!("{line}"))?;
+    }
+    if !plan.is_empty() && *force {
+        carry_out(&plan, &cluster, &mut members)?;
+        let recovered = match rest.is_none() && everything.waiting == 0 {
+            true => "everything has a leader again",
+            false => &format!("recovered {}", plan.names()),
+        };
+        output::print(format_args!(
+            "done: {recovered}; start new nodes with `quartet start --join HOST:PORT` to restore the replicas"
+        ))?;
+    }
+    if let Some(rest) = rest {
+        output::print(format_args!(
+            "still without a quorum: {}; run `quartet recover` to see the details",
+            rest.names()
+        ))?;
+    }
+    if !plan.is_empty() && !force {
+        return Err(Failure::new(
+            Exit::Refused,
+            "nothing was changed; if these nodes are permanently lost, run the command again with --force",
+        ));
+    }
+    Ok(Exit::Done)
+}
+
+/// What a person wants to recover.
+#[derive(Debug, PartialEq, Eq)]
+struct Wanted {
+    metadata: bool,
+    /// `None` for all.
+    shards: Option<BTreeSet<u32>>,
+}
+
+impl Wanted {
+    const ALL: Wanted = Wanted { metadata: true, shards: None };
+
+    fn read(words: &[String]) -> Result<Wanted, Failure> {
+        if words.is_empty() {
+            return Ok(Wanted::ALL);
+        }
+        let (mut metadata, mut shards) = (false, BTreeSet::new());
+        for word in words {
+            match (word.as_str(), word.parse()) {
+                ("directory", _) => metadata = true,
+                ("shard" | "shards", _) => {}
+                (_, Ok(shard)) => drop(shards.insert(shard)),
+                (word, Err(_)) => {
+                    return Err(Failure::bad_input(format!(
+                        "`{word}` is neither `directory` nor the number of a shard; `quartet recover` alone shows what is lost"
+                    )));
+                }
+            }
+        }
+        if !metadata && shards.is_empty() {
+            return Err(Failure::bad_input("name the shards by their numbers, as in `quartet status`"));
+        }
+        Ok(Wanted { metadata, shards: Some(shards) })
+    }
+
+    fn has(&self, shard: u32) -> bool {
+        self.shards.as_ref().is_none_or(|shards| shards.contains(&shard))
+    }
+}
+
+/// What every node that answers says.
+struct Cluster {
+    views: BTreeMap<u64, View>,
+    /// The members that nobody reaches.
+    silent: BTreeSet<u64>,
+    /// The members that the cluster reaches and this command does not, each with the reason.
+    unasked: BTreeMap<u64, String>,
+}
+
+/// What is lost, and what goes on from where.
+#[derive(Debug, Default)]
+struct Plan {
+    /// Whether the directory has lost its majority.
+    metadata: bool,
+    /// The shards that have lost theirs, with the node that has the most of each. `None` if no node
+    /// has anything of it.
+    shards: BTreeMap<u32, Option<u64>>,
+    /// The nodes that are given up.
+    lost: BTreeSet<u64>,
+    /// Shards without a leader of which a majority is left.
+    waiting: usize,
+}
+
+impl Cluster {
+    /// Asks all members, and returns those that have answered. Right after a failure the others
+    /// still count the failed node as up, so this waits until they have noticed it.
+    fn ask(access: &Access) -> Result<(Cluster, Vec<Member>), Failure> {
+        let end = Instant::now() + NOTICED;
+        loop {
+            let first = connect::status(access)?;
+            let members = first.nodes.iter().map(|node| Member::new(access, &first, node));
+            let mut members = members.collect::<Result<Vec<_>, _>>()?;
+            let cluster =
+                Cluster::of(connect::in_parallel(&mut members, |member| match member.id == first.node {
+                    true => (member.id, Ok(first.clone())),
+                    false => (member.id, member.view(ATTEMPT).map_err(|error| error.message)),
+                }));
+            if cluster.views.is_empty() {
+                let why = format!("node {} is no longer a member; name another node with --at", first.node);
+                return Err(Failure::bad_input(why));
+            }
+            if cluster.unasked.is_empty() || Instant::now() >= end {
+                members.retain(|member| cluster.views.contains_key(&member.id));
+                return Ok((cluster, members));
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    /// Sorts the members by their answers.
+    fn of(answers: Vec<(u64, Result<View, String>)>) -> Cluster {
+        let (mut views, mut failed) = (BTreeMap::new(), BTreeMap::new());
+        for (node, answer) in answers {
+            match answer {
+                Ok(view) => drop(views.insert(node, view)),
+                Err(why) => drop(failed.insert(node, why)),
+            }
+        }
+        let is_reached = |node: u64| views.values().any(|view: &View| view.reaches(node));
+        let silent = failed.keys().copied().filter(|node| !is_reached(*node)).collect();
+        failed.retain(|node, _| is_reached(*node));
+        Cluster { views, silent, unasked: failed }
+    }
+
+    /// Rejects a plan that cannot work, or that could lose more than it must.
+    fn check(&self, wanted: &Wanted, plan: &Plan, everything: &Plan) -> Result<(), Failure> {
+        let count = self.views.values().map(|view| view.shards.len()).max().unwrap_or_default();
+        if let Some(shard) = wanted.shards.iter().flatten().find(|shard| **shard as usize >= count) {
+            return Err(Failure::bad_input(format!(
+                "there is no shard {shard}; `quartet status --shards` lists them"
+            )));
+        }
+        if plan.is_empty() {
+            return Ok(());
+        }
+        if let Some((node, why)) = self.unasked.first_key_value() {
+            return Err(Failure::new(
+                Exit::Unreachable,
+                format!(
+                    "nothing was changed: node {node} is running and may have the newest data, but cannot be asked ({why}); run the command on a machine that reaches its client port"
+                ),
+            ));
+        }
+        if everything.metadata && !plan.metadata {
+            return Err(Failure::new(
+                Exit::Refused,
+                "nothing was changed: the directory has lost its quorum too, and no shard can be recovered without it; add `directory` to the command",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The silent voters of a group, if the others are no majority.
+    fn lost_majority(&self, replicas: &[u64], followers: &[u64]) -> Option<Vec<u64>> {
+        let voters = || replicas.iter().copied().filter(|node| !followers.contains(node));
+        let lost: Vec<u64> = voters().filter(|node| self.silent.contains(node)).collect();
+        (2 * lost.len() >= voters().count()).then_some(lost)
+    }
+
+    fn is_metadata_lost(&self) -> bool {
+        let mut views = self.views.values();
+        match self.views.values().find_map(|view| view.metadata_placement.as_ref()) {
+            Some(placement) => self.lost_majority(&placement.replicas, &placement.followers).is_some(),
+            // Older nodes do not list its replicas.
+            None => {
+                let has_leader = views.any(|view| {
+                    view.metadata
+                        .as_ref()
+                        .and_then(|here| here.leader)
+                        .is_some_and(|leader| !self.silent.contains(&leader))
+                });
+                !has_leader && !self.silent.is_empty()
+            }
+        }
+    }
+
+    fn plan(&self, wanted: &Wanted) -> Plan {
+        let mut plan = Plan::default();
+        if wanted.metadata && self.is_metadata_lost() {
+            plan.metadata = true;
+            plan.lost.clone_from(&self.silent);
+        }
+        let first = self.views.values().next().expect("one has answered");
+        for shard in first.shards.iter().filter(|shard| wanted.has(shard.shard)) {
+            let Some(lost) = self.lost_majority(&shard.replicas, &shard.followers) else {
+                let all = self.views.values().flat_map(|view| &view.shards);
+                let is_led = all.filter(|other| other.shard == shard.shard).any(|s| s.leader.is_some());
+                plan.waiting += usize::from(!is_led);
+                continue;
+            };
+            plan.lost.extend(lost);
+            plan.shards.insert(shard.shard, self.longest(shard));
+        }
+        plan
+    }
+
+    /// The node with the longest log of a shard.
+    fn longest(&self, shard: &ShardView) -> Option<u64> {
+        let has = |(node, view): (&u64, &View)| {
+            let local = view.shards.iter().find(|s| s.shard == shard.shard)?.local.clone()?;
+            Some((local.last_term, local.last, *node))
+        };
+        self.views.iter().filter_map(has).max().map(|(_, _, node)| node)
+    }
+
+    /// When the newest write was committed that a node has of these shards.
+    fn newest_ms(&self, node: u64, shards: &[u32]) -> u64 {
+        let local = |shard: &&ShardView| shards.contains(&shard.shard);
+        let of_node = self.views[&node].shards.iter().filter(local).filter_map(|shard| shard.local.as_ref());
+        of_node.map(|local| local.applied_at_ms).max().unwrap_or_default()
+    }
+}
+
+impl Plan {
+    fn is_empty(&self) -> bool {
+        !self.metadata && self.shards.is_empty()
+    }
+
+    /// The groups of this plan that `part` does not recover, if there are any.
+    fn rest_after(&self, part: &Plan) -> Option<Plan> {
+        let mut shards = self.shards.clone();
+        shards.retain(|shard, _| !part.shards.contains_key(shard));
+        let rest = Plan { metadata: self.metadata && !part.metadata, shards, ..Plan::default() };
+        Some(rest).filter(|rest| !rest.is_empty())
+    }
+
+    /// Its groups: `the directory and shards 0 to 3`.
+    fn names(&self) -> String {
+        let numbers: Vec<u32> = self.shards.keys().copied().collect();
+        let shards = (!numbers.is_empty()).then(|| shard_list(&numbers));
+        let metadata = self.metadata.then(|| "the directory".to_owned());
+        metadata.into_iter().chain(shards).collect::<Vec<_>>().join(" and ")
+    }
+
+    /// The node from which the directory goes on. All that answer have the same copy.
+    fn metadata_node(cluster: &Cluster) -> u64 {
+        *cluster.views.keys().next().expect("one has answered")
+    }
+
+    /// `has_rest`: groups outside this plan are lost.
+    fn lines(&self, cluster: &Cluster, has_rest: bool) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.waiting > 0 {
+            lines.push(format!(
+                "{} shards have no leader, but a majority of their replicas is up: wait a moment, and look again",
+                self.waiting
+            ));
+        }
+        if self.is_empty() {
+            lines.push(match has_rest {
+                true => "the groups that you named have their quorum, and need no recovery".to_owned(),
+                false => "no majority is lost: there is nothing to recover".to_owned(),
+            });
+            return lines;
+        }
+        let lost: Vec<String> = self.lost.iter().map(u64::to_string).collect();
+        lines.push(format!(
+            "lost: node {}, with a majority of replicas; a lost node is removed, and must never start on its old data again",
+            lost.join(", node ")
+        ));
+        if self.metadata {
+            lines.push(format!("the directory continues from node {}", Self::metadata_node(cluster)));
+        }
+        let mut by_node: BTreeMap<Option<u64>, Vec<u32>> = BTreeMap::new();
+        for (shard, node) in &self.shards {
+            by_node.entry(*node).or_default().push(*shard);
+        }
+        for (node, shards) in &by_node {
+            let names = shard_list(shards);
+            lines.push(match node {
+                Some(node) => format!(
+                    "node {node} has the longest log of {names}: its newest write there is from {}, and later writes are lost",
+                    time::utc_ms(cluster.newest_ms(*node, shards))
+                ),
+                None => format!("no node has a replica of {names}: all keys there are lost"),
+            });
+        }
+        lines
+    }
+}
+
+fn shard_list(numbers: &[u32]) -> String {
+    format!("{} {}", if numbers.len() == 1 { "shard" } else { "shards" }, ranges(numbers))
+}
+
+/// Rising numbers in few words: `0 to 3, 7`.
+fn ranges(numbers: &[u32]) -> String {
+    let mut runs: Vec<(u32, u32)> = Vec::new();
+    for number in numbers {
+        match runs.last_mut() {
+            Some((_, last)) if *last + 1 == *number => *last = *number,
+            _ => runs.push((*number, *number)),
+        }
+    }
+    let text = |(first, last): &(u32, u32)| match last - first {
+        0 => first.to_string(),
+        1 => format!("{first}, {last}"),
+        _ => format!("{first} to {last}"),
+    };
+    runs.iter().map(text).collect::<Vec<_>>().join(", ")
+}
+
+/// `members` are those that have answered, in the order of their ids.
+fn carry_out(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(), Failure> {
+    let anybody = Plan::metadata_node(cluster);
+    if plan.metadata {
+        until(plan, &mut members[..1], |view| {
+            let leads = view.metadata.as_ref().is_some_and(|here| here.leader == Some(anybody));
+            (!leads).then(|| ("DIRECTORY", plan.lost.iter().copied().collect())).into_iter().collect()
+        })?;
+    } else {
+        until(plan, members, |view| {
+            plan.lost
+                .iter()
+                .filter(|node| is_member(view, **node))
+                .map(|node| ("REMOVE", vec![*node]))
+                .collect()
+        })?;
+    }
+    until(plan, members, |view| {
+        let is_open = |shard: &&ShardView| {
+            let is_there =
+                shard.leader.is_some() && !shard.replicas.iter().any(|node| plan.lost.contains(node));
+            plan.shards.contains_key(&shard.shard) && !is_there
+        };
+        let order = |shard: &ShardView| {
+            ("SHARD", vec![u64::from(shard.shard), plan.shards[&shard.shard].unwrap_or(anybody)])
+        };
+        view.shards.iter().filter(is_open).map(order).collect()
+    })
+}
+
+fn is_member(view: &View, id: u64) -> bool {
+    view.nodes.iter().any(|node| node.id == id && node.leaving != "removed")
+}
+
+/// A subcommand of QUARTET RECOVER, and its numbers.
+type Order = (&'static str, Vec<u64>);
+
+/// Gives the orders that are still needed, again now and then, until none is. Nodes restart
+/// meanwhile, so it goes on while none answers.
+fn until(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Order>) -> Result<(), Failure> {
+    let (end, mut asked, mut why) = (Instant::now() + PATIENCE, None::<Instant>, String::new());
+    while Instant::now() < end {
+        for member in &mut *members {
+            let view = match member.view(ATTEMPT) {
+                Ok(view) => view,
+                Err(error) => {
+                    why = format!(" ({})", error.message);
+                    continue;
+                }
+            };
+            let orders = needed(&view);
+            if orders.is_empty() {
+                return Ok(());
+            }
+            if let Some(node) = plan.lost.iter().find(|node| is_member(&view, **node) && view.reaches(**node))
+            {
+                let why = format!(
+                    "stopped, because node {node} is back; run `quartet recover` to see what is still lost"
+                );
+                return Err(Failure::new(Exit::Refused, why));
+            }
+            if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
+                asked = Some(Instant::now());
+                for order in &orders {
+                    match give(member, order) {
+                        Ok(Reply::Error(text)) => why = format!(" ({text})"),
+                        Ok(_) => {}
+                        Err(_) => break, // the next status shows what is still needed
+                    }
+                }
+            }
+            break;
+        }
+        std::thread::sleep(PAUSE);
+    }
+    let seconds = PATIENCE.as_secs();
+    Err(Failure::new(
+        Exit::Unreachable,
+        format!("recovery has not finished after {seconds} s{why}; run the command again to continue"),
+    ))
+}
+
+fn give(member: &mut Member, (what, numbers): &Order) -> Result<Reply, client::Error> {
+    let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
+    let words = ["QUARTET", "RECOVER", what].into_iter().chain(numbers.iter().map(String::as_str));
+    match member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), ATTEMPT)? {
+        // Older nodes do not have this subcommand.
+        Reply::Error(text) if *what == "REMOVE" && text.starts_with("ERR use QUARTET RECOVER") => {
+            member.call(&[b"QUARTET", b"MEMBER", b"REMOVE", numbers[0].as_bytes(), b"FORCE"], ATTEMPT)
+        }
+        reply => Ok(reply),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connect::view::PlacementView;
+
+    fn view(node: u64, nodes: u64, shards: serde_json::Value, leader: Option<u64>) -> (u64, View) {
+        let member = |id: u64| {
+            serde_json::json!({ "id": id, "resp": format!("h:{id}"), "http": "h:2", "peer": "h:3",
+                "state": "up", "heard_ms_ago": 1, "hears": [], "leads": 1 })
+        };
+        let group = serde_json::json!({ "term": 1, "decided": 1, "applied": 1, "lag": 0, "snapshot": 0,
+            "keys": 0, "leader": leader });
+        let value = serde_json::json!({ "cluster": "c", "node": node, "version": "1", "ready": true,
+            "data_bytes": 0, "nodes": (1..=nodes).map(member).collect::<Vec<_>>(), "shards": shards,
+            "memory_limit_bytes": null, "log": { "syncs": 0, "disk_bytes": 0 }, "directory": group });
+        (node, serde_json::from_value(value).expect("a view"))
+    }
+
+    /// A shard as a node sees it whose replica ends at `last`.
+    fn shard(number: u32, replicas: &[u64], leader: Option<u64>, last: Option<u64>) -> serde_json::Value {
+        let local = last.map(|last| {
+            serde_json::json!({ "term": 9, "decided": 1, "applied": 1, "lag": 0, "snapshot": 0, "keys": 0,
+                "last": last, "last_term": 2 })
+        });
+        serde_json::json!({ "shard": number, "first_slot": 0, "last_slot": 1, "replicas": replicas,
+            "leader": leader, "local": local })
+    }
+
+    /// Of five nodes, 4 and 5 are lost: shards 0 and 1 with them, and of shard 2 one copy.
+    fn cluster() -> Cluster {
+        let of = |at: [Option<u64>; 2]| {
+            serde_json::json!([
+                shard(0, &[1, 4, 5], None, at[0]),
+                shard(1, &[2, 4, 5], None, at[1]),
+                shard(2, &[1, 2, 5], Some(1), Some(3)),
+            ])
+        };
+        let views = [view(1, 5, of([Some(7), None]), Some(1)), view(2, 5, of([None, Some(8)]), Some(1))];
+        Cluster { views: views.into(), silent: [4, 5].into(), unasked: BTreeMap::new() }
+    }
+
+    #[test]
+    fn what_is_lost_goes_on_from_the_node_with_the_longest_log() {
+        let all = Wanted::read(&[]).expect("all");
+        let plan = cluster().plan(&all);
+        assert!(!plan.metadata, "it has a leader");
+        assert_eq!(plan.shards, [(0, Some(1)), (1, Some(2))].into());
+        assert_eq!(plan.lost, [4, 5].into());
+        let text = plan.lines(&cluster(), false).join("\n");
+        assert!(
+            text.contains("lost: node 4, node 5") && text.contains("node 2 has the longest log of shard 1:"),
+            "{text}"
+        );
+        let one = Wanted::read(&["shard".into(), "1".into()]).expect("one");
+        assert_eq!(cluster().plan(&one).shards.len(), 1);
+    }
+
+    #[test]
+    fn what_has_a_majority_is_left_alone() {
+        let mut cluster = cluster();
+        cluster.silent = [4].into();
+        let plan = cluster.plan(&Wanted::read(&[]).expect("all"));
+        assert!(plan.shards.is_empty() && plan.waiting == 2);
+        assert!(plan.lines(&cluster, false)[0].contains("wait a moment"));
+    }
+
+    fn wanted(words: &str) -> Wanted {
+        Wanted::read(&words.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).expect("valid")
+    }
+
+    fn checked(cluster: &Cluster, words: &str) -> Result<(), Exit> {
+        let wanted = wanted(words);
+        cluster
+            .check(&wanted, &cluster.plan(&wanted), &cluster.plan(&Wanted::ALL))
+            .map_err(|failure| failure.exit)
+    }
+
+    #[test]
+    fn a_node_that_the_cluster_reaches_is_not_lost_because_this_machine_does_not() {
+        let only_first = |first: &View| {
+            let others = (2..=5).map(|node| (node, Err("connection refused".to_owned())));
+            Cluster::of([(1, Ok(first.clone()))].into_iter().chain(others).collect())
+        };
+        let mut first = cluster().views[&1].clone();
+        let healthy = only_first(&first);
+        assert!(healthy.silent.is_empty() && healthy.plan(&Wanted::ALL).is_empty());
+        assert_eq!(checked(&healthy, ""), Ok(()));
+
+        (first.nodes[3].state, first.nodes[4].state) = ("silent".to_owned(), "silent".to_owned());
+        let damaged = only_first(&first);
+        assert_eq!(damaged.plan(&Wanted::ALL).lost, [4, 5].into());
+        assert_eq!(checked(&damaged, ""), Err(Exit::Unreachable), "node 2 has the last replica of shard 1");
+
+        first.nodes[1].hears = vec![(4, 20)];
+        assert_eq!(only_first(&first).silent, [5].into());
+    }
+
+    #[test]
+    fn a_partial_recovery_names_what_is_left() {
+        let cluster = cluster();
+        let rest = |words| {
+            cluster.plan(&Wanted::ALL).rest_after(&cluster.plan(&wanted(words))).map(|rest| rest.names())
+        };
+        assert_eq!(rest("shard 1").as_deref(), Some("shard 0"));
+        assert_eq!(rest("shard 2").as_deref(), Some("shards 0, 1"));
+        assert_eq!(rest("shard 0 1"), None);
+        assert_eq!(checked(&cluster, "shard 3"), Err(Exit::BadInput));
+    }
+
+    #[test]
+    fn the_metadata_group_is_lost_with_a_majority_of_its_voters_and_must_be_recovered_first() {
+        let on = |replicas: [u64; 3]| {
+            let mut cluster = cluster();
+            for view in cluster.views.values_mut() {
+                view.metadata = None;
+                view.metadata_placement =
+                    Some(PlacementView { replicas: replicas.into(), followers: Vec::new() });
+            }
+            cluster
+        };
+        assert!(!on([1, 2, 5]).plan(&Wanted::ALL).metadata, "it only has no leader yet");
+        assert!(on([1, 4, 5]).plan(&Wanted::ALL).metadata);
+        assert_eq!(checked(&on([1, 4, 5]), "shard 1"), Err(Exit::Refused));
+        assert_eq!(checked(&on([1, 4, 5]), "directory shard 1"), Ok(()));
+    }
+
+    #[test]
+    fn words_that_name_nothing_are_refused() {
+        let refusal = |words: &[&str]| {
+            let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+            Wanted::read(&words).expect_err("refused").sentence.expect("a sentence")
+        };
+        assert!(refusal(&["all"]).contains("neither"));
+        assert!(refusal(&["shard"]).contains("name the shards"));
+    }
+
+    #[test]
+    fn shards_in_a_row_are_one_range() {
+        assert_eq!(ranges(&[0, 1, 2, 3, 5, 6, 9]), "0 to 3, 5, 6, 9");
+    }
+}

@@ -1,0 +1,66 @@
+//! `settings`: shows or changes the number of replicas, and the time until a node counts as lost.
+
+use crate::connect::access::Access;
+use crate::arguments::Settings;
+use crate::terminal::exit::{Exit, Failure};
+use crate::admin::request::{self, Order, Step};
+use crate::terminal::output;
+use crate::connect::reply::json_of;
+use client::Reply;
+use metadata::settings::{REPLACE_AFTER, REPLICAS};
+use serde::Deserialize;
+
+/// The answer to `QUARTET SETTINGS`.
+#[derive(Debug, Deserialize)]
+struct Current {
+    replicas: u32,
+    replace_after_ms: u64,
+}
+
+pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
+    let Settings { replicas, replace_after, checks, access } = arguments;
+    let replace_after_ms = replace_after.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
+    let mut now = current(access)?;
+    let mut words = vec!["SETTINGS".to_owned()];
+    words.extend(replicas.iter().flat_map(|count| [REPLICAS.to_owned(), count.to_string()]));
+    words.extend(replace_after_ms.iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
+    if words.len() > 1 {
+        let mut order = Order::new(&words);
+        order.check(access, *checks)?;
+        if checks.dry_run {
+            return Ok(Exit::Done);
+        }
+        order.repeat(access, Some(access.deadline), || {
+            now = current(access)?;
+            let is_set = replicas.is_none_or(|count| count == now.replicas)
+                && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms);
+            Ok(if is_set { Step::Over } else { Step::Unconfirmed })
+        })?;
+    }
+    output::print(format_args!("{REPLICAS:<14} {}", now.replicas))?;
+    output::print(format_args!("{REPLACE_AFTER:<14} {}", span(now.replace_after_ms)))?;
+    Ok(Exit::Done)
+}
+
+fn current(access: &Access) -> Result<Current, Failure> {
+    let reply = request::ask(access, &["SETTINGS".to_owned()])?;
+    if matches!(&reply, Reply::Error(text) if text.contains("unknown subcommand")) {
+        let why = "this node is too old to have cluster settings; upgrade the cluster first";
+        return Err(Failure::bad_input(why));
+    }
+    serde_json::from_str(json_of(&request::accepted(reply)?).map_err(Failure::bad_input)?)
+        .map_err(|error| Failure::bad_input(format!("the node's settings cannot be read: {error}")))
+}
+
+/// The stored value of a setting, as an operator writes it.
+pub(crate) fn shown(name: &str, value: &str) -> String {
+    value.parse().ok().filter(|_| name == REPLACE_AFTER).map_or_else(|| value.to_owned(), span)
+}
+
+/// A time in the largest unit that shows it exactly.
+fn span(ms: u64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    let (length, unit) =
+        units.into_iter().find(|(length, _)| ms.is_multiple_of(*length)).unwrap_or((1, "ms"));
+    format!("{}{unit}", ms / length)
+}

@@ -1,0 +1,56 @@
+//! `status`: shows the cluster as one node sees it, for a person or as the node's own JSON.
+//!
+//! Term, committed, applied and lag belong to the replicas of the node that answers, and in a
+//! partition each side sees the cluster in its own way. So the command asks the nodes of `--at` and
+//! no other, with `--watch` too.
+
+mod table;
+
+pub(crate) use table::faults;
+
+use crate::arguments::Status;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::connect::{self, Kind};
+use crate::connect::reply::json_of;
+use crate::connect::view::View;
+use client::Reply;
+use std::time::Duration;
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// Clears the terminal and goes to its first line.
+const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
+
+pub(crate) fn run(arguments: &Status) -> Result<Exit, Failure> {
+    let colours = output::has_colours();
+    let look = || -> Result<String, Failure> {
+        let reply = connect::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
+        if let Reply::Error(text) = &reply {
+            return Err(Failure::bad_input(text.as_str()));
+        }
+        match arguments.json {
+            true => Ok(json_of(&reply).map_err(Failure::bad_input)?.to_owned()),
+            false => {
+                let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
+                Ok(table::shown(&table::render(&view, arguments.shards), colours))
+            }
+        }
+    };
+    let clear = if arguments.watch { CLEAR } else { "" };
+    let print = |shown: String| match arguments.json {
+        true => output::print_json(shown),
+        // The table has escaped its text, and added colours.
+        false => output::print_bytes(format!("{clear}{shown}\n").as_bytes()),
+    };
+    if !arguments.watch {
+        return print(look()?).map(|()| Exit::Done);
+    }
+    loop {
+        match look() {
+            Ok(shown) => print(shown)?,
+            // The person also wants to see when the trouble ends.
+            Err(failure) => output::say(format_args!("{}", failure.sentence.unwrap_or_default())),
+        }
+        std::thread::sleep(WATCH_INTERVAL);
+    }
+}

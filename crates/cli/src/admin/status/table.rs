@@ -1,0 +1,344 @@
+//! The status of a node as lines for a person, in columns that fit a terminal. Nodes and links come
+//! first. Shards follow if the person asks for them, or if they have no leader.
+
+use crate::terminal::columns::columns;
+use crate::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
+use proto::printable::escape;
+
+/// The most shards without a leader that are shown unless `--shards` is given.
+const SHOWN_SHARDS: usize = 8;
+/// A node that has been silent for longer on the direct link is shown so.
+const HEARD_MS: u64 = 1_000;
+
+/// The tone of a line. A terminal shows it as a colour.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tone {
+    Plain,
+    Heading,
+    /// Something is wrong, and the cluster goes on.
+    Wary,
+    /// Something does not work.
+    Bad,
+}
+
+pub(super) type Line = (Tone, String);
+
+/// All lines as one text.
+pub(super) fn shown(lines: &[Line], colours: bool) -> String {
+    let painted = lines.iter().map(|(tone, text)| (tone, escape(text))).map(|(tone, text)| match tone {
+        _ if !colours || text.is_empty() => text.into_owned(),
+        Tone::Plain => text.into_owned(),
+        Tone::Heading => format!("\u{1b}[1m{text}\u{1b}[0m"),
+        Tone::Wary => format!("\u{1b}[33m{text}\u{1b}[0m"),
+        Tone::Bad => format!("\u{1b}[31m{text}\u{1b}[0m"),
+    });
+    painted.collect::<Vec<_>>().join("\n")
+}
+
+/// The lines of a status. `all` adds every shard, and the nodes' addresses for their peers.
+pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
+    let mut lines = about_the_node(view);
+    lines.push((Tone::Plain, String::new()));
+    let mut heads = vec!["NODE", "STATE", "RESP", "HTTP", "LEADS", "HEARS"];
+    if all {
+        heads.insert(4, "PEER");
+    }
+    let rows = view.nodes.iter().map(|node| node_row(view, node, all)).collect();
+    let tones = view.nodes.iter().map(|node| match &*node.state {
+        "up" if node.via.is_none() => Tone::Plain,
+        "up" | "stopping" => Tone::Wary,
+        _ => Tone::Bad,
+    });
+    lines.extend(table(&heads, rows, tones));
+    lines.push((Tone::Plain, String::new()));
+    shards(view, all, &mut lines);
+    lines
+}
+
+fn about_the_node(view: &View) -> Vec<Line> {
+    let mut lines = vec![(Tone::Plain, format!("cluster  {}", view.cluster))];
+    let (tone, ready) = if view.ready { (Tone::Plain, "serving") } else { (Tone::Bad, "not serving") };
+    lines.push((tone, format!("asked    node {} (version {}), {ready}", view.node, view.version)));
+    let limit =
+        view.memory_limit_bytes.map_or("no limit".to_owned(), |limit| format!("limit {}", size(limit)));
+    let (data, log) = (size(view.data_bytes), size(view.log.disk_bytes));
+    lines.push((
+        Tone::Plain,
+        format!("holds    {data} of data ({limit}), {log} of log, {} syncs", view.log.syncs),
+    ));
+    if view.undecided > 0 {
+        let text =
+            format!("waits    {} tentative writes for the log, {} of them hints", view.undecided, view.hints);
+        lines.push((Tone::Plain, text));
+    }
+    let trouble = match view.disk.as_str() {
+        "low" => Some("nearly full: writes that grow the data are refused"),
+        "out" => Some("full: nothing is written, reads go on"),
+        "stalled" => Some("does not answer, or did not a moment ago: this node leads nothing meanwhile"),
+        _ => None,
+    };
+    if let Some(trouble) = trouble {
+        let free = view.disk_free_bytes.map_or(String::new(), |bytes| format!(", {} are free", size(bytes)));
+        lines.push((Tone::Bad, format!("disk     {trouble}{free}")));
+    }
+    if view.clock == "disputed" {
+        let text = "clocks   differ, and no majority agrees: time goes on as it was; set them";
+        lines.push((Tone::Wary, text.to_owned()));
+    }
+    if view.rebuilding > 0 {
+        let text = format!(
+            "rebuilds {} replicas from the other nodes; they take no part until then",
+            view.rebuilding
+        );
+        lines.push((Tone::Wary, text));
+    }
+    lines.extend(copies(view));
+    lines.extend(view.transfers.iter().filter(|transfer| transfer.outgoing).map(sends));
+    if view.moves_paused {
+        lines.push((Tone::Wary, "moves    are paused; `quartet plan --resume` lets them go on".to_owned()));
+    }
+    let FaultsView { cuts, delays, .. } = &view.faults;
+    if !cuts.is_empty() || !delays.is_empty() {
+        lines.push((Tone::Wary, format!("faults   {}", faults(cuts, delays))));
+    }
+    lines
+}
+
+/// A snapshot on its way to another node, with how long that will take.
+fn sends(transfer: &TransferView) -> Line {
+    let TransferView { group, peer, bytes, of_bytes, running_ms, .. } = transfer;
+    let what = group.checked_sub(1).map_or("the directory".to_owned(), |shard| format!("shard {shard}"));
+    let amount = match of_bytes {
+        Some(all) if *bytes > 0 => {
+            let left_s = all.saturating_sub(*bytes) * running_ms / bytes / 1_000;
+            format!("{} of about {}, {left_s} s left", size(*bytes), size(*all))
+        }
+        Some(all) => format!("about {}", size(*all)),
+        None => "it is being offered".to_owned(),
+    };
+    (Tone::Plain, format!("sends    {what} to node {peer}: {amount}"))
+}
+
+/// Whether the loss of one node would stop a shard although there are others.
+fn copies(view: &View) -> Option<Line> {
+    let votes = |shard: &&ShardView| shard.replicas.len().saturating_sub(shard.followers.len());
+    let alone = view.shards.iter().filter(|shard| votes(shard) == 1).count();
+    let text = match view.nodes.len() {
+        _ if alone == 0 => return None,
+        0 | 1 => return None,
+        2 => "copies   one of each shard counts, and one follows; with a third node any one may fail"
+            .to_owned(),
+        _ => format!("copies   {alone} shards still depend on one node; the others are filled"),
+    };
+    Some((Tone::Wary, text))
+}
+
+/// Adds the shards: all, or those without a leader, or one line if each has one.
+fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
+    let is_led = |shard: &&ShardView| shard.leader.is_some();
+    let leaderless = view.shards.iter().filter(|shard| !is_led(shard)).count();
+    if !all && leaderless == 0 {
+        let text = format!("{} shards, each with a leader; --shards shows them", view.shards.len());
+        lines.push((Tone::Plain, text));
+        return;
+    }
+    if leaderless > 0 {
+        let text =
+            format!("{leaderless} of {} shards have no leader that this node knows", view.shards.len());
+        lines.push((Tone::Bad, text));
+    }
+    let chosen: Vec<&ShardView> = match all {
+        true => view.shards.iter().collect(),
+        false => view.shards.iter().filter(|shard| !is_led(shard)).take(SHOWN_SHARDS).collect(),
+    };
+    let heads = ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "DECIDED", "APPLIED", "LAG", "KEYS"];
+    let rows = chosen.iter().map(|shard| shard_row(shard)).collect();
+    let tones = chosen.iter().map(|shard| if is_led(shard) { Tone::Plain } else { Tone::Bad });
+    lines.extend(table(&heads, rows, tones));
+    if !all && leaderless > SHOWN_SHARDS {
+        lines.push((Tone::Plain, format!("… and {} more; --shards shows all", leaderless - SHOWN_SHARDS)));
+    }
+}
+
+/// A table with a tone for each row.
+fn table(heads: &[&str], rows: Vec<Vec<String>>, tones: impl Iterator<Item = Tone>) -> Vec<Line> {
+    let text = columns(heads, rows);
+    std::iter::once(Tone::Heading).chain(tones).zip(text.lines().map(str::to_owned)).collect()
+}
+
+/// Faults of links as people write them: `1–2 cut, 1→3 cut, 2–3 10 ms`.
+pub(crate) fn faults(cuts: &[Cut], delays: &[Delay]) -> String {
+    if cuts.is_empty() && delays.is_empty() {
+        return "none".to_owned();
+    }
+    let shown =
+        cuts.iter().filter_map(|&Cut { from, to }| match cuts.contains(&Cut { from: to, to: from }) {
+            true if from < to => Some(format!("{from}–{to} cut")),
+            true => None,
+            false => Some(format!("{from}→{to} cut")),
+        });
+    let slow = delays.iter().map(|Delay { nodes: [a, b], ms }| format!("{a}–{b} {ms} ms"));
+    shown.chain(slow).collect::<Vec<_>>().join(", ")
+}
+
+fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
+    let is_heard = node.heard_ms_ago.is_some_and(|ms| ms < HEARD_MS);
+    let state = match (node.heard_ms_ago, node.via) {
+        (Some(ms), _) if node.state != "up" => format!("{} for {}", node.state, span(ms)),
+        // For a moment after a node has gone, the others take it to be behind another one.
+        (_, Some(via)) if is_heard => format!("{} via node {via}", node.state),
+        (Some(ms), _) if !is_heard => format!("{}, not heard for {}", node.state, span(ms)),
+        _ => node.state.clone(),
+    };
+    let state = match node.clock_ahead_ms {
+        Some(ms @ ..0) => format!("{state}, clock {} behind", span(ms.unsigned_abs())),
+        Some(ms) => format!("{state}, clock {} ahead", span(ms.unsigned_abs())),
+        None => state,
+    };
+    let state = match node.leaving.as_str() {
+        "drains" if node.replicas == 0 => format!("{state}, drained"),
+        "drains" => format!("{state}, drains: {} replicas left", node.replicas),
+        "removed" => format!("{state}, removed: {} replicas left", node.replicas),
+        _ => state,
+    };
+    let mut row = vec![node.id.to_string(), state, node.resp.clone(), node.http.clone()];
+    if all {
+        row.push(node.peer.clone());
+    }
+    row.extend([node.leads.to_string(), hears(view, node)]);
+    row
+}
+
+/// The nodes that this node receives from, and since when it does not. A node that is itself silent
+/// has no such list.
+fn hears(view: &View, node: &NodeView) -> String {
+    if node.state != "up" && node.state != "stopping" {
+        return "-".to_owned();
+    }
+    let others = view.nodes.iter().filter(|other| other.id != node.id);
+    let each = others.map(|other| match node.hears.iter().find(|(id, _)| *id == other.id) {
+        Some(&(id, ms)) if ms < HEARD_MS => format!("{id}"),
+        Some(&(id, ms)) => format!("not {id} for {}", span(ms)),
+        None => format!("not {}", other.id),
+    });
+    each.collect::<Vec<_>>().join(", ")
+}
+
+fn shard_row(shard: &ShardView) -> Vec<String> {
+    let replicas: Vec<String> = shard.replicas.iter().map(u64::to_string).collect();
+    let mut row = vec![
+        shard.shard.to_string(),
+        format!("{}-{}", shard.first_slot, shard.last_slot),
+        shard.leader.map_or("none".to_owned(), |leader| leader.to_string()),
+        replicas.join(","),
+    ];
+    let local = shard.local.as_ref();
+    let numbers = local.map(|local| [local.term, local.decided, local.applied, local.lag, local.keys]);
+    match numbers {
+        Some(numbers) => row.extend(numbers.map(|number| number.to_string())),
+        None => row.extend(["-"; 5].map(str::to_owned)),
+    }
+    row
+}
+
+fn span(ms: u64) -> String {
+    match ms {
+        0..1_000 => format!("{ms} ms"),
+        1_000..120_000 => format!("{} s", ms / 1_000),
+        _ => format!("{} min", ms / 60_000),
+    }
+}
+
+fn size(bytes: u64) -> String {
+    const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
+    let mut shown = bytes as f64;
+    let mut unit = "B";
+    for next in UNITS {
+        if shown < 1024.0 {
+            break;
+        }
+        shown /= 1024.0;
+        unit = next;
+    }
+    if unit == "B" { format!("{bytes} B") } else { format!("{shown:.1} {unit}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use client::Reply;
+
+    #[test]
+    fn faults_are_told_by_pairs() {
+        let all = [(1, 2), (1, 3), (2, 1), (3, 2)].map(|(from, to)| Cut { from, to });
+        let slow = [Delay { nodes: [1, 3], ms: 10 }];
+        assert_eq!(faults(&all, &[]), "1–2 cut, 1→3 cut, 3→2 cut");
+        assert_eq!(faults(&all[..1], &slow), "1→2 cut, 1–3 10 ms");
+        assert_eq!((faults(&[], &slow), faults(&[], &[])), ("1–3 10 ms".to_owned(), "none".to_owned()));
+    }
+
+    /// The status of two nodes, of which the second is silent, with this many shards without a
+    /// leader.
+    fn view(leaderless: usize) -> View {
+        let shard = |id: usize, leader: &str, local: &str| {
+            format!(
+                r#"{{"shard":{id},"first_slot":0,"last_slot":16383,"replicas":[1,2],"leader":{leader},"local":{local}}}"#
+            )
+        };
+        let local = r#"{"term":3,"decided":9,"applied":9,"lag":0,"snapshot":0,"keys":4}"#;
+        let mut shards = vec![shard(0, "1", local)];
+        shards.extend((1..=leaderless).map(|id| shard(id, "null", "null")));
+        let json = r#"{"cluster":"00ff","node":1,"version":"0.1.0","ready":true,"data_bytes":2048,"memory_limit_bytes":null,
+            "log":{"syncs":7,"disk_bytes":4194304},
+            "nodes":[{"id":1,"resp":"a:1","http":"a:2","peer":"a:3","state":"up","heard_ms_ago":0,"hears":[[2,5400]],"leads":1},
+                     {"id":2,"resp":"b:1","http":"b:2","peer":"b:3","state":"silent","heard_ms_ago":5400,"hears":[[1,90]],"leads":0}],
+            "shards":["#.to_owned() + &shards.join(",") + "]}";
+        View::from_reply(&Reply::bulk(json.into_bytes())).unwrap()
+    }
+
+    #[test]
+    fn a_person_sees_the_nodes_and_nothing_stale_and_shards_when_asked() {
+        let text = |all| shown(&render(&view(0), all), false);
+        let expected = "\
+cluster  00ff
+asked    node 1 (version 0.1.0), serving
+holds    2.0 KiB of data (no limit), 4.0 MiB of log, 7 syncs
+
+NODE  STATE           RESP  HTTP  LEADS  HEARS
+1     up              a:1   a:2   1      not 2 for 5 s
+2     silent for 5 s  b:1   b:2   0      -
+
+1 shards, each with a leader; --shards shows them";
+        assert_eq!(text(false), expected);
+        let expected = "
+NODE  STATE           RESP  HTTP  PEER  LEADS  HEARS
+1     up              a:1   a:2   a:3   1      not 2 for 5 s
+2     silent for 5 s  b:1   b:2   b:3   0      -
+
+SHARD  SLOTS    LEADER  REPLICAS  TERM  DECIDED  APPLIED  LAG  KEYS
+0      0-16383  1       1,2       3     9        9        0    4";
+        assert!(text(true).ends_with(expected), "{}", text(true));
+    }
+
+    #[test]
+    fn shards_in_trouble_are_shown_unasked_and_not_all_of_them() {
+        let view = view(30);
+        let lines = render(&view, false);
+        assert!(
+            lines.contains(&(Tone::Bad, "30 of 31 shards have no leader that this node knows".to_owned()))
+        );
+        let rows = lines.iter().filter(|(tone, text)| *tone == Tone::Bad && text.contains("none")).count();
+        assert_eq!((rows, lines.last().unwrap().1.as_str()), (8, "… and 22 more; --shards shows all"));
+        assert!(lines.len() < 24, "it fits a terminal");
+        assert_eq!(view.trouble(1).unwrap(), "node 1 knows no leader of shard 1");
+        assert_eq!(view.leads(), [(1, 1), (2, 0)]);
+    }
+
+    #[test]
+    fn a_terminal_shows_a_silent_node_in_red() {
+        let lines = render(&view(0), false);
+        let line = shown(&lines, true).lines().find(|line| line.contains("silent")).unwrap().to_owned();
+        assert!(line.starts_with("\u{1b}[31m2 ") && line.ends_with("\u{1b}[0m"), "{line:?}");
+        assert!(!shown(&lines, false).contains('\u{1b}'));
+    }
+}

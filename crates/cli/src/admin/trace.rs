@@ -1,0 +1,147 @@
+//! `trace`: what all nodes send, receive and notice for a while, as a log that ShiViz draws.
+//!
+//! Each node keeps its own records. This command puts them in an order in which nothing arrives
+//! before it was sent, and gives each event its vector clock.
+
+use crate::connect::access::Access;
+use crate::arguments::Trace;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::connect::{self, Member};
+use crate::connect::reply::json_of;
+use checker::shiviz::{Host, ShiViz, Stamp};
+use serde::Deserialize;
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::time::Duration;
+
+/// A node records for so much longer than it was asked to, because the command asks one after the
+/// other.
+const MARGIN: Duration = Duration::from_secs(10);
+
+pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
+    let Trace { span, access } = arguments;
+    let mut nodes = Member::all_up(access, &connect::status(access)?)?;
+    let seconds = (*span + MARGIN).as_secs().to_string();
+    for node in &mut nodes {
+        ask(access, node, &[b"QUARTET", b"TRACE", seconds.as_bytes()])?;
+    }
+    output::say(format_args!("tracing {} nodes for {:?}", nodes.len(), span));
+    std::thread::sleep(*span);
+    let mut all = Vec::new();
+    for node in &mut nodes {
+        match ask(access, node, &[b"QUARTET", b"TRACE", b"END"]) {
+            Ok(text) => all.push(serde_json::from_str::<Records>(&text).map_err(|error| {
+                Failure::bad_input(format!("the records of node {} cannot be read: {error}", node.id))
+            })?),
+            // A node may have died meanwhile. That is often what people want to see.
+            Err(_) => output::say(format_args!("node {} does not answer: its events are missing", node.id)),
+        }
+    }
+    let lost: u64 = all.iter().map(|records| records.lost).sum();
+    if lost > 0 {
+        output::say(format_args!("{lost} events more had no room; trace for a shorter time"));
+    }
+    output::print_lines(format_args!("{}", drawn(all).trim_end()))?;
+    output::say(format_args!("paste it into https://bestchai.bitbucket.io/shiviz/"));
+    Ok(Exit::Done)
+}
+
+fn ask(access: &Access, node: &mut Member, words: &[&[u8]]) -> Result<String, Failure> {
+    match node.call(words, access.deadline)? {
+        client::Reply::Error(text) => {
+            Err(Failure::bad_input(text.strip_prefix("ERR ").unwrap_or(&text).to_owned()))
+        }
+        client::Reply::Simple(_) => Ok(String::new()),
+        reply => json_of(&reply).map(str::to_owned).map_err(Failure::bad_input),
+    }
+}
+
+/// The records of one node.
+#[derive(Debug, Deserialize)]
+struct Records {
+    node: u64,
+    records: VecDeque<Record>,
+    lost: u64,
+}
+
+#[derive(Debug, Deserialize)]
+struct Record {
+    at_ms: u64,
+    frame: Option<String>,
+    came: bool,
+    text: String,
+}
+
+/// The log of all nodes together.
+fn drawn(mut all: Vec<Records>) -> String {
+    let sent = |record: &&Record| record.frame.is_some() && !record.came;
+    let mut to_come: HashSet<String> = all
+        .iter()
+        .flat_map(|records| records.records.iter().filter(sent).filter_map(|record| record.frame.clone()))
+        .collect();
+    let mut stamps: HashMap<String, Stamp> = HashMap::new();
+    let mut log = ShiViz::default();
+    loop {
+        // The earliest event comes next that has seen nothing which is still to come. If clocks
+        // differ, that keeps causes before effects.
+        let is_ready = |record: &Record| {
+            !record.came || record.frame.as_ref().is_none_or(|frame| !to_come.contains(frame))
+        };
+        let heads = || all.iter().enumerate().filter_map(|(at, of)| Some((at, of.records.front()?)));
+        let ready = heads().filter(|(_, record)| is_ready(record)).min_by_key(|(_, record)| record.at_ms);
+        let next = ready.or_else(|| heads().min_by_key(|(_, record)| record.at_ms));
+        let Some(at) = next.map(|(at, _)| at) else { break };
+        let host = Host::Node(usize::try_from(all[at].node.saturating_sub(1)).unwrap_or(usize::MAX));
+        let Record { frame, came, text, .. } = all[at].records.pop_front().expect("just seen");
+        match frame {
+            Some(frame) if came => match stamps.get(&frame) {
+                Some(stamp) => log.received(host, *stamp, &text),
+                None => log.happened(host, &text),
+            },
+            Some(frame) => {
+                to_come.remove(&frame);
+                let stamp = log.sent(host, &text);
+                stamps.insert(frame, stamp);
+            }
+            None => log.happened(host, &text),
+        }
+    }
+    log.into_log()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(at_ms: u64, frame: Option<&str>, came: bool, text: &str) -> Record {
+        Record { at_ms, frame: frame.map(str::to_owned), came, text: text.to_owned() }
+    }
+
+    #[test]
+    fn a_cause_stands_before_its_effect_although_clocks_differ() {
+        let first = [record(500, Some("a"), false, "asks"), record(501, Some("b"), true, "is answered")];
+        let second = [
+            record(100, Some("a"), true, "hears it"),
+            record(101, Some("b"), false, "answers"),
+            record(102, Some("x"), true, "hears what nobody saw leave"),
+        ];
+        let node = |node, records: Vec<Record>| Records { node, records: records.into(), lost: 0 };
+        let text = drawn(vec![node(1, first.into()), node(2, second.into())]);
+        let lines: Vec<&str> = text.lines().skip(2).collect();
+        assert_eq!(
+            lines,
+            [
+                "n1 {\"n1\":1}",
+                "asks",
+                "n2 {\"n1\":1,\"n2\":1}",
+                "hears it",
+                "n2 {\"n1\":1,\"n2\":2}",
+                "answers",
+                "n2 {\"n1\":1,\"n2\":3}",
+                "hears what nobody saw leave",
+                "n1 {\"n1\":2,\"n2\":2}",
+                "is answered",
+            ]
+        );
+    }
+}

@@ -1,0 +1,84 @@
+//! Reads passwords and secrets from a file or the environment. They are never on the command line,
+//! which every user of the machine can read.
+//!
+//! Byte order marks and line ends are no part of a secret; blanks and quotes are.
+
+use crate::terminal::exit::Failure;
+use crate::terminal::output; use crate::terminal::text;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+/// The environment variable with the clients' password.
+pub(crate) const REQUIREPASS: &str = "QUARTET_REQUIREPASS";
+/// The environment variable with the secret that nodes prove to each other.
+pub(crate) const CLUSTER_SECRET: &str = "QUARTET_CLUSTER_SECRET";
+
+/// The first line of the file if one is named, else the variable's value. An empty variable is
+/// none.
+pub(crate) fn from_file_or_environment(file: Option<&Path>, name: &str) -> Result<Option<String>, Failure> {
+    match (file, std::env::var_os(name)) {
+        (Some(file), _) => {
+            let bytes = text::read_bytes(file)
+                .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", file.display())))?;
+            let bytes = text::utf8(&bytes);
+            let first = text::lines(&bytes).next().map_or(&[][..], |(_, line)| line);
+            secret(first, &file.display().to_string()).map(Some)
+        }
+        (None, Some(value)) if !value.is_empty() => secret(&text::utf8(value.as_bytes()), name).map(Some),
+        (None, _) => Ok(None),
+    }
+}
+
+/// Warns of a variable that is set and empty: the person may think that there is a password.
+pub(crate) fn warn_of_empty(file: Option<&Path>, name: &str) {
+    if file.is_none() && std::env::var_os(name).is_some_and(|value| value.is_empty()) {
+        let so = match name {
+            REQUIREPASS => "every client is let in without a password",
+            _ => "only peers on this machine are let in",
+        };
+        output::say(format_args!("quartet: {name} is set and empty, so {so}"));
+    }
+}
+
+fn secret(bytes: &[u8], from: &str) -> Result<String, Failure> {
+    let text = std::str::from_utf8(bytes)
+        .map_err(|_| Failure::bad_input(format!("the secret in {from} is not written in UTF-8")))?;
+    match text.trim_end_matches(['\r', '\n']) {
+        "" => Err(Failure::bad_input(format!("{from} is empty; its first line is the secret"))),
+        secret => Ok(secret.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(bytes: &[u8]) -> Result<Option<String>, Failure> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), bytes).unwrap();
+        from_file_or_environment(Some(file.path()), REQUIREPASS)
+    }
+
+    #[test]
+    fn a_password_is_the_same_however_its_file_was_saved() {
+        let utf16: Vec<u8> = "\u{feff}sesame\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in
+            [&b"sesame"[..], b"sesame\n", b"sesame\r\n", b"sesame\r", b"\xef\xbb\xbfsesame\r\nmore", &utf16]
+        {
+            assert_eq!(read(bytes).unwrap().as_deref(), Some("sesame"), "{bytes:?}");
+        }
+        assert_eq!(
+            read(b"\"se same\" \n").unwrap().as_deref(),
+            Some("\"se same\" "),
+            "what was typed is kept"
+        );
+    }
+
+    #[test]
+    fn an_empty_or_unreadable_secret_is_refused_in_words() {
+        for bytes in [&b""[..], b"\n", b"\r\nsesame\n", b"\xef\xbb\xbf"] {
+            assert!(read(bytes).unwrap_err().sentence.unwrap().contains("is empty"), "{bytes:?}");
+        }
+        assert!(read(b"s\xe9same\n").unwrap_err().sentence.unwrap().contains("UTF-8"));
+    }
+}

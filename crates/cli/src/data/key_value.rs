@@ -1,0 +1,187 @@
+//! `get`, `put`, `del`, `cas`, `incr` and `append`: one operation for each key.
+//!
+//! Keys and values are bytes, as the shell passes them.
+
+use crate::connect::access::Safety;
+use crate::arguments::{Append, Cas, Del, Get, Incr, Put};
+use crate::terminal::exit::{Exit, Failure};
+use crate::data::keys::{self, Form};
+use crate::data::executor::Operator;
+use crate::terminal::output;
+use client::{Bytes, SetOptions, operations};
+use std::borrow::Cow;
+use std::ffi::{OsStr, OsString};
+use std::io::Read;
+use std::os::unix::ffi::OsStrExt;
+
+pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
+    let operator = Operator::new(&arguments.access, &arguments.promise, Safety::default())?;
+    if let ([key], false) = (&arguments.keys[..], arguments.prefix) {
+        return match operator.get(key.as_bytes())? {
+            Some(value) => keys::print_value(&value).map(|()| Exit::Done),
+            None => absent(key),
+        };
+    }
+    let form = Form::of_stdout(arguments.null);
+    let mut told = Told::default();
+    each(&operator, &arguments.keys, arguments.prefix, |keys, are_named| {
+        let mut out = Vec::new();
+        for (key, value) in keys.iter().zip(keys::at_once(keys, |key| operator.get(key))) {
+            match value {
+                Ok(Some(value)) => form.add_pair(key, &value, &mut out),
+                // The key was found by its prefix, and deleted since.
+                Ok(None) if !are_named => continue,
+                Ok(None) => {
+                    told.trouble(Exit::Absent, format_args!("{:?} is absent", OsStr::from_bytes(key)))
+                }
+                Err(failure) if failure.exit == Exit::Refused => told.trouble(
+                    Exit::Refused,
+                    format_args!("{:?}: {}", OsStr::from_bytes(key), failure.sentence.unwrap_or_default()),
+                ),
+                Err(failure) => return Err(failure),
+            }
+            told.keys += 1;
+        }
+        output::print_bytes(&out)
+    })?;
+    told.end(&arguments.keys)
+}
+
+/// The outcome of an operation on several keys.
+#[derive(Default)]
+struct Told {
+    keys: u64,
+    /// The gravest exit code so far.
+    exit: Option<Exit>,
+}
+
+impl Told {
+    fn trouble(&mut self, exit: Exit, sentence: std::fmt::Arguments<'_>) {
+        output::say(format_args!("quartet: {sentence}"));
+        self.exit = self.exit.max(Some(exit));
+    }
+
+    fn end(self, keys: &[OsString]) -> Result<Exit, Failure> {
+        match self.exit {
+            Some(exit) => Ok(exit),
+            None if self.keys == 0 => {
+                let prefixes: Vec<String> = keys.iter().map(|key| format!("{key:?}")).collect();
+                Err(Failure::new(Exit::Absent, format!("no key begins with {}", prefixes.join(" or "))))
+            }
+            None => Ok(Exit::Done),
+        }
+    }
+}
+
+/// Passes on the named keys, or pages of all keys that begin with them; and whether they were
+/// named.
+fn each(
+    operator: &Operator,
+    keys: &[OsString],
+    are_prefixes: bool,
+    mut take: impl FnMut(&[Bytes], bool) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    if !are_prefixes {
+        let keys: Vec<Bytes> = keys.iter().map(|key| Bytes::copy_from_slice(key.as_bytes())).collect();
+        return take(&keys, true);
+    }
+    keys.iter().try_for_each(|prefix| {
+        let pattern = keys::beginning_with(prefix.as_bytes());
+        keys::each_page(&operator.client, Some(&pattern), |keys| take(keys, false))
+    })
+}
+
+pub(crate) fn put(arguments: &Put) -> Result<Exit, Failure> {
+    let mut options = SetOptions::new();
+    if let Some(ttl) = arguments.ttl {
+        options = options.ttl(ttl);
+    }
+    let command = operations::set(arguments.key.as_bytes(), &value(&arguments.value)?, &options);
+    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
+    operator.perform(command)?.took_effect()?;
+    Ok(Exit::Done)
+}
+
+pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
+    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
+    if arguments.prefix && arguments.keys.iter().any(|prefix| prefix.is_empty()) {
+        return Err(Failure::bad_input(
+            "an empty prefix means every key; if that is what you want, say FLUSHALL with a Redis client",
+        ));
+    }
+    let mut told = Told::default();
+    each(&operator, &arguments.keys, arguments.prefix, |keys, are_named| {
+        for (key, was_there) in keys.iter().zip(keys::at_once(keys, |key| operator.del(key))) {
+            let was_there = was_there?;
+            if !was_there && are_named {
+                told.trouble(Exit::Absent, format_args!("{:?} is absent", OsStr::from_bytes(key)));
+            }
+            told.keys += u64::from(was_there);
+        }
+        Ok(())
+    })?;
+    if arguments.prefix && told.keys > 0 {
+        output::say(format_args!("{} keys deleted", told.keys));
+    }
+    told.end(&arguments.keys)
+}
+
+pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
+    let (expected, new) = match (&arguments.first, &arguments.second, arguments.absent) {
+        (old, Some(new), false) => (Some(old.as_bytes()), new),
+        (new, None, true) => (None, new),
+        (_, None, false) => {
+            return Err(Failure::bad_input(
+                "one value is missing: quartet cas KEY OLD NEW, or --absent KEY NEW",
+            ));
+        }
+        (_, Some(_), true) => {
+            return Err(Failure::bad_input("one value too many: quartet cas --absent KEY NEW"));
+        }
+    };
+    let command = operations::cas(arguments.key.as_bytes(), expected, new.as_bytes());
+    let operator = Operator::new(&arguments.access, &arguments.promise, Safety::default())?;
+    match operator.perform(command)?.took_effect()? {
+        true => Ok(Exit::Done),
+        false => Err(Failure::new(
+            Exit::Refused,
+            format!(
+                "{:?} {}; nothing was changed",
+                arguments.key,
+                if arguments.absent { "is there already" } else { "does not hold that value" }
+            ),
+        )),
+    }
+}
+
+pub(crate) fn incr(arguments: &Incr) -> Result<Exit, Failure> {
+    let command = operations::incr(arguments.key.as_bytes(), arguments.by);
+    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
+    let new = operator.perform(command)?.integer()?;
+    output::print(format_args!("{new}")).map(|()| Exit::Done)
+}
+
+pub(crate) fn append(arguments: &Append) -> Result<Exit, Failure> {
+    let command = operations::append(arguments.key.as_bytes(), &value(&arguments.value)?);
+    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
+    let length = operator.perform(command)?.integer()?;
+    output::print(format_args!("{length}")).map(|()| Exit::Done)
+}
+
+fn absent(key: &OsStr) -> Result<Exit, Failure> {
+    Err(Failure::new(Exit::Absent, format!("{key:?} is absent")))
+}
+
+/// The bytes of the argument, or those of stdin for `-`.
+fn value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Failure> {
+    if argument != "-" {
+        return Ok(Cow::Borrowed(argument.as_bytes()));
+    }
+    // One byte beyond the limit is enough for the cluster to refuse the value.
+    let mut bytes = Vec::new();
+    std::io::stdin()
+        .take(proto::limits::MAX_VALUE_BYTES as u64 + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|error| Failure::bad_input(format!("cannot read stdin: {error}")))?;
+    Ok(Cow::Owned(bytes))
+}

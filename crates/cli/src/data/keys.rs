@@ -1,0 +1,192 @@
+//! `keys`, and the work of `get` and `del` on more than one key: finds keys by a prefix or a
+//! pattern, and works on several at once.
+//!
+//! Keys are bytes. In a pipe each is a line, as it is; with `--null` a NUL follows each. A terminal
+//! always shows lines, and a key that is not plain text as a shell reads it: `$'caf\xe9'`.
+
+use crate::arguments::Keys;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output; use crate::connect;
+use client::Bytes;
+use client::blocking::Client;
+use proto::printable::{escape, is_control};
+use std::io::IsTerminal;
+use std::os::unix::ffi::OsStrExt;
+
+/// Keys that one call of SCAN looks at, and so the most that are in memory.
+const PAGE: usize = 1_024;
+/// The most requests under way at once.
+const WORKERS: usize = 16;
+
+pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
+    let client = connect::client(&arguments.access)?;
+    let wanted = arguments.wanted.as_ref().map(|wanted| pattern(wanted.as_bytes()));
+    let form = Form::of_stdout(arguments.null);
+    each_page(&client, wanted.as_deref(), |keys| {
+        let mut out = Vec::new();
+        keys.iter().for_each(|key| form.add_key(key, &mut out));
+        output::print_bytes(&out)
+    })?;
+    Ok(Exit::Done)
+}
+
+/// The pattern for a word of the command line. A word with `*`, `?` or `[` is a pattern already;
+/// any other is a prefix.
+fn pattern(wanted: &[u8]) -> Vec<u8> {
+    match wanted.iter().any(|byte| b"*?[".contains(byte)) {
+        true => wanted.to_vec(),
+        false => beginning_with(wanted),
+    }
+}
+
+/// The pattern of all keys that begin with exactly these bytes.
+pub(crate) fn beginning_with(prefix: &[u8]) -> Vec<u8> {
+    let mut pattern = Vec::with_capacity(prefix.len() + 1);
+    for &byte in prefix {
+        if b"*?[]\\".contains(&byte) {
+            pattern.push(b'\\');
+        }
+        pattern.push(byte);
+    }
+    pattern.push(b'*');
+    pattern
+}
+
+/// Passes on all keys that match, one page at a time. A key that exists throughout comes once.
+pub(crate) fn each_page(
+    client: &Client,
+    pattern: Option<&[u8]>,
+    mut take: impl FnMut(&[Bytes]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut cursor = 0;
+    loop {
+        let (next, keys) = client.scan(cursor, pattern, PAGE)?;
+        if !keys.is_empty() {
+            take(&keys)?;
+        }
+        if next == 0 {
+            return Ok(());
+        }
+        cursor = next;
+    }
+}
+
+/// Does the same work for each key, several at once. The results are in the order of the keys.
+pub(crate) fn at_once<K: AsRef<[u8]> + Sync, T: Send>(
+    keys: &[K],
+    work: impl Fn(&[u8]) -> T + Sync,
+) -> Vec<T> {
+    let (share, work) = (keys.len().div_ceil(WORKERS).max(1), &work);
+    std::thread::scope(|scope| {
+        let workers: Vec<_> = keys
+            .chunks(share)
+            .map(|keys| scope.spawn(move || keys.iter().map(|key| work(key.as_ref())).collect::<Vec<T>>()))
+            .collect();
+        workers.into_iter().flat_map(|worker| worker.join().expect("a worker panicked")).collect()
+    })
+}
+
+/// The form of keys and values on stdout.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Form {
+    /// A line for each key, with a tab before its value.
+    Lines,
+    /// The same, but readable and safe on a terminal.
+    Terminal,
+    /// A NUL behind each key and each value.
+    Null,
+}
+
+impl Form {
+    pub(crate) fn of_stdout(null: bool) -> Form {
+        match (null, std::io::stdout().is_terminal()) {
+            (_, true) => Form::Terminal,
+            (true, false) => Form::Null,
+            (false, false) => Form::Lines,
+        }
+    }
+
+    fn add_key(self, key: &[u8], out: &mut Vec<u8>) {
+        self.add(key, out);
+        out.push(if matches!(self, Form::Null) { 0 } else { b'\n' });
+    }
+
+    pub(crate) fn add_pair(self, key: &[u8], value: &[u8], out: &mut Vec<u8>) {
+        self.add(key, out);
+        out.push(if matches!(self, Form::Null) { 0 } else { b'\t' });
+        self.add_key(value, out);
+    }
+
+    fn add(self, bytes: &[u8], out: &mut Vec<u8>) {
+        match self {
+            Form::Terminal => out.extend_from_slice(for_eyes(bytes).as_bytes()),
+            Form::Lines | Form::Null => out.extend_from_slice(bytes),
+        }
+    }
+}
+
+/// Prints one value. A pipe or file gets its bytes as they are. A terminal gets text with its line
+/// feeds and tabs, anything else quoted, and a final line feed.
+pub(crate) fn print_value(value: &[u8]) -> Result<(), Failure> {
+    if !std::io::stdout().is_terminal() {
+        return output::print_bytes(value);
+    }
+    let shown = match std::str::from_utf8(value) {
+        Ok(text) if !text.split(['\n', '\t']).any(|part| part.contains(is_control)) => text.to_owned(),
+        _ => for_eyes(value),
+    };
+    output::print_bytes(format!("{}\n", shown.strip_suffix('\n').unwrap_or(&shown)).as_bytes())
+}
+
+/// Plain text as it is, and anything else in the form that a shell reads back.
+pub(crate) fn for_eyes(bytes: &[u8]) -> String {
+    match std::str::from_utf8(bytes) {
+        Ok(text) if !text.is_empty() && !text.contains(is_control) => text.to_owned(),
+        _ => {
+            let mut shown = "$'".to_owned();
+            for chunk in bytes.utf8_chunks() {
+                shown.push_str(&escape(&chunk.valid().replace('\\', "\\\\").replace('\'', "\\'")));
+                chunk.invalid().iter().for_each(|byte| shown.push_str(&format!("\\x{byte:02x}")));
+            }
+            shown + "'"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_is_taken_literally_and_a_pattern_as_one() {
+        assert_eq!(pattern(b"user:"), b"user:*");
+        assert_eq!(pattern(b"user:?"), b"user:?");
+        assert_eq!(beginning_with(b"a*b\\[\xff"), b"a\\*b\\\\\\[\xff*");
+        assert_eq!(beginning_with(b""), b"*");
+    }
+
+    #[test]
+    fn results_stand_in_the_order_of_their_keys() {
+        let keys: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
+        let doubled = at_once(&keys, |key| std::str::from_utf8(key).unwrap().parse::<u32>().unwrap() * 2);
+        assert_eq!(doubled, (0..1_000).map(|number| number * 2).collect::<Vec<_>>());
+        assert!(at_once(&[] as &[String], <[u8]>::len).is_empty());
+    }
+
+    #[test]
+    fn a_terminal_shows_odd_keys_as_a_shell_takes_them_back() {
+        assert_eq!(for_eyes("zwölf äpfel".as_bytes()), "zwölf äpfel");
+        assert_eq!(for_eyes(b"caf\xe9"), "$'caf\\xe9'");
+        assert_eq!(for_eyes(b"it's\n\x1b[31m\\"), "$'it\\'s\\n\\x1b[31m\\\\'");
+        assert_eq!(for_eyes(b""), "$''");
+    }
+
+    #[test]
+    fn programs_get_bytes_as_they_are() {
+        let mut out = Vec::new();
+        Form::Lines.add_pair(b"a", b"1", &mut out);
+        Form::Null.add_pair(b"b\n", b"\xff", &mut out);
+        Form::Null.add_key(b"c", &mut out);
+        assert_eq!(out, b"a\t1\nb\n\0\xff\0c\0");
+    }
+}

@@ -1,0 +1,11 @@
+//! Commands that read and write keys.
+//!
+//! * `key_value`: `get`, `put`, `del`, `cas`, `incr` and `append`.
+//! * `keys`: `keys`, and scanning and printing for commands on several keys.
+//! * `conflicts`: `conflicts`.
+//! * `executor` runs their operations with the requested consistency options.
+
+pub(crate) mod conflicts;
+mod executor;
+pub(crate) mod key_value;
+pub(crate) mod keys;

@@ -1,0 +1,173 @@
+//! Gathers the elements of one collection into parts, and passes each on when it is full.
+
+use super::item::{Found, Subject, Take};
+use crate::terminal::exit::Failure;
+use crate::transfer::groups::{self, Group};
+use crate::transfer::{Content, Kind, Part};
+use client::Bytes;
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
+use proto::stream_id::StreamId;
+use rdb::{Counters, Elements, Text};
+
+/// A part ends with the element that brings it to one of these.
+const PART_BYTES: usize = 1024 * 1024;
+const PART_WORDS: usize = 8_192;
+
+/// The key of a value, if the value is wanted.
+#[derive(Clone, Debug)]
+pub(super) struct Owner {
+    pub(super) database: u64,
+    pub(super) key: Bytes,
+    pub(super) expires_at_ms: Option<u64>,
+}
+
+impl Owner {
+    pub(super) fn subject(&self) -> Subject<'_> {
+        Subject::new(self.database, &self.key)
+    }
+
+    pub(super) fn part(&self, number: u64, content: Content) -> Found {
+        let Owner { database, key, expires_at_ms } = self.clone();
+        Found::Part(Part { database, key, number, expires_at_ms, content, line: None })
+    }
+}
+
+/// A collection that is being read. Without an owner its elements are dropped.
+pub(super) struct Gather<'a, 'b> {
+    owner: Option<Owner>,
+    kind: Kind,
+    take: &'a mut Take<'b>,
+    flat: Vec<Bytes>,
+    bytes: usize,
+    number: u64,
+    too_long: u64,
+    /// Of the fields in `flat`.
+    expiries: Vec<(Bytes, u64)>,
+    groups: Vec<Group>,
+    counters: Option<Counters>,
+}
+
+impl<'a, 'b> Gather<'a, 'b> {
+    pub(super) fn new(owner: Option<Owner>, kind: Kind, take: &'a mut Take<'b>) -> Gather<'a, 'b> {
+        Gather {
+            owner,
+            kind,
+            take,
+            flat: Vec::new(),
+            bytes: 0,
+            number: 0,
+            too_long: 0,
+            expiries: Vec::new(),
+            groups: Vec::new(),
+            counters: None,
+        }
+    }
+
+    fn pass_on(&mut self) -> Result<(), Failure> {
+        let Some(owner) = &self.owner else { return Ok(()) };
+        if self.flat.is_empty() {
+            return Ok(());
+        }
+        self.bytes = 0;
+        let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
+            let left = owner.subject().left("one of its scores is no number, so the rest of it was left out");
+            self.owner = None;
+            return (self.take)(left);
+        };
+        let expiries = Content::Expiries(std::mem::take(&mut self.expiries));
+        for content in [content, expiries].into_iter().filter(|content| content.len() > 0) {
+            self.number += 1;
+            (self.take)(owner.part(self.number, content))?;
+        }
+        Ok(())
+    }
+
+    /// Passes on what is left, with remarks on what was left out.
+    pub(super) fn end(mut self) -> Result<(), Failure> {
+        self.pass_on()?;
+        let Some(owner) = &self.owner else { return Ok(()) };
+        let groups = (!self.groups.is_empty()).then_some(Content::Groups(self.groups));
+        for content in groups.into_iter().chain(self.counters.map(Content::Counters)) {
+            self.number += 1;
+            (self.take)(owner.part(self.number, content))?;
+        }
+        if self.too_long > 0 {
+            (self.take)(Found::Left(owner.subject().too_long(self.too_long)))?;
+        }
+        Ok(())
+    }
+}
+
+impl Elements for Gather<'_, '_> {
+    type Error = Failure;
+
+    fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Failure> {
+        if self.owner.is_none() {
+            return Ok(());
+        }
+        let texts = [Some(first), second];
+        let whole = texts.iter().flatten().all(|text| match text {
+            Text::Whole(bytes) => bytes.len() <= MAX_VALUE_BYTES,
+            Text::TooLong(_) => false,
+        });
+        if !whole {
+            self.too_long += 1;
+            return Ok(());
+        }
+        for text in texts.into_iter().flatten() {
+            if let Text::Whole(bytes) = text {
+                self.bytes += bytes.len();
+                self.flat.push(bytes);
+            }
+        }
+        if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.pass_on() } else { Ok(()) }
+    }
+
+    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Failure> {
+        if self.owner.is_none() {
+            return Ok(());
+        }
+        if pieces.iter().map(|piece| piece.len() + 4).sum::<usize>() > MAX_VALUE_BYTES {
+            self.too_long += 1;
+            return Ok(());
+        }
+        self.bytes += pieces.iter().map(Bytes::len).sum::<usize>();
+        self.flat.extend([Bytes::from(id.to_string()), Bytes::from(pieces.len().to_string())]);
+        self.flat.extend(pieces);
+        if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.pass_on() } else { Ok(()) }
+    }
+
+    fn end_entries(&mut self, counters: Counters) {
+        self.counters = Some(counters);
+    }
+
+    fn add_group(&mut self, group: rdb::Group) -> Result<(), Failure> {
+        if self.owner.is_some() {
+            self.groups.push(groups::flat(group));
+        }
+        Ok(())
+    }
+
+    fn skip_producers(&mut self) -> Result<(), Failure> {
+        let Some(owner) = &self.owner else { return Ok(()) };
+        (self.take)(owner.subject().has_producers())
+    }
+
+    fn has_pairs(&self) -> bool {
+        self.kind.has_pairs()
+    }
+
+    fn skip_packed(&mut self, bytes: u64) -> Result<(), Failure> {
+        let Some(owner) = &self.owner else { return Ok(()) };
+        let why = format!(
+            "elements left out that are packed into {bytes} bytes, and {MAX_IMPORT_PACKED_BYTES} is the most; import it from the running server, with --from-redis"
+        );
+        (self.take)(owner.subject().left(&why))
+    }
+
+    fn expiry(&mut self, field: Bytes, at_ms: u64) {
+        if self.owner.is_some() {
+            self.expiries.push((field, at_ms.min(MAX_FIELD_EXPIRY_MS)));
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Reads a request file that a spreadsheet saved. Its cells are separated by semicolons or tabs, or
+//! stand in quotes. Its rows are filled up to the length of the longest, and some are empty.
+//!
+//! Each line becomes what a person would type, `LEVEL,OP,REST`, and [`line`](super::line) reads
+//! that. A file without these signs stays exactly as it is.
+
+use crate::terminal::text::cells;
+use std::borrow::Cow;
+
+/// The cells before the key: level and operation.
+const FIRST: usize = 2;
+
+/// The same lines, as a person would type them.
+pub(super) fn typed(lines: &[&str]) -> Vec<String> {
+    // Excel writes a first line that names the separator. It is no row.
+    let names_separator =
+        |line: &str| line.strip_prefix("sep=").is_some_and(|rest| rest.chars().count() == 1);
+    let lines: Vec<&str> = lines.iter().map(|&line| if names_separator(line) { "" } else { line }).collect();
+    let split: Vec<(char, Option<Vec<Cow<'_, str>>>)> =
+        lines.iter().map(|line| (separator(line), cells(line, separator(line)))).collect();
+    // If the quotes stand otherwise in one line, they are part of the text in all lines.
+    let is_sheet = split.iter().all(|(_, cells)| cells.is_some());
+    let rows: Vec<&[Cow<'_, str>]> = split.iter().filter_map(|(_, cells)| cells.as_deref()).collect();
+    let is_padded = is_sheet && is_padded(&rows);
+    let typed = lines.iter().zip(&split).map(|(line, (separator, cells))| {
+        if line.chars().all(|letter| letter == *separator || letter.is_whitespace()) {
+            return String::new();
+        }
+        let plain = || line.split(*separator).map(Cow::Borrowed).collect();
+        let mut cells: Vec<Cow<'_, str>> = if is_sheet { cells.clone().unwrap_or_default() } else { plain() };
+        while is_padded && cells.len() > FIRST + 1 && cells.last().is_some_and(|cell| cell.is_empty()) {
+            cells.pop();
+        }
+        let rest = cells.split_off(cells.len().min(FIRST));
+        let rest = (!rest.is_empty()).then(|| Cow::Owned(rest.join(&separator.to_string())));
+        cells.into_iter().chain(rest).collect::<Vec<_>>().join(",")
+    });
+    typed.collect()
+}
+
+/// The separator behind the first cell.
+fn separator(line: &str) -> char {
+    let line = line.trim_start();
+    let Some(at) = line.find([',', ';', '\t']) else { return ',' };
+    match line.as_bytes()[at] {
+        b';' => ';',
+        // A tab may also stand before a comma, like any blank.
+        b'\t' if !line[at..].trim_start().starts_with(',') => '\t',
+        _ => ',',
+    }
+}
+
+/// Whether the rows were filled up: one is empty, or several are all longer than they need be.
+fn is_padded(rows: &[&[Cow<'_, str>]]) -> bool {
+    let is_empty = |row: &&&[Cow<'_, str>]| row.iter().all(|cell| cell.trim().is_empty());
+    if rows.iter().any(|row| row.len() > 1 && is_empty(&row)) {
+        return true;
+    }
+    let mut full = rows.iter().filter(|row| !is_empty(row));
+    let (Some(first), Some(second)) = (full.next(), full.next()) else { return false };
+    first.len() > FIRST + 1 && first.len() == second.len() && full.all(|row| row.len() == first.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::line::parse;
+
+    const TYPED: [&str; 4] = ["1, 1, color ::: red, or so", "3, 2, color", "", "4, 2, a;b"];
+
+    #[track_caller]
+    fn means_the_same(saved: &[&str]) {
+        let read = typed(saved);
+        for (typed, read) in TYPED.iter().zip(&read) {
+            assert_eq!(parse(read), parse(typed), "{read:?}");
+        }
+        assert!(read[TYPED.len()..].iter().all(|line| parse(line) == Ok(None)), "{read:?}");
+    }
+
+    #[test]
+    fn spreadsheets_write_the_same_requests_in_many_ways() {
+        means_the_same(&TYPED);
+        means_the_same(&["1;1;color ::: red, or so", "3;2;color", "", "4;2;\"a;b\""]);
+        means_the_same(&["1\t1\tcolor ::: red, or so", "3\t2\tcolor", "\t\t", "4\t2\ta;b", "\t\t"]);
+        means_the_same(&["1,1,\"color ::: red, or so\"", "3,2,color", ",,", "4,2,a;b", ",,", ",,"]);
+        means_the_same(&[
+            "\"1\",\"1\",\"color ::: red, or so\"",
+            "\"3\",\"2\",\"color\"",
+            "",
+            "\"4\",\"2\",\"a;b\"",
+        ]);
+        means_the_same(&["1, 1, color ::: red, or so", "3, 2, color,", ",,,", "4, 2, a;b,"]);
+        assert_eq!(
+            typed(&["1,1,k ::: a,b", "1,2,k,"]),
+            ["1,1,k ::: a,b", "1,2,k"],
+            "filled up, no empty row"
+        );
+        assert_eq!(typed(&["sep=;", "1;1;k ::: a;", "1;2;k;"]), ["", "1,1,k ::: a", "1,2,k"]);
+    }
+
+    #[test]
+    fn what_was_typed_stays_as_it_is() {
+        for line in
+            ["1, 2, k,", "1, 1, \"k\" ::: \"v\"", "\t1,\t1,\tkey\t:::\tvalue", "1, 1, a\tb ::: c;d", "odd"]
+        {
+            assert_eq!(parse(&typed(&[line])[0]), parse(line), "{line:?}");
+        }
+        // Quotes round a key are part of the key in each of these lines.
+        let lines = ["1,1,\"k\" ::: \"v\"", "1,2,\"k\""];
+        assert_eq!(typed(&lines), lines);
+    }
+}

@@ -1,0 +1,69 @@
+//! Shows on a terminal how far a long command is: one line on stderr, which is written over and
+//! over and wiped out before anything else is said. Nobody but a person sees it.
+
+use crate::terminal::output;
+use proto::printable::escape;
+use std::fmt;
+use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Goes to the beginning of the line and empties it.
+const WIPE: &str = "\r\u{1b}[K";
+
+/// The line. It is gone when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Progress {
+    is_wanted: bool,
+    next: Instant,
+    is_shown: bool,
+}
+
+impl Progress {
+    /// For a command that writes no data, or whose data goes elsewhere than to the terminal.
+    pub(crate) fn new(writes_data: bool) -> Progress {
+        let is_wanted = io::stderr().is_terminal() && !(writes_data && io::stdout().is_terminal());
+        Progress { is_wanted, next: Instant::now() + INTERVAL, is_shown: false }
+    }
+
+    /// Shows this text, a few times a second at most.
+    pub(crate) fn show(&mut self, text: fmt::Arguments<'_>) {
+        if self.is_wanted && Instant::now() >= self.next {
+            self.next = Instant::now() + INTERVAL;
+            self.is_shown = true;
+            let _gone = write!(io::stderr(), "{WIPE}{}", escape(&text.to_string()));
+        }
+    }
+
+    /// Prints a line that stays.
+    pub(crate) fn say(&mut self, line: fmt::Arguments<'_>) {
+        self.wipe();
+        output::say(line);
+    }
+
+    fn wipe(&mut self) {
+        if std::mem::take(&mut self.is_shown) {
+            let _gone = write!(io::stderr(), "{WIPE}");
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.wipe();
+    }
+}
+
+/// `1 key`, `2 keys`.
+pub(crate) fn keys(count: u64) -> String {
+    if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
+}
+
+/// The end of a summary: nothing, `, and 1 function library`, `, and 2 function libraries`.
+pub(crate) fn and_libraries(count: u64) -> String {
+    match count {
+        0 => String::new(),
+        1 => ", and 1 function library".to_owned(),
+        _ => format!(", and {count} function libraries"),
+    }
+}
