@@ -1,10 +1,10 @@
-//! Sets `QUARTET_VERSION`. A release has the commit that it is built from, as in
-//! `0.1.0 (5fd7ffe012)`. Without a repository, as in a source archive, it is `0.1.0` alone.
+//! Sets `QUARTET_VERSION`. A release build includes its commit, as in `0.1.0 (5fd7ffe012)`. Without
+//! a repository, as in a source archive, the version is `0.1.0` alone.
 //!
-//! The script runs again only when another commit is checked out. Debug builds leave the commit
-//! out, because each new one would relink them.
+//! The script reruns only when another commit is checked out. Debug builds omit the commit, because
+//! each new one would relink them.
 
-#![allow(clippy::print_stdout)] // a build script talks to cargo on stdout
+#![allow(clippy::print_stdout)] // cargo reads a build script's stdout
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -36,14 +36,14 @@ fn commit(root: &Path) -> Option<String> {
         let output = command.output().ok().filter(|output| output.status.success())?;
         Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
     };
-    // An archive may be unpacked inside of another project's repository.
+    // An archive may be unpacked inside another project's repository.
     let top = git(&["rev-parse", "--show-toplevel"])?;
     if Path::new(&top).canonicalize().ok()? != root.canonicalize().ok()? {
         return None;
     }
     for name in ["HEAD", "logs/HEAD"] {
         let path = root.join(git(&["rev-parse", "--git-path", name])?);
-        // To cargo, a missing file has changed at every build.
+        // Cargo treats a missing file as changed on every build.
         if path.exists() {
             println!("cargo::rerun-if-changed={}", path.display());
         }

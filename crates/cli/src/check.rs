@@ -1,8 +1,8 @@
-//! `check FILE`: judges a recorded history with the `checker` crate. `docs/reference/history-format.md` has the
-//! format.
+//! `check FILE`: checks a recorded history with the `checker` crate. The format is described in
+//! `docs/reference/history-format.md`.
 //!
-//! For a broken level it also shows the smallest part of the history that breaks it: as a timeline
-//! on stdout, and as SVG if the person asks for it.
+//! For each violation it prints a minimal counterexample as a timeline, and optionally writes it as
+//! SVG.
 
 use crate::arguments::Check;
 use crate::terminal::exit::{Exit, Failure};
@@ -16,7 +16,7 @@ use std::path::Path;
 pub(crate) fn run(arguments: &Check) -> Result<Exit, Failure> {
     let shown = arguments.file.display();
     let text = read(&arguments.file)
-        .map_err(|error| Failure::bad_input(format!("cannot read the history {shown}: {error}")))?;
+        .map_err(|error| Failure::bad_input(format!("cannot read history file {shown}: {error}")))?;
     let scope: Scope = arguments.level.parse().map_err(|error: String| Failure::bad_input(error))?;
     let bad = |error| Failure::bad_input(format!("{shown}: {error}"));
     let history = parse_history(&text).map_err(bad)?;
@@ -29,10 +29,10 @@ pub(crate) fn run(arguments: &Check) -> Result<Exit, Failure> {
     }
     if let Some(file) = &arguments.svg {
         if examples.is_empty() {
-            output::print(format_args!("no level is broken, so {} was not written", file.display()))?;
+            output::print(format_args!("no violation found, so {} was not written", file.display()))?;
         } else {
             std::fs::write(file, to_svg(&examples)).map_err(|error| {
-                Failure::bad_input(format!("cannot write the picture {}: {error}", file.display()))
+                Failure::bad_input(format!("cannot write SVG file {}: {error}", file.display()))
             })?;
         }
     }
@@ -43,8 +43,7 @@ pub(crate) fn run(arguments: &Check) -> Result<Exit, Failure> {
     })
 }
 
-/// The text of a history. If a spreadsheet saved it, each line is a quoted cell with its own quotes
-/// doubled.
+/// Reads a history file. If a spreadsheet saved it, each line is a quoted cell with doubled quotes.
 fn read(file: &Path) -> std::io::Result<String> {
     let text = text::read(file)?;
     if !text.contains("\"{\"\"") {
@@ -65,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_history_is_read_as_it_was_saved() {
+    fn reads_histories_saved_by_editors_and_spreadsheets() {
         let line =
             r#"{"client":"a","op":"get","key":"k, or so","value":null,"invoke":0,"return":9,"status":"ok"}"#;
         let in_a_sheet = format!("\u{feff}\"{}\",,\r\n,,\r\n", line.replace('"', "\"\""));

@@ -1,12 +1,11 @@
-//! `export`: the keys of all databases and the function libraries, or some of the keys, as lines
-//! that `import` reads.
+//! `export`: writes keys and function libraries as JSON lines that `import` reads.
 //!
-//! Several keys are read at once. A collection of more than one part keeps stdout to itself until
-//! its last line is written, so its lines stand together, and what is in memory stays small.
+//! Several keys are read in parallel. A collection with several parts holds the output lock until
+//! its last line is written, which keeps its lines contiguous and memory use low.
 //!
-//! An export is no snapshot: each key is read at a moment of its own. Its type, its expiry and its
-//! value belong together all the same. The versions of the answers show whether somebody wrote the
-//! key between them; then it is read again.
+//! An export is not a point-in-time snapshot: each key is read at a different time. A key's type,
+//! expiry and value are consistent, though. The versions in the replies show whether the key was
+//! written between the reads; if so, it is read again.
 
 use crate::connect::access::Access;
 use crate::arguments::Export;
@@ -30,9 +29,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// How often a key is read again that is written all the time. Then it is taken as it comes.
+/// Attempts to read a key that keeps changing. The last attempt accepts any version.
 const TRIES: usize = 5;
-/// Lines are written together until they have so many bytes.
+/// Output is buffered up to this size.
 const WRITE_BYTES: usize = 64 * 1024;
 
 pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
@@ -71,7 +70,7 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
             })
         })
     });
-    // What was read whole is of use also if the rest is missing.
+    // Completed keys are useful even if the export failed.
     out.into_inner().unwrap_or_else(PoisonError::into_inner).flush()?;
     done?;
     let libraries = progress::and_libraries(sources.len() as u64);
@@ -79,8 +78,8 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// If stdout is an empty file, as after `> FILE`, takes away the permissions of group and others.
-/// A file with content is being appended to, and keeps the mode that its owner chose.
+/// If stdout is an empty file, as after `> FILE`, removes the permissions of group and others. A
+/// non-empty file is being appended to, and keeps the mode that its owner chose.
 fn restrict_new_file() -> io::Result<()> {
     let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     let metadata = file.metadata()?;
@@ -102,12 +101,12 @@ fn library_sources(client: &Client) -> Result<Vec<Bytes>, Failure> {
     libraries::sources(client.perform(list)?.reply).map_err(Failure::bad_input)
 }
 
-/// The prefixes without those that begin with another one, whose keys would come twice.
+/// Removes prefixes that start with another prefix, so that no key is exported twice.
 fn apart(mut prefixes: Vec<&[u8]>) -> Vec<&[u8]> {
     prefixes.sort_unstable();
     let mut apart: Vec<&[u8]> = Vec::new();
     for prefix in prefixes {
-        // Among sorted words, all that begin with one stand right behind it.
+        // After sorting, all extensions of a prefix directly follow it.
         if !apart.last().is_some_and(|last| prefix.starts_with(last)) {
             apart.push(prefix);
         }
@@ -123,7 +122,7 @@ struct Exporter<'a> {
     out: &'a Mutex<Out>,
 }
 
-/// Whole lines on their way to stdout.
+/// Complete lines buffered for stdout.
 #[derive(Default)]
 struct Out(Vec<u8>);
 
@@ -139,7 +138,7 @@ impl Out {
 }
 
 /// The lines of one key. Each part is held until it is known whether another follows. Without
-/// [`KeyLines::end`], the last line written announces more, so `import` sees that the key is cut.
+/// [`KeyLines::end`], the last line written announces more, so `import` detects the truncation.
 struct KeyLines<'a> {
     out: &'a Mutex<Out>,
     locked: Option<MutexGuard<'a, Out>>,
@@ -165,7 +164,7 @@ impl KeyLines<'_> {
 }
 
 impl Exporter<'_> {
-    /// Writes a key. `false`: it was deleted since it was found.
+    /// Exports a key. Returns `false` if it was deleted after the scan.
     fn export(&self, key: &[u8]) -> Result<bool, Failure> {
         let key = Bytes::copy_from_slice(key);
         for tries_left in (0..TRIES).rev() {
@@ -190,7 +189,7 @@ impl Exporter<'_> {
                 Err(Unread::Failed(failure)) => return Err(failure),
             }
         }
-        let why = format!("{} changes its type all the time; export it again", quoted(&key));
+        let why = format!("cannot export {}: its type keeps changing; run the export again", quoted(&key));
         Err(Failure::new(Exit::Refused, why))
     }
 
@@ -214,7 +213,7 @@ impl Exporter<'_> {
                 _ => number == 0 && found != version && !takes_any,
             };
             if has_changed {
-                // The first line of the next try replaces those that are written already.
+                // On import, the first line of the next attempt replaces the lines already written.
                 return Ok(Found::Changed);
             }
             let Some(content) = pages.answered(reply).map_err(Unread::Rejected)? else { continue };
@@ -239,8 +238,8 @@ impl Exporter<'_> {
         Ok(if number > 0 { Found::Whole } else { Found::Gone })
     }
 
-    /// The reply, and the version of the key that it is about. Refusals after which the key can be
-    /// read in another way are replies.
+    /// Returns the reply and the key's version. Errors after which the key can be read another way
+    /// are returned as replies.
     fn ask(&self, words: Vec<Bytes>) -> Result<(Reply, Timestamp), Failure> {
         match self.client.perform(Command::from_words(words)?) {
             Ok(answer) => Ok((answer.reply, answer.achieved.map(|met| met.version).unwrap_or_default())),
@@ -258,16 +257,16 @@ impl Exporter<'_> {
 }
 
 const WRONG_TYPE: &str = "WRONGTYPE";
-/// The stream, or one of its groups, was deleted since it was found.
+/// The stream or one of its groups was deleted after the scan.
 const NO_KEY: &str = "ERR no such key";
 const NO_GROUP: &str = "NOGROUP";
 const TOO_LARGE: &str = "ERR the answer would be larger than";
 
-/// What became of a key.
+/// The outcome of reading a key.
 enum Found {
     Whole,
     Gone,
-    /// Somebody wrote it meanwhile.
+    /// The key was written during the read.
     Changed,
 }
 
@@ -280,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_key_is_there_to_be_imported_twice_because_two_prefixes_fit_it() {
+    fn overlapping_prefixes_export_no_key_twice() {
         let prefixes: Vec<&[u8]> = vec![b"user:1", b"b", b"user:", b"a", b"b", b"user:1:x"];
         assert_eq!(apart(prefixes), [&b"a"[..], b"b", b"user:"]);
         assert_eq!(apart(vec![b"a", b""]), [b""]);

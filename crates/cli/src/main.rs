@@ -1,5 +1,5 @@
-//! The binary `quartet`. All its code is in the library beside it, except for the allocator: under
-//! writes, the system's allocator took a fifth of a node's time.
+//! The `quartet` binary. All code is in the library, except for the allocator: under write load,
+//! the system allocator took a fifth of a node's CPU time.
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

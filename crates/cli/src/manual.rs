@@ -1,7 +1,7 @@
-//! `completions` and `man`: the script for a shell and the man pages, made from the same table as
-//! `--help`.
+//! `completions` and `man`: shell completion scripts and man pages, generated from the same
+//! definitions as `--help`.
 //!
-//! Packages run both commands, so the files that they install are never older than the program.
+//! Packaging runs both commands, so the installed files always match the program.
 
 use crate::arguments::{Arguments, Completions, Man};
 use crate::terminal::exit::{Exit, Failure};
@@ -9,7 +9,7 @@ use crate::terminal::output;
 use clap::{Command, CommandFactory};
 use std::path::Path;
 
-/// The name of the program, whatever its file is called.
+/// The program name, regardless of the executable's file name.
 const NAME: &str = "quartet";
 
 pub(crate) fn completions(arguments: &Completions) -> Result<Exit, Failure> {
@@ -22,7 +22,7 @@ pub(crate) fn man(arguments: &Man) -> Result<Exit, Failure> {
     let pages = pages();
     if let Some(folder) = &arguments.to {
         write(folder, &pages).map_err(|error| {
-            Failure::bad_input(format!("cannot write man pages into {}: {error}", folder.display()))
+            Failure::bad_input(format!("cannot write man pages to {}: {error}", folder.display()))
         })?;
         return Ok(Exit::Done);
     }
@@ -33,7 +33,7 @@ pub(crate) fn man(arguments: &Man) -> Result<Exit, Failure> {
     match pages.iter().find(|page| page.file == wanted) {
         Some(page) => output::print_bytes(&page.text).map(|()| Exit::Done),
         None => {
-            Err(Failure::bad_input(format!("there is no page {wanted}; `{NAME} --help` lists the commands")))
+            Err(Failure::bad_input(format!("no man page {wanted}; `{NAME} --help` lists the commands")))
         }
     }
 }
@@ -61,9 +61,9 @@ fn pages() -> Vec<Page> {
 fn add(command: &Command, pages: &mut Vec<Page>) {
     let man = clap_mangen::Man::new(command.clone());
     let mut text = Vec::new();
-    man.render(&mut text).expect("a vector takes all");
+    man.render(&mut text).expect("writing to a vector cannot fail");
     // The text below the options of `--help`.
-    let text = String::from_utf8(text).expect("the table is text").replace(".SH EXTRA", ".SH NOTES");
+    let text = String::from_utf8(text).expect("help text is UTF-8").replace(".SH EXTRA", ".SH NOTES");
     pages.push(Page { file: man.get_filename(), text: text.into_bytes() });
     command.get_subcommands().filter(|below| !below.is_hide_set()).for_each(|below| add(below, pages));
 }
@@ -82,14 +82,14 @@ mod tests {
         assert!(text("quartet.1").contains("Exit codes"));
         let get = text("quartet-get.1");
         assert!(get.contains("max\\-staleness") && get.contains("quartet get greeting"), "{get}");
-        assert!(text("quartet-demo-levels.1").contains("Cut a node off"));
+        assert!(text("quartet-demo-levels.1").contains("Isolate a node"));
         for command in Arguments::command().get_subcommands() {
             assert!(text(&format!("quartet-{}.1", command.get_name())).starts_with(".ie"), "a page");
         }
     }
 
     #[test]
-    fn each_shell_gets_a_script_that_knows_the_commands() {
+    fn completion_scripts_list_commands_and_options() {
         for shell in [clap_complete::Shell::Bash, clap_complete::Shell::Zsh, clap_complete::Shell::Fish] {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), NAME, &mut script);

@@ -29,10 +29,9 @@ pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
     }
 }
 
-/// Replaces this process by a new one with the same arguments. Returns only if that fails.
+/// Re-executes this process with the same arguments. Returns only on failure.
 fn again(refusal: &server::ServerError) -> Failure {
     let begun = std::env::current_exe().map(|program| {
-        // It returns only if there is an error.
         Command::new(program).args(std::env::args_os().skip(1)).exec()
     });
     let (Ok(error) | Err(error)) = begun;

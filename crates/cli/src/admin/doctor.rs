@@ -1,8 +1,8 @@
-//! `doctor`: reports what is wrong with a cluster, or will be when a node fails, and what to do.
+//! `doctor`: reports current problems, risks in case of a node failure, and how to fix them.
 //!
 //! A node runs the checks (`server::doctor`). During an upgrade it may be too old for that, or
-//! unable to ask the others. Then this command collects the statuses itself and runs the same
-//! checks. It changes nothing.
+//! unable to query the other nodes. This command then collects the statuses itself and runs the
+//! same checks. It changes nothing.
 
 use crate::connect::access::Access;
 use crate::arguments::Doctor;
@@ -23,7 +23,7 @@ const STATUS: &[&[u8]] = &[b"QUARTET", b"STATUS"];
 
 pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
     let access = &arguments.access;
-    // This waits for a node until the deadline, and explains why there is none.
+    // Waits for a node until the deadline, and reports why none is reachable.
     connect::status(access)?;
     let report = match report_of_node(access) {
         Some(report) if report.is_complete() => report,
@@ -32,7 +32,7 @@ pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
     if arguments.json {
         output::print_json(serde_json::json!(report))?;
     } else if report.findings.is_empty() {
-        output::print(format_args!("nothing is wrong: any one node may fail"))?;
+        output::print(format_args!("no problems found: the cluster tolerates the failure of any one node"))?;
     } else {
         report.findings.iter().try_for_each(|finding| output::print(format_args!("{finding}")))?;
     }
@@ -41,7 +41,7 @@ pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
 
 fn report_of_node(access: &Access) -> Option<Report> {
     let patient = Access { deadline: CHECKS, ..access.clone() };
-    // Sent once, because a question would be repeated after a second.
+    // Sent only once: a retryable request would be repeated after a second.
     let reply = connect::ask(&patient, &[b"QUARTET", b"DOCTOR"], Kind::Order).ok()?;
     serde_json::from_str(json_of(&reply).ok()?).ok()
 }
@@ -83,7 +83,8 @@ fn survey(access: &Access) -> Result<Survey, Failure> {
     Ok(survey)
 }
 
-/// Asks a node whose status is too old to say it. The setting is empty or a placeholder.
+/// Queries a node that is too old to report this in its status. The setting is empty or a
+/// placeholder.
 fn has_password(member: &mut Member, limit: Duration) -> Option<bool> {
     match member.call(&[b"CONFIG", b"GET", b"requirepass"], limit).ok()? {
         Reply::Map(settings) => Some(!text_of(&settings.first()?.1)?.is_empty()),

@@ -1,8 +1,8 @@
-//! `fault`: cuts or slows links between nodes, halts a node, heals, and lists the faults.
+//! `fault`: injects, heals and lists faults: cut or delayed links, and paused nodes.
 //!
-//! The command sends `QUARTET FAULT` to one node, which passes the order on to all others
-//! (`docs/operations/fault-injection.md`). It never sends an order twice: a pause of five seconds must not become one
-//! of ten.
+//! The command sends `QUARTET FAULT` to one node, which forwards it to all others
+//! (`docs/operations/fault-injection.md`). It never retries, because a five-second pause must not
+//! become a ten-second one.
 
 use crate::arguments::{Fault, FaultAction};
 use crate::terminal::exit::{Exit, Failure};
@@ -14,7 +14,7 @@ use crate::connect::view::{Cut, Delay};
 use client::Reply;
 use serde::Deserialize;
 
-/// The answer to `QUARTET FAULT …`.
+/// The reply to `QUARTET FAULT …`.
 #[derive(Debug, Deserialize)]
 struct Report {
     #[serde(default)]
@@ -47,7 +47,7 @@ pub(crate) fn run(arguments: &Fault) -> Result<Exit, Failure> {
         return output::print_json(text).map(|()| Exit::Done);
     }
     let report: Report = serde_json::from_str(text).map_err(|error| {
-        Failure::bad_input(format!("the node answered in words that this version does not know ({error})"))
+        Failure::bad_input(format!("cannot parse the node's reply: {error}"))
     })?;
     for line in lines(&report, arguments.action == Some(FaultAction::Pause)) {
         output::print(format_args!("{line}"))?;
@@ -55,7 +55,7 @@ pub(crate) fn run(arguments: &Fault) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// The words for the node, which checks them.
+/// Builds the command. The node validates its arguments.
 fn words(arguments: &Fault) -> Vec<String> {
     let action = match arguments.action.unwrap_or(FaultAction::List) {
         FaultAction::List => "LIST",
@@ -82,7 +82,7 @@ fn failure(text: &str) -> Failure {
     }
 }
 
-/// After a change, the faults that hold now. For a list, also those in the answer of each node.
+/// Formats the active faults. A listing also shows the faults that each node reports.
 fn lines(report: &Report, is_pause: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if let (true, Some(done)) = (is_pause, &report.done) {
@@ -96,8 +96,8 @@ fn lines(report: &Report, is_pause: bool) -> Vec<String> {
             "ok" if report.done.is_some() => continue,
             "ok" => knows.unwrap_or_default(),
             "down" => "down".to_owned(),
-            "silent" => "no answer: paused, stopped or out of reach".to_owned(),
-            "not allowed" => "takes no faults: started without --allow-faults".to_owned(),
+            "silent" => "no reply: paused, stopped or unreachable".to_owned(),
+            "not allowed" => "fault injection is disabled: started without --allow-faults".to_owned(),
             other => other.to_owned(),
         };
         lines.push(format!("node {:<3} {said}", node.node));
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_says_what_each_node_knows_and_a_change_only_what_is_odd() {
+    fn a_listing_shows_every_node_and_a_change_only_failed_nodes() {
         let json = r#"{"node":1,"cuts":[{"from":1,"to":2},{"from":2,"to":1}],"nodes":[
             {"node":1,"answer":"ok","cuts":[{"from":1,"to":2},{"from":2,"to":1}]},
             {"node":2,"answer":"ok","cuts":[],"delays":[{"nodes":[1,3],"ms":10}]},{"node":3,"answer":"down"}]}"#;
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_end_with_the_codes_of_their_words() {
+    fn error_codes_map_to_exit_codes() {
         assert_eq!(failure("ERR no node 4").exit, Exit::BadInput);
         assert_eq!(failure("UNKNOWN node 2 did not answer").exit, Exit::Unknown);
         assert_eq!(failure("NOAUTH Authentication required.").exit, Exit::BadInput);

@@ -9,7 +9,7 @@ use client::Reply;
 use serde::Deserialize;
 use std::os::unix::ffi::OsStrExt;
 
-/// The answer to `QUARTET WHERE key`.
+/// The reply to `QUARTET WHERE key`.
 #[derive(Debug, Deserialize)]
 struct Place {
     slot: u16,
@@ -29,13 +29,13 @@ pub(crate) fn run(arguments: &Where) -> Result<Exit, Failure> {
         return output::print_json(text).map(|()| Exit::Done);
     }
     let place: Place = serde_json::from_str(text).map_err(|error| {
-        Failure::bad_input(format!("the node answered in words that this version does not know ({error})"))
+        Failure::bad_input(format!("cannot parse the node's reply: {error}"))
     })?;
     output::print(format_args!("slot      {}", place.slot))?;
     output::print(format_args!("shard     {}", place.shard))?;
     match place.leader {
         Some(leader) => output::print(format_args!("leader    node {leader}"))?,
-        None => output::print(format_args!("leader    none known"))?,
+        None => output::print(format_args!("leader    unknown"))?,
     }
     let replicas: Vec<String> = place.replicas.iter().map(u64::to_string).collect();
     output::print(format_args!("replicas  nodes {}", replicas.join(", ")))?;

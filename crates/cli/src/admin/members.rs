@@ -1,7 +1,7 @@
-//! `drain`, `leave` and `plan`: nodes that go, and the plan that gives nodes their replicas.
+//! `drain`, `leave` and `plan`: remove replicas and nodes, and show the replica placement plan.
 //!
-//! The directory does the work, and goes on with it whatever becomes of this process. The command
-//! only asks, and then tells how far it is.
+//! The metadata group does the work, and continues if this process exits. The command only submits
+//! the request and reports progress.
 
 use crate::connect::access::Access;
 use crate::arguments::{Checks, Drain, Leave, Plan};
@@ -77,7 +77,7 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
     let removed = order.repeat(access, None, || {
         let now = view(access)?;
         if now.cluster != before.cluster {
-            return Err(Failure::new(Exit::Unreachable, "a node of another cluster has answered"));
+            return Err(Failure::new(Exit::Unreachable, "the reply came from a node of another cluster; check --at"));
         }
         if !force {
             check_still_answers(&now, node)?;
@@ -88,15 +88,15 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
         Exit::Unreachable if is_asked_itself => Failure::new(
             Exit::Unknown,
             format!(
-                "node {node} has stopped answering and has probably left, but no other member can be reached to confirm that; run `quartet status` at another node"
+                "node {node} stopped responding and has probably left, but no other member is reachable to confirm this; run `quartet status` against another node"
             ),
         ),
         _ => failure,
     })
 }
 
-/// The id of the member that an operator means: by id, advertised address, host name, or the first
-/// label of its host name. With `prefers_running`, a node wins over those that it has replaced.
+/// Finds a member by ID, advertised address, host name, or the first label of its host name. With
+/// `prefers_running`, a running node takes precedence over the nodes that it replaced.
 fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Failure> {
     let is_host = |host: &str| {
         let label = host.split('.').next().filter(|_| host.parse::<IpAddr>().is_err());
@@ -119,11 +119,11 @@ fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Fa
     }
     match found[..] {
         [node] => Ok(node.id),
-        [] => Err(Failure::bad_input(format!("the cluster has no node {name}; `quartet status` lists them"))),
+        [] => Err(Failure::bad_input(format!("the cluster has no node {name}; `quartet status` lists the nodes"))),
         _ => {
             let shown = |node: &&NodeView| format!("node {} at {} ({})", node.id, node.peer, node.state);
             let all: Vec<String> = found.iter().map(shown).collect();
-            Err(Failure::bad_input(format!("{name} matches {}; give the node's id", all.join(" and "))))
+            Err(Failure::bad_input(format!("{name} matches {}; specify the node ID", all.join(" and "))))
         }
     }
 }
@@ -132,8 +132,8 @@ fn is_silent(member: &NodeView) -> bool {
     !matches!(member.state.as_str(), "up" | "stopping")
 }
 
-/// Fails if a member that is to leave does not answer. The node itself is asked too, because the
-/// others need a moment to notice that it has stopped.
+/// Fails if the leaving member is unreachable. The member is also queried directly, because other
+/// nodes need some time to detect that it has stopped.
 fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failure> {
     let Some(member) = member(view, node) else { return Ok(()) };
     let failed = |cause: Option<&client::Error>| no_answer(node, cause, "Nothing was changed");
@@ -150,7 +150,7 @@ fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failur
     }
 }
 
-/// Fails if a member has stopped answering since its drain began.
+/// Fails if a member has stopped responding since its drain began.
 fn check_still_answers(view: &View, node: u64) -> Result<(), Failure> {
     if member(view, node).is_some_and(is_silent) { Err(silent_after_drain(node, None)) } else { Ok(()) }
 }
@@ -165,13 +165,13 @@ fn no_answer(node: u64, cause: Option<&client::Error>, state: &str) -> Failure {
     Failure::new(
         Exit::Unreachable,
         format!(
-            "node {node} does not answer{cause}, so it is not known whether it holds writes that nobody else has; start it, or give these up with --force. {state}"
+            "node {node} is unreachable{cause} and may hold writes that no other node has; start it, or use --force to discard them. {state}"
         ),
     )
 }
 
-/// Waits until the node has dropped its replicas, and holds no unresolved write. From
-/// `Versions::LEAVES_ITSELF` on, the node waits for that itself.
+/// Waits until the node has dropped its replicas and holds no unresolved writes. From
+/// `Versions::LEAVES_ITSELF` on, the node waits for this itself.
 fn hand_over(access: &Access, node: u64) -> Result<(), Failure> {
     loop {
         let all = view(access)?;
@@ -206,24 +206,24 @@ fn planned(moves: &Moves) -> Vec<String> {
         lines.extend(sentences.iter().map(|sentence| format!("{label}: {sentence}")));
     }
     if moves.paused {
-        lines.push("paused: nothing else begins until `quartet plan --resume`".to_owned());
+        lines.push("paused: no new move starts until `quartet plan --resume`".to_owned());
     } else if lines.is_empty() {
-        lines.push("every shard is where it should be".to_owned());
+        lines.push("no replica moves are needed".to_owned());
     }
     lines
 }
 
-/// How many replicas a node has to hand over.
+/// Describes how many replicas a node still has to hand over.
 fn left(member: &NodeView) -> String {
     format!("node {} has {} replicas left", member.id, member.replicas)
 }
 
-/// The check of a drain for nodes that are too old to make their own: it is rejected while another
-/// node is down, if shards would lose replicas.
+/// Checks a drain on behalf of nodes that are too old to do so. It is rejected while another node
+/// is down, if shards would lose replicas.
 fn check_at_old_node(view: &View, node: u64) -> Result<(), Failure> {
     let others = || view.nodes.iter().filter(|other| other.id != node && other.leaving == "no");
     if member(view, node).is_some_and(|member| member.replicas == 0) {
-        return Ok(()); // it is drained already
+        return Ok(()); // already drained
     }
     let replicas = view.shards.iter().map(|shard| shard.replicas.len()).max().unwrap_or_default();
     if others().filter(|other| other.state == "up").count() >= replicas {
@@ -236,7 +236,7 @@ fn check_at_old_node(view: &View, node: u64) -> Result<(), Failure> {
     Err(Failure::new(
         Exit::Refused,
         format!(
-            "node {id} does not answer, and without node {node} too the shards would have fewer replicas; start node {id}, add a node, or remove node {id} first (`quartet remove {id} --force`)",
+            "node {id} is unreachable, and draining node {node} would leave shards with fewer replicas; start node {id}, add a node, or remove node {id} first (`quartet remove {id} --force`)",
             id = silent.id
         ),
     ))
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_after_the_drain_says_how_to_undo_it() {
+    fn a_failure_after_the_drain_explains_how_to_undo_it() {
         let failure = silent_after_drain(3, None);
         assert_eq!(failure.exit, Exit::Unreachable);
         assert!(failure.sentence.unwrap().contains("`quartet drain --undo 3`"));
@@ -301,6 +301,6 @@ mod tests {
     #[test]
     fn an_ambiguous_name_is_rejected() {
         assert!(found("10.0.0.7", true).unwrap_err().contains("node 1 at 10.0.0.7:7201 (up) and node 2"));
-        assert!(found("quartet-2", false).unwrap_err().contains("give the node's id"));
+        assert!(found("quartet-2", false).unwrap_err().contains("specify the node ID"));
     }
 }

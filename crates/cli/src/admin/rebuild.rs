@@ -1,4 +1,4 @@
-//! `rebuild`: empties the damaged folder of a node that does not run, and prints the next steps.
+//! `rebuild`: resets the damaged data directory of a stopped node, and prints the next steps.
 
 use crate::arguments::Rebuild;
 use crate::terminal::exit::{Exit, Failure};
@@ -6,15 +6,15 @@ use crate::terminal::output;
 
 pub(crate) fn run(arguments: &Rebuild) -> Result<Exit, Failure> {
     let done =
-        server::rebuild::empty(&arguments.data).map_err(|refusal| Failure::bad_input(refusal.to_string()))?;
+        server::rebuild::empty(&arguments.data).map_err(|error| Failure::bad_input(error.to_string()))?;
     output::say(format_args!(
-        "node {}: {} files are set aside in {}; they are not needed any more once the node is rebuilt",
+        "node {}: moved {} files to {}; delete them once the node is rebuilt",
         done.node,
         done.files,
         done.aside.display()
     ));
     output::say(format_args!(
-        "start the node as always: it takes no part until the others have filled it (`quartet status` shows how many replicas are being rebuilt); a majority of every shard's other replicas must run for that"
+        "start the node as usual; it does not participate until its replicas are rebuilt from snapshots, which requires a majority of each shard's other replicas (`quartet status` shows the progress)"
     ));
     Ok(Exit::Done)
 }

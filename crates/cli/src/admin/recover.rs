@@ -1,11 +1,11 @@
-//! `recover`: lets a cluster continue after it has permanently lost a majority of some replicas.
+//! `recover`: forces recovery after permanent quorum loss.
 //!
-//! It asks every member what it has, and says what would be lost. With `--force` each group
-//! continues from the node with the longest log. The nodes do the work (`node::core`); this command
-//! gives the orders, and repeats them until their effect shows.
+//! The command queries every member and reports what would be lost. With `--force`, each affected
+//! group continues from the node with the longest log. The nodes do the work (`node::core`); this
+//! command resends its requests until they take effect.
 //!
-//! Invariant: a node counts as lost only if neither this machine nor any member that answers
-//! reaches it. The nodes check that again before they obey.
+//! Invariant: a node counts as lost only if neither this machine nor any responding member can
+//! reach it. The nodes verify this again before they act.
 
 use crate::connect::access::Access;
 use crate::arguments::Recover;
@@ -17,15 +17,14 @@ use client::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// How long one node may take to answer.
+/// How long one node may take to reply.
 const ATTEMPT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(200);
-/// The nodes notice within this time that another does not answer.
+/// Nodes detect an unreachable peer within this time.
 const NOTICED: Duration = Duration::from_secs(5);
-/// How often an order is repeated whose effect does not show.
+/// The interval at which a request without visible effect is resent.
 const ASK_AGAIN: Duration = Duration::from_secs(3);
-/// After so long the command gives up. A node that goes on with a lost group starts again for it,
-/// and reads all its data.
+/// The overall timeout. A node that recovers a group restarts, and reloads all its data.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
@@ -41,7 +40,7 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
     if !plan.is_empty() && *force {
         carry_out(&plan, &cluster, &mut members)?;
         let recovered = match rest.is_none() && everything.waiting == 0 {
-            true => "everything has a leader again",
+            true => "all groups have a leader again",
             false => &format!("recovered {}", plan.names()),
         };
         output::print(format_args!(
@@ -63,7 +62,7 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// What a person wants to recover.
+/// The groups to recover.
 #[derive(Debug, PartialEq, Eq)]
 struct Wanted {
     metadata: bool,
@@ -86,13 +85,13 @@ impl Wanted {
                 (_, Ok(shard)) => drop(shards.insert(shard)),
                 (word, Err(_)) => {
                     return Err(Failure::bad_input(format!(
-                        "`{word}` is neither `directory` nor the number of a shard; `quartet recover` alone shows what is lost"
+                        "invalid argument `{word}`: expected `directory` or a shard number; run `quartet recover` without arguments to see what is lost"
                     )));
                 }
             }
         }
         if !metadata && shards.is_empty() {
-            return Err(Failure::bad_input("name the shards by their numbers, as in `quartet status`"));
+            return Err(Failure::bad_input("specify the shard numbers, as listed by `quartet status --shards`"));
         }
         Ok(Wanted { metadata, shards: Some(shards) })
     }
@@ -102,32 +101,32 @@ impl Wanted {
     }
 }
 
-/// What every node that answers says.
+/// The statuses of all responding nodes.
 struct Cluster {
     views: BTreeMap<u64, View>,
-    /// The members that nobody reaches.
+    /// Members that neither this command nor any member can reach.
     silent: BTreeSet<u64>,
-    /// The members that the cluster reaches and this command does not, each with the reason.
+    /// Members that the cluster can reach but this command cannot, each with the error.
     unasked: BTreeMap<u64, String>,
 }
 
-/// What is lost, and what goes on from where.
+/// The groups that lost their quorum, and the nodes from which they continue.
 #[derive(Debug, Default)]
 struct Plan {
-    /// Whether the directory has lost its majority.
+    /// Whether the metadata group has lost its quorum.
     metadata: bool,
-    /// The shards that have lost theirs, with the node that has the most of each. `None` if no node
-    /// has anything of it.
+    /// The shards that have lost their quorum, each with the node that has its longest log. `None`
+    /// if no replica survives.
     shards: BTreeMap<u32, Option<u64>>,
-    /// The nodes that are given up.
+    /// The nodes to remove.
     lost: BTreeSet<u64>,
-    /// Shards without a leader of which a majority is left.
+    /// The number of leaderless shards that still have a quorum.
     waiting: usize,
 }
 
 impl Cluster {
-    /// Asks all members, and returns those that have answered. Right after a failure the others
-    /// still count the failed node as up, so this waits until they have noticed it.
+    /// Queries all members, and returns those that replied. Right after a failure the other nodes
+    /// still report the failed node as up, so this waits until they detect it.
     fn ask(access: &Access) -> Result<(Cluster, Vec<Member>), Failure> {
         let end = Instant::now() + NOTICED;
         loop {
@@ -140,7 +139,7 @@ impl Cluster {
                     false => (member.id, member.view(ATTEMPT).map_err(|error| error.message)),
                 }));
             if cluster.views.is_empty() {
-                let why = format!("node {} is no longer a member; name another node with --at", first.node);
+                let why = format!("node {} is no longer a member; pass another node with --at", first.node);
                 return Err(Failure::bad_input(why));
             }
             if cluster.unasked.is_empty() || Instant::now() >= end {
@@ -151,7 +150,7 @@ impl Cluster {
         }
     }
 
-    /// Sorts the members by their answers.
+    /// Classifies the members by their replies.
     fn of(answers: Vec<(u64, Result<View, String>)>) -> Cluster {
         let (mut views, mut failed) = (BTreeMap::new(), BTreeMap::new());
         for (node, answer) in answers {
@@ -166,12 +165,12 @@ impl Cluster {
         Cluster { views, silent, unasked: failed }
     }
 
-    /// Rejects a plan that cannot work, or that could lose more than it must.
+    /// Rejects a plan that cannot work, or that could lose more data than necessary.
     fn check(&self, wanted: &Wanted, plan: &Plan, everything: &Plan) -> Result<(), Failure> {
         let count = self.views.values().map(|view| view.shards.len()).max().unwrap_or_default();
         if let Some(shard) = wanted.shards.iter().flatten().find(|shard| **shard as usize >= count) {
             return Err(Failure::bad_input(format!(
-                "there is no shard {shard}; `quartet status --shards` lists them"
+                "shard {shard} does not exist; `quartet status --shards` lists the shards"
             )));
         }
         if plan.is_empty() {
@@ -181,20 +180,20 @@ impl Cluster {
             return Err(Failure::new(
                 Exit::Unreachable,
                 format!(
-                    "nothing was changed: node {node} is running and may have the newest data, but cannot be asked ({why}); run the command on a machine that reaches its client port"
+                    "nothing was changed: node {node} is running and may have the newest data, but cannot be queried ({why}); run the command on a machine that can reach its client port"
                 ),
             ));
         }
         if everything.metadata && !plan.metadata {
             return Err(Failure::new(
                 Exit::Refused,
-                "nothing was changed: the directory has lost its quorum too, and no shard can be recovered without it; add `directory` to the command",
+                "nothing was changed: the metadata group has also lost its quorum, and no shard can be recovered without it; add `directory` to the command",
             ));
         }
         Ok(())
     }
 
-    /// The silent voters of a group, if the others are no majority.
+    /// Returns the unreachable voters of a group, if the remaining voters are not a quorum.
     fn lost_majority(&self, replicas: &[u64], followers: &[u64]) -> Option<Vec<u64>> {
         let voters = || replicas.iter().copied().filter(|node| !followers.contains(node));
         let lost: Vec<u64> = voters().filter(|node| self.silent.contains(node)).collect();
@@ -224,7 +223,7 @@ impl Cluster {
             plan.metadata = true;
             plan.lost.clone_from(&self.silent);
         }
-        let first = self.views.values().next().expect("one has answered");
+        let first = self.views.values().next().expect("at least one node replied");
         for shard in first.shards.iter().filter(|shard| wanted.has(shard.shard)) {
             let Some(lost) = self.lost_majority(&shard.replicas, &shard.followers) else {
                 let all = self.views.values().flat_map(|view| &view.shards);
@@ -247,7 +246,7 @@ impl Cluster {
         self.views.iter().filter_map(has).max().map(|(_, _, node)| node)
     }
 
-    /// When the newest write was committed that a node has of these shards.
+    /// The commit time of the newest write that a node has applied in these shards.
     fn newest_ms(&self, node: u64, shards: &[u32]) -> u64 {
         let local = |shard: &&ShardView| shards.contains(&shard.shard);
         let of_node = self.views[&node].shards.iter().filter(local).filter_map(|shard| shard.local.as_ref());
@@ -268,17 +267,18 @@ impl Plan {
         Some(rest).filter(|rest| !rest.is_empty())
     }
 
-    /// Its groups: `the directory and shards 0 to 3`.
+    /// Lists the groups: `the metadata group and shards 0 to 3`.
     fn names(&self) -> String {
         let numbers: Vec<u32> = self.shards.keys().copied().collect();
         let shards = (!numbers.is_empty()).then(|| shard_list(&numbers));
-        let metadata = self.metadata.then(|| "the directory".to_owned());
+        let metadata = self.metadata.then(|| "the metadata group".to_owned());
         metadata.into_iter().chain(shards).collect::<Vec<_>>().join(" and ")
     }
 
-    /// The node from which the directory goes on. All that answer have the same copy.
+    /// The node from which the metadata group continues. All responding nodes have the same
+    /// metadata.
     fn metadata_node(cluster: &Cluster) -> u64 {
-        *cluster.views.keys().next().expect("one has answered")
+        *cluster.views.keys().next().expect("at least one node replied")
     }
 
     /// `has_rest`: groups outside this plan are lost.
@@ -286,24 +286,24 @@ impl Plan {
         let mut lines = Vec::new();
         if self.waiting > 0 {
             lines.push(format!(
-                "{} shards have no leader, but a majority of their replicas is up: wait a moment, and look again",
+                "{} shards have no leader, but still have a quorum; wait a moment and run the command again",
                 self.waiting
             ));
         }
         if self.is_empty() {
             lines.push(match has_rest {
-                true => "the groups that you named have their quorum, and need no recovery".to_owned(),
-                false => "no majority is lost: there is nothing to recover".to_owned(),
+                true => "the specified groups have a quorum and need no recovery".to_owned(),
+                false => "no group has lost its quorum: nothing to recover".to_owned(),
             });
             return lines;
         }
         let lost: Vec<String> = self.lost.iter().map(u64::to_string).collect();
         lines.push(format!(
-            "lost: node {}, with a majority of replicas; a lost node is removed, and must never start on its old data again",
+            "lost: node {}, causing quorum loss; lost nodes are removed and must never be restarted with their old data",
             lost.join(", node ")
         ));
         if self.metadata {
-            lines.push(format!("the directory continues from node {}", Self::metadata_node(cluster)));
+            lines.push(format!("the metadata group continues from node {}", Self::metadata_node(cluster)));
         }
         let mut by_node: BTreeMap<Option<u64>, Vec<u32>> = BTreeMap::new();
         for (shard, node) in &self.shards {
@@ -313,10 +313,10 @@ impl Plan {
             let names = shard_list(shards);
             lines.push(match node {
                 Some(node) => format!(
-                    "node {node} has the longest log of {names}: its newest write there is from {}, and later writes are lost",
+                    "node {node} has the longest log of {names}: its newest write is from {}, and later writes are lost",
                     time::utc_ms(cluster.newest_ms(*node, shards))
                 ),
-                None => format!("no node has a replica of {names}: all keys there are lost"),
+                None => format!("no replica of {names} survives: all keys there are lost"),
             });
         }
         lines
@@ -327,7 +327,7 @@ fn shard_list(numbers: &[u32]) -> String {
     format!("{} {}", if numbers.len() == 1 { "shard" } else { "shards" }, ranges(numbers))
 }
 
-/// Rising numbers in few words: `0 to 3, 7`.
+/// Formats ascending numbers as ranges: `0 to 3, 7`.
 fn ranges(numbers: &[u32]) -> String {
     let mut runs: Vec<(u32, u32)> = Vec::new();
     for number in numbers {
@@ -344,7 +344,7 @@ fn ranges(numbers: &[u32]) -> String {
     runs.iter().map(text).collect::<Vec<_>>().join(", ")
 }
 
-/// `members` are those that have answered, in the order of their ids.
+/// `members` are the responding members, in ID order.
 fn carry_out(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(), Failure> {
     let anybody = Plan::metadata_node(cluster);
     if plan.metadata {
@@ -381,8 +381,8 @@ fn is_member(view: &View, id: u64) -> bool {
 /// A subcommand of QUARTET RECOVER, and its numbers.
 type Order = (&'static str, Vec<u64>);
 
-/// Gives the orders that are still needed, again now and then, until none is. Nodes restart
-/// meanwhile, so it goes on while none answers.
+/// Resends the requests that are still needed until none is left. Nodes restart during recovery, so
+/// unreachable nodes are retried.
 fn until(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Order>) -> Result<(), Failure> {
     let (end, mut asked, mut why) = (Instant::now() + PATIENCE, None::<Instant>, String::new());
     while Instant::now() < end {
@@ -401,7 +401,7 @@ fn until(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Orde
             if let Some(node) = plan.lost.iter().find(|node| is_member(&view, **node) && view.reaches(**node))
             {
                 let why = format!(
-                    "stopped, because node {node} is back; run `quartet recover` to see what is still lost"
+                    "recovery stopped because node {node} is reachable again; run `quartet recover` to see what is still lost"
                 );
                 return Err(Failure::new(Exit::Refused, why));
             }
@@ -456,7 +456,7 @@ mod tests {
         (node, serde_json::from_value(value).expect("a view"))
     }
 
-    /// A shard as a node sees it whose replica ends at `last`.
+    /// A shard in the status of a node whose log ends at `last`.
     fn shard(number: u32, replicas: &[u64], leader: Option<u64>, last: Option<u64>) -> serde_json::Value {
         let local = last.map(|last| {
             serde_json::json!({ "term": 9, "decided": 1, "applied": 1, "lag": 0, "snapshot": 0, "keys": 0,
@@ -466,7 +466,7 @@ mod tests {
             "leader": leader, "local": local })
     }
 
-    /// Of five nodes, 4 and 5 are lost: shards 0 and 1 with them, and of shard 2 one copy.
+    /// Nodes 4 and 5 of five are lost. Shards 0 and 1 lose their quorum, and shard 2 one replica.
     fn cluster() -> Cluster {
         let of = |at: [Option<u64>; 2]| {
             serde_json::json!([
@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_goes_on_from_the_node_with_the_longest_log() {
+    fn lost_shards_continue_from_the_longest_log() {
         let all = Wanted::read(&[]).expect("all");
         let plan = cluster().plan(&all);
         assert!(!plan.metadata, "it has a leader");
@@ -496,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_a_majority_is_left_alone() {
+    fn groups_with_a_quorum_are_not_recovered() {
         let mut cluster = cluster();
         cluster.silent = [4].into();
         let plan = cluster.plan(&Wanted::read(&[]).expect("all"));
@@ -516,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_the_cluster_reaches_is_not_lost_because_this_machine_does_not() {
+    fn a_node_that_other_members_reach_is_not_lost() {
         let only_first = |first: &View| {
             let others = (2..=5).map(|node| (node, Err("connection refused".to_owned())));
             Cluster::of([(1, Ok(first.clone()))].into_iter().chain(others).collect())
@@ -536,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partial_recovery_names_what_is_left() {
+    fn a_partial_recovery_lists_the_remaining_groups() {
         let cluster = cluster();
         let rest = |words| {
             cluster.plan(&Wanted::ALL).rest_after(&cluster.plan(&wanted(words))).map(|rest| rest.names())
@@ -548,7 +548,7 @@ mod tests {
     }
 
     #[test]
-    fn the_metadata_group_is_lost_with_a_majority_of_its_voters_and_must_be_recovered_first() {
+    fn a_lost_metadata_group_must_be_recovered_first() {
         let on = |replicas: [u64; 3]| {
             let mut cluster = cluster();
             for view in cluster.views.values_mut() {
@@ -565,17 +565,17 @@ mod tests {
     }
 
     #[test]
-    fn words_that_name_nothing_are_refused() {
+    fn invalid_targets_are_rejected() {
         let refusal = |words: &[&str]| {
             let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-            Wanted::read(&words).expect_err("refused").sentence.expect("a sentence")
+            Wanted::read(&words).expect_err("rejected").sentence.expect("a message")
         };
-        assert!(refusal(&["all"]).contains("neither"));
-        assert!(refusal(&["shard"]).contains("name the shards"));
+        assert!(refusal(&["all"]).contains("expected `directory` or a shard number"));
+        assert!(refusal(&["shard"]).contains("specify the shard numbers"));
     }
 
     #[test]
-    fn shards_in_a_row_are_one_range() {
+    fn consecutive_shards_form_a_range() {
         assert_eq!(ranges(&[0, 1, 2, 3, 5, 6, 9]), "0 to 3, 5, 6, 9");
     }
 }

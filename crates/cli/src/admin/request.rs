@@ -1,7 +1,7 @@
-//! Sends an operator's order to the cluster: checks it first, then repeats it until it has taken
-//! effect. An order may be lost with a leader, and repeating it does no harm.
+//! Submits a change to the cluster metadata: validates it, then resends it until it takes effect. A
+//! request can be lost in a failover, and resending it is harmless.
 //!
-//! Not here: the checks themselves, which the node makes (`server::frontends::cluster_changes`).
+//! The node performs the validation (`server::frontends::cluster_changes`).
 
 use crate::connect::access::Access;
 use crate::arguments::Checks;
@@ -13,37 +13,37 @@ use client::Reply;
 use serde::Deserialize;
 use std::time::{Duration, Instant};
 
-/// The time between two looks at the cluster.
+/// The interval between status polls.
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);
-/// How often the order is repeated.
+/// The interval at which the request is resent.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
-/// After so long without progress the command says what is in the way.
+/// After this long without progress, the command reports what blocks the change.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How far an order is.
+/// The progress of a request.
 pub(crate) enum Step {
     Over,
-    /// The directory does not show it yet.
+    /// The cluster metadata does not show the change yet.
     Unconfirmed,
-    /// It is under way, and this much is left.
+    /// The change is in progress; the text describes the remaining work.
     Waits(String),
 }
 
-/// The arguments of a `QUARTET` command that changes the directory.
+/// The arguments of a `QUARTET` command that changes the cluster metadata.
 pub(crate) struct Order(Vec<String>);
 
-/// The answer to a dry run.
+/// The reply to a dry run.
 #[derive(Deserialize)]
 struct DryRun {
     warnings: Vec<String>,
 }
 
-/// The answer to `QUARTET PLAN`.
+/// The reply to `QUARTET PLAN`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Moves {
     pub(crate) now: Vec<String>,
     pub(crate) next: Vec<String>,
-    /// Older nodes leave this out.
+    /// Older nodes omit this.
     #[serde(default)]
     pub(crate) blocked: Vec<String>,
     pub(crate) paused: bool,
@@ -54,8 +54,8 @@ impl Order {
         Order(words.iter().map(|word| word.as_ref().to_owned()).collect())
     }
 
-    /// Lets the node check the order, and prints its warnings. Returns false if the node is too old
-    /// to check orders.
+    /// Has the node validate the request, and prints its warnings. Returns false if the node is too
+    /// old to validate requests.
     pub(crate) fn check(&mut self, access: &Access, checks: Checks) -> Result<bool, Failure> {
         let mut words = self.0.clone();
         words.extend(checks.allow_unsafe.then(|| "UNSAFE".to_owned()));
@@ -68,7 +68,7 @@ impl Order {
         }
         let DryRun { warnings } =
             serde_json::from_str(json_of(&accepted(reply)?).map_err(Failure::bad_input)?)
-                .map_err(|error| Failure::bad_input(format!("the node's answer cannot be read: {error}")))?;
+                .map_err(|error| Failure::bad_input(format!("cannot parse the node's reply: {error}")))?;
         warnings.iter().for_each(|warning| output::say(format_args!("warning: {warning}")));
         if checks.dry_run {
             output::say(format_args!("dry run: the cluster would accept this; nothing was changed"));
@@ -77,8 +77,8 @@ impl Order {
         Ok(true)
     }
 
-    /// Sends the order, and again now and then, until `step` says that it is over. Fails if it is
-    /// still unconfirmed after `limit`.
+    /// Resends the request periodically until `step` reports completion. Fails if it is still
+    /// unconfirmed after `limit`.
     pub(crate) fn repeat(
         &self,
         access: &Access,
@@ -122,11 +122,11 @@ fn tell_obstacles(access: &Access) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The moves that are under way, planned and blocked.
+/// Returns the moves that are in progress, planned and blocked.
 pub(crate) fn moves(access: &Access) -> Result<Moves, Failure> {
     let reply = accepted(ask(access, &["PLAN".to_owned()])?)?;
     serde_json::from_str(json_of(&reply).map_err(Failure::bad_input)?)
-        .map_err(|error| Failure::bad_input(format!("the node's plan cannot be read: {error}")))
+        .map_err(|error| Failure::bad_input(format!("cannot parse the node's plan: {error}")))
 }
 
 /// Sends `QUARTET` with these arguments.

@@ -1,4 +1,5 @@
-//! `settings`: shows or changes the number of replicas, and the time until a node counts as lost.
+//! `settings`: shows or changes the replication factor, and the time after which an unreachable
+//! node's replicas are replaced.
 
 use crate::connect::access::Access;
 use crate::arguments::Settings;
@@ -10,7 +11,7 @@ use client::Reply;
 use metadata::settings::{REPLACE_AFTER, REPLICAS};
 use serde::Deserialize;
 
-/// The answer to `QUARTET SETTINGS`.
+/// The reply to `QUARTET SETTINGS`.
 #[derive(Debug, Deserialize)]
 struct Current {
     replicas: u32,
@@ -49,15 +50,15 @@ fn current(access: &Access) -> Result<Current, Failure> {
         return Err(Failure::bad_input(why));
     }
     serde_json::from_str(json_of(&request::accepted(reply)?).map_err(Failure::bad_input)?)
-        .map_err(|error| Failure::bad_input(format!("the node's settings cannot be read: {error}")))
+        .map_err(|error| Failure::bad_input(format!("cannot parse the node's settings: {error}")))
 }
 
-/// The stored value of a setting, as an operator writes it.
+/// Formats the stored value of a setting for display.
 pub(crate) fn shown(name: &str, value: &str) -> String {
     value.parse().ok().filter(|_| name == REPLACE_AFTER).map_or_else(|| value.to_owned(), span)
 }
 
-/// A time in the largest unit that shows it exactly.
+/// Formats a duration in the largest unit that represents it exactly.
 fn span(ms: u64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
     let (length, unit) =

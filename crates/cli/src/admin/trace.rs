@@ -1,7 +1,7 @@
-//! `trace`: what all nodes send, receive and notice for a while, as a log that ShiViz draws.
+//! `trace`: records the messages and events of all nodes as a ShiViz log.
 //!
-//! Each node keeps its own records. This command puts them in an order in which nothing arrives
-//! before it was sent, and gives each event its vector clock.
+//! Each node keeps its own records. This command merges them so that no message is received before
+//! it is sent, and assigns vector clocks.
 
 use crate::connect::access::Access;
 use crate::arguments::Trace;
@@ -14,8 +14,7 @@ use serde::Deserialize;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
-/// A node records for so much longer than it was asked to, because the command asks one after the
-/// other.
+/// Nodes record this much longer than requested, because the command contacts them one by one.
 const MARGIN: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
@@ -31,18 +30,18 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     for node in &mut nodes {
         match ask(access, node, &[b"QUARTET", b"TRACE", b"END"]) {
             Ok(text) => all.push(serde_json::from_str::<Records>(&text).map_err(|error| {
-                Failure::bad_input(format!("the records of node {} cannot be read: {error}", node.id))
+                Failure::bad_input(format!("cannot parse the trace of node {}: {error}", node.id))
             })?),
-            // A node may have died meanwhile. That is often what people want to see.
-            Err(_) => output::say(format_args!("node {} does not answer: its events are missing", node.id)),
+            // A node may have died during the trace, which is often the point of tracing.
+            Err(_) => output::say(format_args!("node {} is unreachable: its events are missing", node.id)),
         }
     }
     let lost: u64 = all.iter().map(|records| records.lost).sum();
     if lost > 0 {
-        output::say(format_args!("{lost} events more had no room; trace for a shorter time"));
+        output::say(format_args!("{lost} events were dropped because the buffer was full; trace for a shorter time"));
     }
     output::print_lines(format_args!("{}", drawn(all).trim_end()))?;
-    output::say(format_args!("paste it into https://bestchai.bitbucket.io/shiviz/"));
+    output::say(format_args!("to view the log, paste it into https://bestchai.bitbucket.io/shiviz/"));
     Ok(Exit::Done)
 }
 
@@ -68,11 +67,12 @@ struct Records {
 struct Record {
     at_ms: u64,
     frame: Option<String>,
+    #[serde(rename = "came")]
     came: bool,
     text: String,
 }
 
-/// The log of all nodes together.
+/// Merges the records of all nodes into one log.
 fn drawn(mut all: Vec<Records>) -> String {
     let sent = |record: &&Record| record.frame.is_some() && !record.came;
     let mut to_come: HashSet<String> = all
@@ -82,8 +82,8 @@ fn drawn(mut all: Vec<Records>) -> String {
     let mut stamps: HashMap<String, Stamp> = HashMap::new();
     let mut log = ShiViz::default();
     loop {
-        // The earliest event comes next that has seen nothing which is still to come. If clocks
-        // differ, that keeps causes before effects.
+        // Takes the earliest event that does not depend on a pending send. This keeps causes before
+        // effects when clocks differ.
         let is_ready = |record: &Record| {
             !record.came || record.frame.as_ref().is_none_or(|frame| !to_come.contains(frame))
         };
@@ -92,7 +92,7 @@ fn drawn(mut all: Vec<Records>) -> String {
         let next = ready.or_else(|| heads().min_by_key(|(_, record)| record.at_ms));
         let Some(at) = next.map(|(at, _)| at) else { break };
         let host = Host::Node(usize::try_from(all[at].node.saturating_sub(1)).unwrap_or(usize::MAX));
-        let Record { frame, came, text, .. } = all[at].records.pop_front().expect("just seen");
+        let Record { frame, came, text, .. } = all[at].records.pop_front().expect("the queue is not empty");
         match frame {
             Some(frame) if came => match stamps.get(&frame) {
                 Some(stamp) => log.received(host, *stamp, &text),
@@ -118,12 +118,12 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_stands_before_its_effect_although_clocks_differ() {
-        let first = [record(500, Some("a"), false, "asks"), record(501, Some("b"), true, "is answered")];
+    fn causes_precede_effects_despite_clock_skew() {
+        let first = [record(500, Some("a"), false, "sends request"), record(501, Some("b"), true, "receives reply")];
         let second = [
-            record(100, Some("a"), true, "hears it"),
-            record(101, Some("b"), false, "answers"),
-            record(102, Some("x"), true, "hears what nobody saw leave"),
+            record(100, Some("a"), true, "receives request"),
+            record(101, Some("b"), false, "sends reply"),
+            record(102, Some("x"), true, "receives untraced message"),
         ];
         let node = |node, records: Vec<Record>| Records { node, records: records.into(), lost: 0 };
         let text = drawn(vec![node(1, first.into()), node(2, second.into())]);
@@ -132,15 +132,15 @@ mod tests {
             lines,
             [
                 "n1 {\"n1\":1}",
-                "asks",
+                "sends request",
                 "n2 {\"n1\":1,\"n2\":1}",
-                "hears it",
+                "receives request",
                 "n2 {\"n1\":1,\"n2\":2}",
-                "answers",
+                "sends reply",
                 "n2 {\"n1\":1,\"n2\":3}",
-                "hears what nobody saw leave",
+                "receives untraced message",
                 "n1 {\"n1\":2,\"n2\":2}",
-                "is answered",
+                "receives reply",
             ]
         );
     }

@@ -1,8 +1,8 @@
-//! `wait`: returns when the cluster serves, so that a script need not guess the time.
+//! `wait`: blocks until the cluster is ready, so that scripts need no fixed sleeps.
 //!
-//! The cluster serves when every node that runs has a leader for every shard. Nodes seldom start in
-//! the same moment, so `wait` gives those that do not answer a little time. Then it goes on without
-//! them, as the cluster does.
+//! The cluster is ready when every running node has a leader for every shard. Nodes rarely start at
+//! the same time, so `wait` allows unreachable nodes a grace period. After that it continues
+//! without them, as the cluster does.
 
 use crate::arguments::Wait;
 use crate::terminal::exit::{Exit, Failure};
@@ -12,10 +12,10 @@ use crate::connect::view::View;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The time for one question.
+/// The timeout of one status request.
 const ATTEMPT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long a node may be silent while all others serve.
+/// How long to wait for an unreachable node once all others are ready.
 const GRACE: Duration = Duration::from_secs(3);
 
 pub(crate) fn run(arguments: &Wait) -> Result<Exit, Failure> {
@@ -24,12 +24,12 @@ pub(crate) fn run(arguments: &Wait) -> Result<Exit, Failure> {
     let absent = until_serving(&addresses, password.as_deref(), access.deadline, arguments.settled)?;
     if !absent.is_empty() {
         let absent: Vec<String> = absent.iter().map(u64::to_string).collect();
-        output::say(format_args!("the cluster serves; node {} does not answer", absent.join(", ")));
+        output::say(format_args!("the cluster is ready; node {} is unreachable", absent.join(", ")));
     }
     Ok(Exit::Done)
 }
 
-/// Returns the ids of nodes that do not answer, once the cluster serves without them.
+/// Waits until the cluster is ready. Returns the IDs of unreachable nodes.
 pub(crate) fn until_serving(
     addresses: &[String],
     password: Option<&str>,
@@ -45,7 +45,7 @@ pub(crate) fn until_serving(
                 if served_since.get_or_insert_with(Instant::now).elapsed() >= GRACE {
                     return Ok(absent);
                 }
-                format!("node {} does not answer", absent[0])
+                format!("node {} is unreachable", absent[0])
             }
             Err(Trouble::Ends(failure)) => return Err(failure),
             Err(Trouble::Passes(what)) => {
@@ -54,21 +54,21 @@ pub(crate) fn until_serving(
             }
         };
         if Instant::now() >= end {
-            let sentence = format!("the cluster does not serve after {} s: {trouble}", limit.as_secs_f32());
+            let sentence = format!("the cluster is not ready after {} s: {trouble}", limit.as_secs_f32());
             return Err(Failure::new(Exit::Unreachable, sentence));
         }
         std::thread::sleep(PAUSE);
     }
 }
 
-/// Why the cluster does not serve.
+/// Why the cluster is not ready.
 enum Trouble {
     Passes(String),
-    /// To wait longer would not help.
+    /// Waiting longer would not help.
     Ends(Failure),
 }
 
-/// Asks every member. Returns the ids of those that do not answer.
+/// Queries every member. Returns the IDs of those that are unreachable.
 fn look(addresses: &[String], password: Option<&str>, settled: bool) -> Result<Vec<u64>, Trouble> {
     let view = |address: &str| match connect::view(address, password, ATTEMPT) {
         Err(error) if error.kind == client::ErrorKind::Invalid => Err(Trouble::Ends(error.into())),
@@ -100,10 +100,10 @@ fn look(addresses: &[String], password: Option<&str>, settled: bool) -> Result<V
     trouble.map_or(Ok(absent), |what| Err(Trouble::Passes(what)))
 }
 
-/// The first node with unresolved writes, or with less than another node of the same shard.
+/// Describes the first node that has unresolved writes or lags behind another replica.
 fn unsettled(views: &[View]) -> Option<String> {
     if let Some(view) = views.iter().find(|view| view.undecided > 0) {
-        return Some(format!("{} writes of node {} are not decided yet", view.undecided, view.node));
+        return Some(format!("{} tentative writes on node {} are still unresolved", view.undecided, view.node));
     }
     let mut decided: BTreeMap<u32, u64> = BTreeMap::new();
     let replicas = || {

@@ -1,11 +1,11 @@
 //! The syntax of the file that `start --config` names.
 //!
-//! It is TOML without tables, in which a value may also be written without quotes. Strings in
-//! quotes and arrays are parsed by a TOML library. Lines are split here, so that the meaning of one
-//! line never depends on whether the other lines are valid TOML.
+//! It is TOML without tables, in which a value may also be unquoted. A TOML library parses quoted
+//! strings and arrays. Lines are split here, so that the meaning of one line never depends on
+//! whether the other lines are valid TOML.
 //!
-//! Invariant: quotes and comments never silently become part of a value. Not here: which options
-//! exist and which values they take (`given`).
+//! Invariant: quotes and comments never silently become part of a value. Options and their values
+//! are validated in `sources`.
 
 use crate::terminal::text;
 use toml_edit::{Document, Value};
@@ -47,7 +47,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Setting>, (usize, String)> {
         if text.starts_with('[') {
             return Err((line, "sections are not supported; remove this line".to_owned()));
         }
-        let (name, value) = text.split_once('=').ok_or_else(|| (line, "write `name = value`".to_owned()))?;
+        let (name, value) = text.split_once('=').ok_or_else(|| (line, "expected `name = value`".to_owned()))?;
         let name = name.trim().trim_matches(['"', '\'']).to_ascii_lowercase().replace('_', "-");
         let value = written(value, lines.by_ref().map(|(text, _)| text)).map_err(|why| (line, why))?;
         settings.push(Setting { line, name, value });
@@ -127,7 +127,7 @@ pub(super) fn bare_text(rest: &str) -> Result<String, String> {
     Err(format!("the value is ambiguous: {doubt}; put the value in quotes"))
 }
 
-/// The value that earlier releases took for an option: everything after the equals sign.
+/// The value as earlier releases parsed it: everything after the equals sign.
 pub(super) fn legacy_value<'a>(bytes: &'a [u8], name: &str) -> Option<&'a str> {
     let mut pairs = std::str::from_utf8(bytes).ok()?.lines().filter_map(|line| line.split_once('='));
     pairs.find(|(known, _)| known.trim() == name).map(|(_, value)| value.trim())

@@ -1,76 +1,73 @@
 //! The text below the options in `--help` and on man pages, mostly examples.
 //!
-//! A line that begins with blanks has at most 78 letters. So a terminal of 80 columns does not
-//! break it, and a person can paste it; a test checks this. Prose has no line breaks of its own,
-//! because it is wrapped for each reader.
+//! An indented line has at most 78 characters, so that an 80-column terminal does not wrap it and
+//! it can be pasted; a test checks this. Prose has no line breaks, because clap wraps it.
 
 pub(super) const START: &str = r"Examples:
   quartet start --data /var/lib/quartet
-      A cluster of one node.
+      Start a single-node cluster.
 
   quartet start --data /var/lib/quartet --listen 10.0.0.1 \
       --cluster-secret-file /etc/quartet/secret --bootstrap-expect 3 \
       --join 10.0.0.1:7201,10.0.0.2:7201,10.0.0.3:7201
-      The same on each of three machines, with its own --listen: a cluster
-      of three, once they have found each other. Further nodes, and nodes
-      with a new disk, join it with the same options.
+      Bootstrap a three-node cluster: run this on each machine, with its own
+      --listen. Additional nodes, and nodes with a new disk, join with the
+      same options.
 
   quartet start --data /var/lib/quartet --listen 10.0.0.4 \
       --cluster-secret-file /etc/quartet/secret --join 10.0.0.1:7201
-      One more node for that cluster.
+      Add a node to that cluster.
 
-The password for clients and the secret for peers come from files or from QUARTET_REQUIREPASS and QUARTET_CLUSTER_SECRET.";
+Options can also be set in a --config file or in environment variables: --peer-port is QUARTET_PEER_PORT. The client password and the cluster secret are read from files, or from QUARTET_REQUIREPASS and QUARTET_CLUSTER_SECRET.";
 
 pub(super) const DEV: &str = "Examples:
   quartet dev
-      Three nodes; data below ./quartet-dev. Ctrl-C stops them; started
-      again, the data is there.
+      Run three nodes with their data in ./quartet-dev. Ctrl-C stops them,
+      and the data is kept.
   quartet dev --nodes 5 --data /tmp/five --port 8001 --json
-      Five nodes; one line of JSON on stdout once they serve.
+      Run five nodes, and print one line of JSON when they are ready.
   quartet dev --detach
-      Returns when the cluster serves; `quartet dev --stop` stops it.
+      Run in the background; `quartet dev --stop` stops the cluster.
 
-Node i of a cluster at port P speaks RESP at P+i-1, HTTP at P+100+i-1, and to its peers at P+200+i-1.";
+With --port P, node i listens for RESP on port P+i-1, for HTTP on P+100+i-1, and for peers on P+200+i-1.";
 
-pub(super) const REBUILD: &str = "For a node that refuses to start because its log or a snapshot is damaged or gone. What is in the folder is set aside into a folder damaged-<time> inside it and not deleted; the files identity, founder, founding and folder stay.
+pub(super) const REBUILD: &str = "Use this when a node cannot start because its write-ahead log or a snapshot is damaged or missing. The contents of the data directory are moved to a subdirectory damaged-<time>, not deleted. The files that identify the node and its cluster stay in place.
 
-After the next start the node takes no part in anything until it has the state of each shard from the others, so a majority of each shard's other replicas must run. What only this node had is lost: writes below sequential that it had answered and nobody else had yet.";
+After the next start, the node does not participate until it has received each shard's state from other nodes, so a majority of each shard's other replicas must be running. Causal and eventual writes that only this node held are lost.";
 
 pub(super) const FAULT: &str = "Examples, with `quartet dev` running:
-  quartet fault cut 1 2           nodes 1 and 2 do not hear each other
-  quartet fault oneway 1 2        what node 1 says to node 2 is lost;
-                                  the other way flows
-  quartet fault isolate 3         node 3 and all others do not hear each other
-  quartet fault delay 10          what nodes say to each other takes 10 ms
-                                  longer, each way
-  quartet fault delay 10 1 2      the same between nodes 1 and 2 alone
-  quartet fault pause 2 --for 5s  node 2 stands still, then goes on by itself
-  quartet fault                   what is cut and slow now, as each node knows
-  quartet fault heal 1 2          that link is whole again
-  quartet fault heal              everything is whole again
+  quartet fault cut 1 2           cut the link between nodes 1 and 2
+  quartet fault oneway 1 2        drop messages from node 1 to node 2 only
+  quartet fault isolate 3         cut all links of node 3
+  quartet fault delay 10          add 10 ms in each direction to all links
+  quartet fault delay 10 1 2      the same, only between nodes 1 and 2
+  quartet fault pause 2 --for 5s  pause node 2 for 5 seconds
+  quartet fault                   list the faults that each node reports
+  quartet fault heal 1 2          restore that link
+  quartet fault heal              restore all links
 
-Clients still reach every node. Any node that is not paused takes the command, also one that is cut off. It ends when every node that it concerns has it: the fault is there, or healed, from then on.";
+Clients can still connect to every node. Any node that is not paused accepts the command, even an isolated one. The command returns once every affected node has applied the change.";
 
-pub(super) const RUN: &str = "Lines, one request each; blanks round , and ::: mean nothing:
+pub(super) const RUN: &str = "Each line is one request. Spaces around , and ::: are ignored:
   1, 1, color ::: red     set, linearizable
   3, 2, color             get, causal
   2, 3, color             delete, sequential
-  sleep 500ms             this client's next line waits
-The first number is the level: 1 linearizable, 2 sequential, 3 causal, 4 eventual; the second: 1 set, 2 get, 3 delete. Words do as well: causal, get, color.
+  sleep 500ms             wait before this client's next line
+The first number is the level: 1 linearizable, 2 sequential, 3 causal, 4 eventual. The second is the operation: 1 set, 2 get, 3 delete. Names work too: causal, get, color. The exit code is 0 if every request succeeded.
 
 Examples:
   quartet run alice.txt bob.txt
-      Two sessions at once, alice's at node 1 and bob's at node 2.
+      Run two concurrent sessions, the first on node 1, the second on node 2.
   quartet run --json --pin alice.txt | jq .
-      One object a line, and the report last; alice takes her node's word
-      for everything.
+      Print one JSON object per line, then the report, and never fail over to
+      another node.
   quartet run --record seen.jsonl alice.txt bob.txt; quartet check seen.jsonl
-      Judges whether a correct store could have answered so.
+      Record the history and check its consistency.
   quartet run '1, 1, color ::: red' '4, 2, color'
-      Single requests, one session.
+      Send requests from the command line in one session.
   quartet run --each '4, 2, color'
-      One client at each node sends this line. With files, each of them
-      sends it at its end.";
+      Send this request from one client on each node. With files, each
+      client sends it after its last line.";
 
 pub(super) const CART: &str = "Examples:
   quartet cart login alice
@@ -80,32 +77,32 @@ pub(super) const CART: &str = "Examples:
   quartet cart finalize
   quartet cart logout
   quartet cart
-      Reads such lines from stdin: login alice, put two apples, get …
+      Read commands from stdin: login alice, put two apples, get …
 
-Who is logged in and what the session has seen is kept in the file that --state names.";
+The login and the session token are stored in the --state file.";
 
 pub(super) const GET: &str = "Examples:
   quartet get greeting
   quartet get --consistency sequential greeting
-      From any replica that is not behind the session.
+      Read from any replica that has caught up with the session.
   quartet get --consistency 'linearizable;50ms, sequential' --meta greeting
-      The newest value if a majority can be asked within 50 ms, else what a
-      replica has; stderr says which.
+      Read the latest value if a quorum replies within 50 ms, otherwise a
+      replica's value. The achieved level is printed to stderr.
   quartet get --consistency sequential --session TOKEN greeting
-      Not older than what the session with this token wrote or saw:
-      `quartet put --meta …` says the token.";
+      Read a value no older than what that session wrote or read.
+      `quartet put --meta …` prints the token.";
 
 pub(super) const KEYS: &str = "Examples:
   quartet keys
-      All keys, in no order.
+      List all keys, in no particular order.
   quartet keys user:
-      Those that begin with user:
+      List the keys with the prefix user:
   quartet keys 'user:*:name'
-      Those that match: * any letters, ? one, [ab] one of these.
+      Match a pattern: * is any text, ? one character, [ab] a or b.
   quartet get --prefix user:
-      Keys with their values; `quartet del --prefix user:` deletes them.
+      Print keys and values; `quartet del --prefix user:` deletes them.
   quartet get $'caf\\xe9'
-      A key that is no text, as the shell writes it and a terminal shows it.";
+      Read a binary key, in the shell quoting that a terminal shows.";
 
 pub(super) const PUT: &str = "Examples:
   quartet put greeting hello
@@ -115,35 +112,35 @@ pub(super) const PUT: &str = "Examples:
 
 pub(super) const CONFLICTS: &str = "Examples:
   quartet conflicts lock
-      What was taken at causal or eventual and was not applied: strong writes
-      win, and then the newest.
+      List causal and eventual writes that were acknowledged but superseded.
+      A strong write wins; otherwise the newest write does.
   quartet conflicts --consistency eventual --json lock
-      What the node at hand knows, for programs.";
+      Print the nearest replica's conflict log as JSON.";
 
 pub(super) const EXPORT: &str = "Examples:
   quartet export > all.jsonl
-      All databases and function libraries: a line for each key, a few for a
-      large collection. `quartet import` reads them.
+      Export all databases and function libraries for `quartet import`. Each
+      key is one line, and a large collection is several.
   set -o pipefail; quartet export user: order: | gzip > some.jsonl.gz
-      The keys with these prefixes. Without pipefail, a failure is hidden.
+      Export the keys with these prefixes. pipefail exposes a failure.
   quartet export | jq -r 'select(.type == \"hash\") | .key'
-      The names of all hashes.
+      List the keys of all hashes.
 
-An export is no snapshot: each key is read at its own moment.";
+An export is not a point-in-time snapshot: each key is read at a different time.";
 
 pub(super) const IMPORT: &str = "Examples:
   quartet import all.jsonl
-      What `quartet export` wrote.
+      Import the output of `quartet export`.
   set -o pipefail; zcat some.jsonl.gz | quartet import --keep-existing
-      The same from stdin; keys that are there stay as they are.
+      Import from stdin, and keep existing keys.
   quartet import /var/lib/redis/dump.rdb
-      All databases and function libraries of a file that SAVE or BGSAVE wrote.
+      Import all databases and function libraries of an RDB file.
   quartet import /var/lib/redis/appendonlydir --db 3 --into-db 5
-      Database 3 of an AOF, into database 5.
+      Import database 3 of an AOF into database 5.
   quartet import --from-redis redis://localhost:6379
-      All keys of a running Redis or Valkey.
+      Import all keys of a running Redis or Valkey server.
 
-A key that is there is replaced. What cannot be taken is listed at the end, and the exit code is not 0 then: 2 if a line or the file is wrong, 3 if Quartet has no place for something. After a failure make the same import again.";
+Existing keys are replaced. Anything that cannot be imported is listed at the end. The exit code is then 2 for invalid input, or 3 for data that Quartet does not support. After a failure, run the same import again.";
 
 pub(super) const CAS: &str = "Examples:
   quartet cas lock free taken
@@ -151,74 +148,74 @@ pub(super) const CAS: &str = "Examples:
 
 pub(super) const WAIT: &str = "Examples:
   quartet wait
-      Until every node that runs knows a leader of every shard.
+      Wait until every running node has a leader for every shard.
   quartet wait --settled
-      After `quartet fault heal`: also until both sides have what was written
-      on the other.";
+      After `quartet fault heal`, also wait until the writes from both sides
+      of the partition have reached all replicas.";
 
 pub(super) const DRAIN: &str = "Examples:
   quartet drain 3
-      Returns when node 3 has no replicas; then it can be stopped for long.
+      Return when node 3 has no replicas and can stay offline.
   quartet drain 3 --undo";
 
 pub(super) const LEAVE: &str = "Examples:
   quartet leave 3
-      Drains node 3 and removes it; its process ends.
+      Drain node 3 and remove it; its process exits.
   quartet leave quartet-2 --dry-run
-      Checks whether the node with this host name can leave.
+      Check whether the node with this host name can leave.
   quartet leave 3 --force
-      Node 3 is lost with its disk.";
+      Remove node 3 after it was lost with its disk.";
 
 pub(super) const SETTINGS: &str = "Examples:
   quartet settings
   quartet settings --replicas 5
-      Replicas are added in the background; `quartet plan` shows them.
+      Add replicas in the background; `quartet plan` shows the moves.
   quartet settings --replace-after 30m";
 
-pub(super) const RECOVER: &str = "Without --force it says what would be lost, and changes nothing (exit 3).
+pub(super) const RECOVER: &str = "Without --force, the command only reports what would be lost (exit 3).
 
 Examples:
   quartet recover
   quartet recover --force
-      All that has lost its majority goes on from the nodes that are left.
+      Recover every group without a quorum from the surviving nodes.
   quartet recover shard 3 7 --force
 
-First try everything to get the nodes back: one more of them may be enough, and then nothing is lost.";
+Try to bring the lost nodes back first: one more node may restore the quorum without data loss.";
 
 pub(super) const BACKUP: &str = "Examples:
   quartet backup /backups --keep 7
-      Prints the folder of the new backup. Shards that have not changed since
-      the one before take no more space.
+      Create a backup and print its directory. Shards that are unchanged
+      since the previous backup use no additional space.
   quartet backup /backups --verify
   AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… quartet backup s3://my-bucket/shop
 
-Cluster settings, functions, numbered writes and the conflict log are in it too. Writes at causal or eventual that were not resolved at that time are left out and counted.";
+A backup includes cluster settings, functions, the request IDs of idempotent writes, and the conflict log. Causal and eventual writes that were unresolved at the time of the backup are omitted and counted.";
 
 pub(super) const RESTORE: &str = "Example:
   quartet restore /backups --data d1 && quartet start --data d1
 
-The new cluster has an id of its own and one node. Others join it with --join. Session tokens of the old cluster are refused.";
+The new cluster has a new ID and one node. Add more nodes with --join. Session tokens from the old cluster are rejected.";
 
 pub(super) const TRACE: &str = "Examples:
   quartet trace --for 10s > trace.log
-      Meanwhile another terminal writes, cuts links, or kills a node.
+      Meanwhile, write keys, cut links or kill a node in another terminal.
 
-https://bestchai.bitbucket.io/shiviz/ draws the log: a line for each node, and an arrow for each message. Announcements and heartbeats are left out, and so are values.";
+https://bestchai.bitbucket.io/shiviz/ visualizes the log, with a line for each node and an arrow for each message. Announcements, heartbeats and values are omitted.";
 
 pub(super) const COMPLETIONS: &str = "Examples:
   source <(quartet completions bash)                      bash, this shell
   quartet completions bash \\
-      > ~/.local/share/bash-completion/completions/quartet     bash, for good
-  quartet completions zsh > \"${fpath[1]}/_quartet\"         zsh
+    > ~/.local/share/bash-completion/completions/quartet  bash, permanently
+  quartet completions zsh > \"${fpath[1]}/_quartet\"        zsh
   quartet completions fish > ~/.config/fish/completions/quartet.fish";
 
 pub(super) const MAN: &str = "Examples:
   quartet man | man -l -
-      Shows the page of the program.
+      Show the main page.
   quartet man get | man -l -
-      That of one command.
+      Show the page of one command.
   quartet man --to /usr/local/share/man/man1
-      Writes all of them: quartet.1, quartet-get.1 …";
+      Install all pages: quartet.1, quartet-get.1 …";
 
 pub(super) const BENCH: &str = "Examples:
   quartet bench
@@ -237,14 +234,14 @@ mod tests {
     use crate::arguments::Arguments;
     use clap::{Command, CommandFactory};
 
-    /// Every command with all below it.
+    /// Collects a command and all its subcommands.
     fn all(command: &Command, found: &mut Vec<Command>) {
         found.push(command.clone());
         command.get_subcommands().for_each(|below| all(below, found));
     }
 
     #[test]
-    fn no_example_is_broken_on_a_terminal_of_80_columns() {
+    fn no_example_wraps_on_an_80_column_terminal() {
         let mut commands = Vec::new();
         let mut root = Arguments::command();
         root.build();

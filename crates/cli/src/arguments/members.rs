@@ -1,4 +1,4 @@
-//! The arguments of the commands by which nodes and replicas go.
+//! Arguments of the commands that change membership, replica placement and cluster settings.
 
 use crate::connect::access::Access;
 use crate::terminal::values::seconds;
@@ -6,7 +6,7 @@ use clap::Args;
 use proto::limits::MAX_REPLICAS;
 use std::time::Duration;
 
-/// What to do with the cluster's checks of an order.
+/// Options for the cluster's safety checks of a change.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Checks {
     /// Only check the operation and print its warnings; change nothing
@@ -19,12 +19,12 @@ pub(crate) struct Checks {
 
 #[derive(Debug, Args)]
 pub(crate) struct Drain {
-    /// The node: its id, host name or advertised address
+    /// Node ID, host name or advertised address
     pub(crate) node: String,
-    /// Let it have replicas again
+    /// Cancel the drain, so that the node can hold replicas again
     #[arg(long, conflicts_with_all = ["dry_run", "allow_unsafe"])]
     pub(crate) undo: bool,
-    /// Return when the drain has begun; it goes on
+    /// Return once the drain has started, without waiting for it to finish
     #[arg(long)]
     pub(crate) no_wait: bool,
     #[command(flatten)]
@@ -35,9 +35,10 @@ pub(crate) struct Drain {
 
 #[derive(Debug, Args)]
 pub(crate) struct Leave {
-    /// The node: its id, host name or advertised address
+    /// Node ID, host name or advertised address
     pub(crate) node: String,
-    /// The node is lost: others replace its replicas, and writes that only it has are given up
+    /// Remove a permanently lost node; its replicas are replaced, and writes that only it holds are
+    /// lost
     #[arg(long)]
     pub(crate) force: bool,
     #[command(flatten)]
@@ -51,7 +52,7 @@ pub(crate) struct Settings {
     /// Set the number of voting replicas of each shard
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_REPLICAS as i64))]
     pub(crate) replicas: Option<u32>,
-    /// Set the time after which a silent node's replicas are replaced: 30s, 10m
+    /// Set the time after which an unreachable node's replicas are replaced, such as 30s or 10m
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(crate) replace_after: Option<Duration>,
     #[command(flatten)]
@@ -62,10 +63,10 @@ pub(crate) struct Settings {
 
 #[derive(Debug, Args)]
 pub(crate) struct Plan {
-    /// Begin no change until --resume; those that have begun are finished
+    /// Start no new replica moves until --resume; moves in progress finish
     #[arg(long, conflicts_with = "resume")]
     pub(crate) pause: bool,
-    /// Go on
+    /// Resume replica moves
     #[arg(long)]
     pub(crate) resume: bool,
     #[command(flatten)]
@@ -74,10 +75,12 @@ pub(crate) struct Plan {
 
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
-    /// What to recover: `directory`, or `shard` and numbers [default: all that is lost]
-    #[arg(value_name = "WHAT")]
+    /// Groups to recover: `directory` for the metadata group, or `shard` followed by shard numbers
+    /// [default: all that have lost their quorum]
+    #[arg(value_name = "GROUP")]
     pub(crate) what: Vec<String>,
-    /// Do it: what only the lost nodes had is gone, and they can never come back
+    /// Perform the recovery; writes that only the lost nodes held are discarded, and those nodes
+    /// can never rejoin
     #[arg(long)]
     pub(crate) force: bool,
     #[command(flatten)]

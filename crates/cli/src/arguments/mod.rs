@@ -30,8 +30,8 @@ use std::time::Duration;
 pub(crate) use bench::{Bench, Keys as BenchKeys, Load as BenchLoad, Store as BenchStore};
 pub(crate) use members::{Checks, Drain, Leave, Plan, Recover, Settings};
 
-/// Quartet: a distributed key-value store, replicated, with a consistency level for every request,
-/// for any Redis client.
+/// Quartet: a sharded, Raft-replicated key-value store with per-request consistency levels,
+/// compatible with Redis clients
 #[derive(Debug, Parser)]
 #[command(name = "quartet", version = env!("QUARTET_VERSION"), after_help = exit::TABLE, max_term_width = 110)]
 pub(crate) struct Arguments {
@@ -39,8 +39,8 @@ pub(crate) struct Arguments {
     pub(crate) command: Command,
 }
 
-/// What other tools call a command, and what it is called here. Letters that are nearly right get a
-/// tip without this.
+/// Command names from other tools, and their equivalents here. clap itself suggests corrections for
+/// typos.
 const OTHER_NAMES: [(&str, &str); 14] = [
     ("rm", "del"),
     ("unset", "del"),
@@ -58,8 +58,8 @@ const OTHER_NAMES: [(&str, &str); 14] = [
     ("down", "dev --stop"),
 ];
 
-/// The process's arguments. Help and usage errors are printed here, and end the process, the latter
-/// with 2.
+/// Parses the process's arguments. Prints help or a usage error and exits if needed; a usage error
+/// exits with 2.
 pub(crate) fn parse() -> Arguments {
     let given = sources::all(std::env::args_os().collect(), |name| std::env::var_os(name));
     let given = given.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
@@ -70,7 +70,7 @@ pub(crate) fn parse() -> Arguments {
     arguments
 }
 
-/// Names the command that was meant, if what was said is another tool's word for it.
+/// Suggests the equivalent command if the user typed another tool's name for it.
 fn with_tip(mut error: clap::Error) -> clap::Error {
     if let Some(ContextValue::String(said)) = error.get(ContextKind::InvalidSubcommand)
         && let Some((_, meant)) = OTHER_NAMES.iter().find(|(other, _)| other == said)
@@ -82,214 +82,213 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
 }
 
 #[derive(Debug, Subcommand)]
-#[allow(clippy::large_enum_variant)] // there is one in a process
+#[allow(clippy::large_enum_variant)] // one value per process
 pub(crate) enum Command {
     /// Run one node
     #[command(after_help = examples::START)]
     Start(Start),
-    /// Run a cluster of node processes on this machine
+    /// Run a local development cluster
     #[command(after_help = examples::DEV)]
     Dev(Dev),
-    /// Print a key's value, or those of several (exit 1 if one is absent)
+    /// Print the value of one or more keys (exit 1 if a key is not found)
     #[command(after_help = examples::GET)]
     Get(Get),
-    /// Write a key
+    /// Set the value of a key
     #[command(visible_alias = "set", after_help = examples::PUT)]
     Put(Put),
-    /// Delete keys (exit 1 if one was absent)
+    /// Delete keys (exit 1 if a key is not found)
     Del(Del),
-    /// List keys: all, those with a prefix, or those that match a pattern
+    /// List keys, optionally by prefix or pattern
     #[command(after_help = examples::KEYS)]
     Keys(Keys),
-    /// Write a key only if it holds a certain value (exit 3 if not)
+    /// Compare and set: write a key only if it has the expected value (exit 3 if not)
     #[command(after_help = examples::CAS)]
     Cas(Cas),
-    /// Add to the number that a key holds, and print the new one
+    /// Increment the integer value of a key and print the result
     Incr(Incr),
-    /// Append to a key's value, and print the new length in bytes
+    /// Append to a key's value and print the new length in bytes
     Append(Append),
-    /// Show the writes of a key that were superseded, and by what
+    /// Show a key's superseded writes from the conflict log
     #[command(after_help = examples::CONFLICTS)]
     Conflicts(Conflicts),
-    /// Print keys with their values as JSON lines: all, or those with a prefix
+    /// Export keys and values as JSON lines
     #[command(after_help = examples::EXPORT)]
     Export(Export),
-    /// Write keys from an export, an RDB file, an AOF, or a running Redis or Valkey
+    /// Import keys from an export, an RDB file, an AOF, or a running Redis or Valkey server
     #[command(after_help = examples::IMPORT)]
     Import(Import),
-    /// Write the state of the whole cluster as of one time into a folder, while it serves
+    /// Write a point-in-time backup of a running cluster to a directory or S3
     #[command(after_help = examples::BACKUP)]
     Backup(Backup),
-    /// Make the data folder of a new cluster from a backup
+    /// Create the data directory of a new cluster from a backup
     #[command(after_help = examples::RESTORE)]
     Restore(Restore),
-    /// Send batches of requests, each at its level, all files at once (exit 0 if all went well)
+    /// Run files of requests concurrently, with a consistency level per request
     #[command(after_help = examples::RUN)]
     Run(Run),
-    /// Keep a shopping cart at causal level: login, put, remove, get, finalize, logout
+    /// Use an example shopping cart at the causal level
     #[command(after_help = examples::CART)]
     Cart(Cart),
-    /// Show on a cluster of its own what Quartet does
+    /// Run a demonstration on a temporary cluster
     Demo(Demo),
     /// Show nodes, links, shards and leaders
     Status(Status),
     /// Measure how fast a cluster answers, or a Redis or etcd beside it
     #[command(after_help = examples::BENCH)]
     Bench(Bench),
-    /// Wait until the cluster serves (exit 5 if it does not in time)
+    /// Wait until the cluster is ready (exit 5 on timeout)
     #[command(after_help = examples::WAIT)]
     Wait(Wait),
-    /// Show where a key lives: slot, shard, leader and replicas
+    /// Show a key's slot, shard, leader and replicas
     Where(Where),
-    /// Cut or slow links between nodes, halt a node, heal: on nodes that were started with
-    /// --allow-faults
+    /// Inject or heal link faults and node pauses (requires --allow-faults)
     #[command(after_help = examples::FAULT)]
     Fault(Fault),
-    /// Let a node hand its replicas to others, as before a repair (`leave` does that too)
+    /// Move all replicas off a node, for example before maintenance
     #[command(after_help = examples::DRAIN)]
     Drain(Drain),
-    /// Let a node leave the cluster for good
+    /// Drain a node and remove it from the cluster permanently
     #[command(visible_alias = "remove", after_help = examples::LEAVE)]
     Leave(Leave),
-    /// Go on without nodes that are lost for good, although a majority of copies is lost with them
+    /// Force recovery after permanent quorum loss (can lose acknowledged writes)
     #[command(after_help = examples::RECOVER)]
     Recover(Recover),
-    /// Show which shards change their nodes, and why; pause that, or let it go on
+    /// Show, pause or resume replica moves
     Plan(Plan),
-    /// Show or change the number of replicas, and the time until a node counts as lost
+    /// Show or change cluster settings
     #[command(after_help = examples::SETTINGS)]
     Settings(Settings),
-    /// Name what is wrong with the cluster, and what to do (exit 3 if something is)
+    /// Run health checks and suggest fixes (exit 3 if a problem is found)
     Doctor(Doctor),
-    /// Record for a while what all nodes send and notice, as a log that ShiViz draws
+    /// Record the messages and events of all nodes as a ShiViz log
     #[command(after_help = examples::TRACE)]
     Trace(Trace),
-    /// Judge a recorded history against a consistency level (exit 6 if it breaks it)
+    /// Check a recorded history against a consistency level (exit 6 on a violation)
     Check(Check),
-    /// Empty the damaged data folder of a node that does not run, so that the next start fills it
-    /// from the other nodes
+    /// Reset a stopped node's damaged data directory, to be rebuilt from other nodes
     #[command(after_help = examples::REBUILD)]
     Rebuild(Rebuild),
-    /// Print the script with which a shell completes this program's commands and options
+    /// Print a shell completion script
     #[command(after_help = examples::COMPLETIONS)]
     Completions(Completions),
-    /// Print a man page, or write them all
+    /// Print or install man pages
     #[command(after_help = examples::MAN)]
     Man(Man),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Completions {
+    /// Shell to generate the script for
     pub(crate) shell: Shell,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Man {
-    /// The command that the page is about [default: the program]
+    /// Command whose page to print [default: the main page]
     #[arg(conflicts_with = "to")]
     pub(crate) command: Option<String>,
-    /// Write all pages into this folder; made if it is missing
+    /// Write all pages to this directory, creating it if needed
     #[arg(long, value_name = "DIR")]
     pub(crate) to: Option<PathBuf>,
 }
 
-/// What is to be rebuilt.
 #[derive(Debug, Args)]
 pub(crate) struct Rebuild {
-    /// The node's data folder
+    /// Data directory of the node
     pub(crate) data: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Start {
-    /// A file with these options, as `name = value` lines or TOML. The command line overrides the
-    /// file, and the file overrides variables such as QUARTET_PEER_PORT
+    /// Configuration file, with `name = value` lines or TOML. The command line overrides the file,
+    /// and the file overrides environment variables
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// The folder of this node's data; made if it is missing
+    /// Data directory; created if it does not exist
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,
-    /// The address to listen on
+    /// Host name or IP address to listen on
     #[arg(long, value_name = "HOST", default_value = "127.0.0.1")]
     pub(crate) listen: String,
-    /// The address that others reach this node at [default: the one it listens on]
+    /// Host name or IP address that clients and other nodes use to reach this node [default: the
+    /// listen address]
     #[arg(long, value_name = "HOST")]
     pub(crate) advertise: Option<String>,
-    /// The address that Redis clients reach this node at, where a container or a gateway changes
-    /// the port [default: --advertise and the port listened on]
+    /// Address advertised to Redis clients, if a container or gateway remaps the port [default: the
+    /// advertised host and --resp-port]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) advertise_resp: Option<Address>,
-    /// The same for HTTP clients
+    /// Address advertised to HTTP clients [default: the advertised host and --http-port]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) advertise_http: Option<Address>,
-    /// The same for other nodes
+    /// Address advertised to other nodes [default: the advertised host and --peer-port]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) advertise_peer: Option<Address>,
-    /// The port for the Redis protocol
+    /// Port for the Redis protocol (RESP)
     #[arg(long, value_name = "PORT", default_value_t = 7001)]
     pub(crate) resp_port: u16,
-    /// One more port for the Redis protocol, whose connections start with this level or ladder; may
-    /// be given again
+    /// Additional RESP port whose connections default to this consistency level or ladder; can be
+    /// repeated
     #[arg(long, value_name = "LADDER=PORT", value_parser = level_port)]
     pub(crate) level_port: Vec<(Ladder, u16)>,
-    /// The port for HTTP
+    /// Port for HTTP
     #[arg(long, value_name = "PORT", default_value_t = 7101)]
     pub(crate) http_port: u16,
-    /// At which level, or ladder, an HTTP request is tried that names none: "linearizable;300ms,
-    /// eventual" goes on without a majority
+    /// Consistency level or ladder for HTTP requests that specify none; "linearizable;300ms,
+    /// eventual" stays available without a quorum
     #[arg(long, value_name = "LADDER", default_value = "linearizable")]
     pub(crate) http_level: Ladder,
-    /// The port for peers
+    /// Port for traffic between nodes
     #[arg(long, value_name = "PORT", default_value_t = 7201)]
     pub(crate) peer_port: u16,
-    /// Peer addresses of some nodes: of the cluster to join, or with --bootstrap-expect of those to
-    /// form one with; may name this node itself
+    /// Peer addresses of members of the cluster to join, or of the initial members with
+    /// --bootstrap-expect; may include this node
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub(crate) join: Vec<String>,
     /// Bootstrap a cluster once this many nodes have found each other, or join it if it exists
+    /// [default: 1 without --join]
     #[arg(long, value_name = "N")]
     pub(crate) bootstrap_expect: Option<usize>,
-    /// Copies of each shard; chosen when the cluster forms, and kept [default: 3; fewer while there
-    /// are fewer nodes]
+    /// Replicas of each shard, limited by the number of nodes; applies at bootstrap, and `quartet
+    /// settings` changes it later [default: 3]
     #[arg(long, value_name = "N")]
     pub(crate) replicas: Option<u32>,
-    /// Shards; chosen when the cluster forms, and kept [default: 32]
+    /// Number of shards; fixed at bootstrap [default: 32]
     #[arg(long, value_name = "N")]
     pub(crate) shards: Option<u32>,
-    /// Threads that serve, each with its own shards and clients; may differ from start to start
-    /// [default: all processors but one]
+    /// Number of worker threads, each with its own shards and clients; can change between restarts
+    /// [default: CPUs minus one, at most one per shard]
     #[arg(long, value_name = "N", env = "QUARTET_CORES")]
     pub(crate) cores: Option<u8>,
-    /// The machine, rack or building in which this node stands: copies of a shard go to different
-    /// ones
+    /// Failure domain of this node, such as a machine, rack or building; a shard's replicas are
+    /// spread across zones
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
-    /// Refuse writes that grow the data beyond this size, such as 512m or 2Gi [default: no limit]
+    /// Reject writes that would grow the data beyond this size, such as 512m or 2Gi [default: no
+    /// limit]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) memory_limit: Option<u64>,
-    /// The work that one script may do, in units of one Lua instruction
+    /// Maximum work of one script, in units of one Lua instruction
     #[arg(long, value_name = "UNITS", default_value_t = proto::limits::DEFAULT_SCRIPT_BUDGET)]
     pub(crate) script_budget: u64,
-    /// A file whose first line is the password for clients [else: the environment's
-    /// QUARTET_REQUIREPASS]
+    /// File whose first line is the client password [default: the password in $QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE")]
     pub(crate) requirepass_file: Option<PathBuf>,
-    /// A file whose first line is the secret that nodes prove to each other [else:
-    /// QUARTET_CLUSTER_SECRET]
+    /// File whose first line is the secret that authenticates nodes to each other [default: the
+    /// secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
-    /// After SIGTERM, keep serving for this long while /readyz answers 503, so that load balancers
+    /// After SIGTERM, keep serving for this long while /readyz returns 503, so that load balancers
     /// can react
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = delay)]
     pub(crate) stop_delay: Duration,
     /// If this node has already left its cluster, wait without serving instead of exiting with 2
     #[arg(long)]
     pub(crate) wait_if_left: bool,
-    /// Let every client cut this node's links and halt it (`quartet fault`); for trying things out
-    /// only
+    /// Allow any client to cut this node's links and pause it (`quartet fault`); for testing only
     #[arg(long)]
     pub(crate) allow_faults: bool,
-    /// End when the process with this id, which must be the parent, ends (`dev` says this)
+    /// Exit when the parent process, which must have this ID, exits (set by `dev`)
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) exit_with_parent: Option<u32>,
     #[arg(skip)]
@@ -298,62 +297,61 @@ pub(crate) struct Start {
 
 #[derive(Debug, Args)]
 pub(crate) struct Dev {
-    /// How many nodes [default: 3, or as many as the folder has]
+    /// Number of nodes [default: 3, or that of the existing cluster]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10))]
     pub(crate) nodes: Option<u64>,
-    /// The folder of the cluster's data; made if it is missing
+    /// Directory for the cluster's data; created if it does not exist
     #[arg(long, value_name = "DIR", default_value = "./quartet-dev")]
     pub(crate) data: PathBuf,
-    /// The first node's RESP port [default: 7001, or the folder's]
+    /// RESP port of the first node [default: 7001, or that of the existing cluster]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub(crate) port: Option<u16>,
-    /// The number of shards of a new cluster [default: 32]
+    /// Number of shards of a new cluster [default: 32]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_SHARDS)))]
     pub(crate) shards: Option<u32>,
-    /// The number of replicas of each shard of a new cluster [default: 3]
+    /// Replicas of each shard of a new cluster [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_REPLICAS as i64))]
     pub(crate) replicas: Option<u32>,
-    /// At which level, or ladder, an HTTP request is tried that names none, as in
+    /// Consistency level or ladder for HTTP requests that specify none, such as
     /// "linearizable;300ms, eventual" [default: linearizable]
     #[arg(long, value_name = "LADDER")]
     pub(crate) http_level: Option<Ladder>,
-    /// The work that one script may do, in units of one Lua instruction [default: as for `start`]
+    /// Maximum work of one script, in units of one Lua instruction [default: as for `start`]
     #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u64).range(proto::limits::MIN_SCRIPT_BUDGET..=proto::limits::MAX_SCRIPT_BUDGET))]
     pub(crate) script_budget: Option<u64>,
-    /// Return when the cluster serves; it runs on in the background
+    /// Run the cluster in the background, and return when it is ready
     #[arg(short, long, conflicts_with = "stop")]
     pub(crate) detach: bool,
-    /// Stop the cluster that runs in the folder of --data, wherever it was started
+    /// Stop the cluster that is running in the --data directory
     #[arg(long)]
     pub(crate) stop: bool,
-    /// Be the process that `--detach` leaves behind
+    /// Run as the background process of --detach
     #[arg(long, hide = true)]
     pub(crate) background: bool,
-    /// Once the cluster serves, print one line of JSON that describes it
+    /// Print the cluster's nodes and addresses as one line of JSON when it is ready
     #[arg(long)]
     pub(crate) json: bool,
-    /// Show the nodes' logs on stderr instead of writing them to files
+    /// Write node logs to stderr instead of files
     #[arg(long)]
     pub(crate) verbose: bool,
-    /// A file whose first line is the password for clients [else: the environment's
-    /// QUARTET_REQUIREPASS]
+    /// File whose first line is the client password [default: the password in $QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE")]
     pub(crate) requirepass_file: Option<PathBuf>,
-    /// A file whose first line is the secret that nodes prove to each other [else:
-    /// QUARTET_CLUSTER_SECRET]
+    /// File whose first line is the secret that authenticates nodes to each other [default: the
+    /// secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Get {
-    /// Of one key the value is printed as it is; of several a line each: key, tab, value
+    /// Keys to read. One key prints its raw value; several print one line each: key, tab, value
     #[arg(required = true, value_name = "KEY")]
     pub(crate) keys: Vec<OsString>,
-    /// All keys that begin with KEY
+    /// Treat each KEY as a prefix
     #[arg(long)]
     pub(crate) prefix: bool,
-    /// Several: a NUL behind each key and value, and no tab and newline
+    /// With several keys, end each key and value with a NUL instead of a tab and newline
     #[arg(short = '0', long)]
     pub(crate) null: bool,
     #[command(flatten)]
@@ -364,11 +362,12 @@ pub(crate) struct Get {
 
 #[derive(Debug, Args)]
 pub(crate) struct Put {
+    /// Key to write
     pub(crate) key: OsString,
-    /// The value; `-` reads it from stdin
+    /// Value to write; `-` reads it from stdin
     #[arg(allow_negative_numbers = true)]
     pub(crate) value: OsString,
-    /// Delete the key after this time: 10s, 5m, 2h, 7d; a bare number counts seconds
+    /// Time to live, such as 10s, 5m, 2h or 7d; a bare number is seconds
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
@@ -381,9 +380,10 @@ pub(crate) struct Put {
 
 #[derive(Debug, Args)]
 pub(crate) struct Del {
+    /// Keys to delete
     #[arg(required = true, value_name = "KEY")]
     pub(crate) keys: Vec<OsString>,
-    /// All keys that begin with KEY
+    /// Treat each KEY as a prefix
     #[arg(long)]
     pub(crate) prefix: bool,
     #[command(flatten)]
@@ -396,10 +396,10 @@ pub(crate) struct Del {
 
 #[derive(Debug, Args)]
 pub(crate) struct Keys {
-    /// What the keys begin with; or a pattern, if it has a * ? or [
+    /// Key prefix, or a glob pattern if it contains *, ? or [
     #[arg(value_name = "PREFIX|PATTERN")]
     pub(crate) wanted: Option<OsString>,
-    /// A NUL behind each key, and no newline: for keys that hold newlines
+    /// End each key with a NUL instead of a newline
     #[arg(short = '0', long)]
     pub(crate) null: bool,
     #[command(flatten)]
@@ -411,14 +411,15 @@ pub(crate) struct Keys {
     override_usage = "quartet cas [OPTIONS] KEY OLD NEW\n       quartet cas [OPTIONS] --absent KEY NEW"
 )]
 pub(crate) struct Cas {
+    /// Key to write
     pub(crate) key: OsString,
-    /// The value that the key must hold; with --absent the one to write
+    /// Expected value; with --absent, the value to write
     #[arg(value_name = "OLD", allow_negative_numbers = true)]
     pub(crate) first: OsString,
-    /// The value to write
+    /// Value to write
     #[arg(value_name = "NEW", allow_negative_numbers = true)]
     pub(crate) second: Option<OsString>,
-    /// The key must be absent
+    /// Write only if the key does not exist
     #[arg(long)]
     pub(crate) absent: bool,
     #[command(flatten)]
@@ -429,8 +430,9 @@ pub(crate) struct Cas {
 
 #[derive(Debug, Args)]
 pub(crate) struct Incr {
+    /// Key to increment
     pub(crate) key: OsString,
-    /// What to add; may be negative
+    /// Amount to add; may be negative
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     pub(crate) by: i64,
     #[command(flatten)]
@@ -443,8 +445,9 @@ pub(crate) struct Incr {
 
 #[derive(Debug, Args)]
 pub(crate) struct Append {
+    /// Key to append to
     pub(crate) key: OsString,
-    /// What to append; `-` reads it from stdin
+    /// Value to append; `-` reads it from stdin
     #[arg(allow_negative_numbers = true)]
     pub(crate) value: OsString,
     #[command(flatten)]
@@ -457,8 +460,9 @@ pub(crate) struct Append {
 
 #[derive(Debug, Args)]
 pub(crate) struct Conflicts {
+    /// Key whose conflicts to show
     pub(crate) key: OsString,
-    /// Print one JSON object, as HTTP's /conflicts/KEY answers it
+    /// Print one JSON object, as GET /conflicts/KEY returns it
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -469,7 +473,7 @@ pub(crate) struct Conflicts {
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// What the keys begin with; left out, all keys are exported
+    /// Export only keys with these prefixes [default: all keys]
     #[arg(value_name = "PREFIX")]
     pub(crate) prefixes: Vec<OsString>,
     /// Export only this database [default: all]
@@ -481,17 +485,16 @@ pub(crate) struct Export {
 
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
-    /// Where all backups are: a folder, or s3://BUCKET/PREFIX; each gets a folder of its own there,
-    /// named by its time
+    /// Directory or s3://BUCKET/PREFIX; each backup gets a subdirectory named after its time
     #[arg(value_name = "TO")]
     pub(crate) place: PathBuf,
-    /// Make none, but read all of the newest one there, and name what is damaged (exit 3)
+    /// Verify the newest backup instead of creating one (exit 3 if it is damaged)
     #[arg(long)]
     pub(crate) verify: bool,
-    /// Afterwards remove this cluster's backups there, except for the newest N
+    /// After the backup, delete all but the newest N backups of this cluster
     #[arg(long, value_name = "N")]
     pub(crate) keep: Option<NonZeroUsize>,
-    /// Read at most so many bytes a second (suffixes k, m, g)
+    /// Limit reads to this many bytes per second, such as 512k or 50m
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) rate: Option<u64>,
     #[command(flatten)]
@@ -500,34 +503,33 @@ pub(crate) struct Backup {
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// A backup, or the folder or s3://BUCKET/PREFIX in which they are: then the newest
+    /// A backup, or a directory or s3://BUCKET/PREFIX from which the newest backup is used
     #[arg(value_name = "FROM")]
     pub(crate) place: PathBuf,
-    /// The data directory to fill; it must be empty or missing, and keeps its owner and mode
+    /// Data directory to create; an existing one must be empty, and keeps its owner and mode
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,
-    /// Another number of shards than the backup has
+    /// Number of shards [default: as in the backup]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_SHARDS)))]
     pub(crate) shards: Option<u32>,
-    /// Another number of replicas for each shard than the backed-up cluster had
+    /// Replicas of each shard [default: as in the backup]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=proto::limits::MAX_REPLICAS as i64))]
     pub(crate) replicas: Option<u32>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Cart {
-    /// login NAME, put ITEM, remove ITEM, get, finalize or logout; left out, lines of these are
-    /// read from stdin
-    #[arg(value_name = "WORD")]
+    /// login NAME, put ITEM, remove ITEM, get, finalize or logout [default: read commands from
+    /// stdin]
+    #[arg(value_name = "COMMAND")]
     pub(crate) words: Vec<String>,
-    /// (login) Keep the cart as a list, not as a set
+    /// With login, store the cart as a list instead of a set
     #[arg(long)]
     pub(crate) list: bool,
-    /// Go on from the session with this token, too: what it wrote and saw is seen besides what the
-    /// kept one did
+    /// Merge the session with this token into the saved session
     #[arg(long, value_name = "TOKEN")]
     pub(crate) session: Option<Session>,
-    /// The file that keeps the name and the session from one call to the next
+    /// File that stores the login and the session between calls
     #[arg(long, value_name = "FILE", default_value = "./quartet-dev/cart.json")]
     pub(crate) state: PathBuf,
     #[command(flatten)]
@@ -544,26 +546,26 @@ pub(crate) struct Demo {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Demonstration {
-    /// Cut a node off, show what each level answers on each side, heal, and show what settled
+    /// Isolate a node, show how each level behaves on both sides, then heal and show the result
     Levels(Levels),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Levels {
-    /// The first node's RESP port [default: one that is free, from 10000 on]
+    /// RESP port of the first node [default: a free port from 10000 up]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub(crate) port: Option<u16>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Status {
-    /// Print what the node said, as JSON
+    /// Print the node's status as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Show every shard, and the nodes' addresses for their peers
+    /// Show every shard, and the nodes' peer addresses
     #[arg(long)]
     pub(crate) shards: bool,
-    /// Show it again every second, until Ctrl-C
+    /// Refresh every second until Ctrl-C
     #[arg(long)]
     pub(crate) watch: bool,
     #[command(flatten)]
@@ -572,24 +574,23 @@ pub(crate) struct Status {
 
 #[derive(Debug, Args)]
 pub(crate) struct Wait {
-    /// Also until no write below sequential waits to be decided, and every node has what the others
-    /// have
+    /// Also wait until all tentative writes are resolved and all replicas have caught up
     #[arg(long)]
     pub(crate) settled: bool,
-    /// The RESP address of any node; several with commas [else: QUARTET_AT; default:
+    /// RESP addresses of one or more nodes, separated by commas [default: $QUARTET_AT, or
     /// 127.0.0.1:7001]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub(crate) at: Vec<String>,
-    /// Give up after this time
+    /// Timeout, such as 30s; a bare number is milliseconds
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = milliseconds)]
     pub(crate) deadline: Duration,
-    /// A file whose first line is the password [else: the environment's QUARTET_REQUIREPASS]
+    /// File whose first line is the password [default: the password in $QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE")]
     pub(crate) requirepass_file: Option<PathBuf>,
 }
 
 impl Wait {
-    /// Like other commands', but for the deadline that holds unless one is said.
+    /// The connection options. They are declared separately for their longer default deadline.
     pub(crate) fn access(&self) -> Access {
         let Wait { at, deadline, requirepass_file, .. } = self;
         Access { at: at.clone(), deadline: *deadline, requirepass_file: requirepass_file.clone() }
@@ -598,30 +599,31 @@ impl Wait {
 
 #[derive(Debug, Args)]
 pub(crate) struct Where {
+    /// Key to locate
     pub(crate) key: OsString,
-    /// Print what the node said, as JSON
+    /// Print the node's reply as JSON
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) access: Access,
 }
 
-/// What can be done about faults.
+/// The actions of `fault`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FaultAction {
-    /// Show what is cut and slow
+    /// List the active faults
     List,
-    /// Cut a link, both directions
+    /// Cut a link in both directions
     Cut,
-    /// Lose what the first node says to the second
+    /// Drop messages from the first node to the second
     Oneway,
-    /// Cut a node from all others
+    /// Cut all links of a node
     Isolate,
-    /// Let a link, or all links, take so many milliseconds more, each way
+    /// Add latency in each direction to one link or all links
     Delay,
-    /// Make a link, or everything, whole again
+    /// Remove the faults of one link, or all faults
     Heal,
-    /// Let a node stand still for a while
+    /// Pause a node for a limited time
     Pause,
 }
 
@@ -633,16 +635,16 @@ pub(crate) enum FaultAction {
        quartet fault pause A [--for TIME] [OPTIONS]
        quartet fault heal [A B] [OPTIONS]")]
 pub(crate) struct Fault {
-    /// What to do [default: list]
+    /// Action to perform [default: list]
     #[arg(value_enum)]
     pub(crate) action: Option<FaultAction>,
-    /// The nodes, by number; with delay, the milliseconds come first
+    /// Node IDs; for delay, preceded by the latency in milliseconds
     #[arg(value_name = "NODE")]
     pub(crate) numbers: Vec<u64>,
-    /// How long a paused node stands still, such as 500ms or 5s; 60s at most [default: 10s]
+    /// Duration of a pause, such as 500ms or 5s; at most 60s [default: 10s]
     #[arg(long = "for", value_name = "TIME")]
     pub(crate) span: Option<String>,
-    /// Print what the node said, as JSON
+    /// Print the node's reply as JSON
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -651,7 +653,7 @@ pub(crate) struct Fault {
 
 #[derive(Debug, Args)]
 pub(crate) struct Trace {
-    /// For how long: 500ms, 5s; 9 minutes at most
+    /// Duration of the trace, such as 500ms or 5s; at most 9 minutes
     #[arg(long = "for", value_name = "TIME", default_value = "5s", value_parser = milliseconds)]
     pub(crate) span: Duration,
     #[command(flatten)]
@@ -669,12 +671,13 @@ pub(crate) struct Doctor {
 
 #[derive(Debug, Args)]
 pub(crate) struct Check {
-    /// The history: one JSON object a line (docs/reference/history-format.md); `-` reads stdin
+    /// History file with one JSON object per line (docs/reference/history-format.md); `-` reads
+    /// stdin
     pub(crate) file: PathBuf,
-    /// The level that it must keep; `all` is every one that its operations call for
+    /// Level to check; `all` checks every level that the operations use
     #[arg(long, default_value = "all", value_parser = ["all", "linearizable", "sequential", "causal", "eventual"])]
     pub(crate) level: String,
-    /// Where a level is broken, draw the smallest counterexample into this file, for a browser
+    /// On a violation, write the minimal counterexample to this SVG file
     #[arg(long, value_name = "FILE")]
     pub(crate) svg: Option<PathBuf>,
 }
@@ -685,12 +688,12 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn the_definition_is_sound() {
+    fn clap_definitions_are_valid() {
         Arguments::command().debug_assert();
     }
 
     #[test]
-    fn a_level_and_a_session_can_be_said() {
+    fn parses_consistency_options() {
         let said = |words: &[&str]| {
             let all = ["quartet", "get", "k"].iter().chain(words);
             Arguments::try_parse_from(all).map_err(|error| error.to_string())
@@ -704,7 +707,7 @@ mod tests {
             "abc",
         ]);
         let Command::Get(get) = arguments.unwrap().command else { panic!("another command") };
-        assert_eq!(get.promise.consistency.to_string(), "linearizable;50ms, sequential");
+        assert_eq!(get.promise.ladder.to_string(), "linearizable;50ms, sequential");
         assert_eq!(get.promise.max_staleness, Some(Duration::from_secs(2)));
         assert_eq!(get.promise.session.unwrap().to_string(), "abc");
         assert!(said(&["--consistency", "strong"]).unwrap_err().contains("unknown consistency level"));
@@ -713,7 +716,7 @@ mod tests {
     }
 
     #[test]
-    fn acks_are_a_number_of_nodes_and_belong_to_what_is_taken_below_sequential() {
+    fn acks_is_a_node_count_for_commands_with_tentative_writes() {
         let said = |words: &str| {
             let all = ["quartet"].into_iter().chain(words.split(' '));
             Arguments::try_parse_from(all).map_err(|error| error.to_string())
@@ -732,7 +735,7 @@ mod tests {
         }
         assert!(said("put k v --acks 8").unwrap_err().contains("1..=7"));
         for none in ["get k", "cas k a b", "conflicts k"] {
-            assert!(said(&format!("{none} --acks 2")).is_err(), "{none}: nothing is taken there");
+            assert!(said(&format!("{none} --acks 2")).is_err(), "{none} makes no tentative writes");
         }
     }
 
@@ -748,7 +751,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_take_their_options_anywhere() {
+    fn fault_accepts_options_in_any_position() {
         let arguments =
             Arguments::try_parse_from(["quartet", "fault", "--at", "h:1", "pause", "2", "--for", "5s"]);
         let Command::Fault(fault) = arguments.unwrap().command else { panic!("another command") };
@@ -761,7 +764,7 @@ mod tests {
     }
 
     #[test]
-    fn words_of_other_tools_get_a_tip() {
+    fn command_names_of_other_tools_get_a_suggestion() {
         let told = |words: &[&str]| {
             let error = Arguments::try_parse_from(["quartet"].iter().chain(words)).unwrap_err();
             with_tip(error).to_string()
@@ -770,11 +773,11 @@ mod tests {
         assert!(told(&["ls"]).contains("'keys'"));
         assert!(told(&["gett", "k"]).contains("'get'"), "clap's own");
         let set = Arguments::try_parse_from(["quartet", "set", "a", "b"]).unwrap();
-        assert!(matches!(set.command, Command::Put(_)), "the Redis protocol's word is as good");
+        assert!(matches!(set.command, Command::Put(_)), "`set` is an alias of `put`");
     }
 
     #[test]
-    fn negative_numbers_are_numbers() {
+    fn negative_numbers_are_not_options() {
         let arguments = Arguments::try_parse_from(["quartet", "incr", "k", "-5"]).unwrap();
         assert!(matches!(arguments.command, Command::Incr(Incr { by: -5, .. })));
     }

@@ -46,7 +46,7 @@ fn redacted<T: Parser>(error: Error, words: &[OsString]) -> Error {
         T::command().mut_subcommands(|command| command.mut_args(|option| option.env(None)));
     match without_environment.try_get_matches_from(words.iter().map(redacted_word)) {
         Err(again) if again.use_stderr() => again,
-        // The mistake is in a part that is hidden, or in the environment.
+        // The error is in a redacted part, or in the environment.
         _ => {
             let option =
                 error.get(ContextKind::InvalidArg).map_or("an option".to_owned(), ToString::to_string);
@@ -63,7 +63,7 @@ fn redacted_word(word: &OsString) -> OsString {
     let value_at = text.find('=').filter(|at| text.starts_with("--") && !text[..*at].contains(':'));
     let (option, value) = text.split_at(value_at.map_or(0, |at| at + 1));
     let shown = escape(&format!("{option}{}", redact_url(value))).into_owned();
-    // Bytes that are not UTF-8 may be the mistake, so an argument stays as it is if it can.
+    // Invalid UTF-8 may be the error, so an argument stays unchanged if possible.
     if shown == text { word.clone() } else { shown.into() }
 }
 

@@ -1,7 +1,7 @@
-//! Backups in a bucket of an object store: the same files under the same names as in a folder.
+//! Stores backups in an S3 bucket, with the same files and names as in a directory.
 //!
-//! A backup counts when its manifest is there, which is written last. Files pass through a folder
-//! for temporary files, one at a time. An object is read back and verified unless the store has
+//! A backup is complete once its manifest, which is written last, exists. Files are staged one at a
+//! time in a temporary directory. An object is read back and verified unless the store has
 //! confirmed its checksum.
 //!
 //! A bucket has no locks, so an incomplete backup counts as running for a day after its last write.
@@ -19,19 +19,19 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use tempfile::TempDir;
 
-/// An incomplete backup is abandoned if nothing was written for so long, in milliseconds.
+/// An incomplete backup is abandoned after this many milliseconds without a write.
 const ABANDONED_AFTER_MS: u64 = 24 * 3600 * 1000;
-/// How often an object is uploaded if it is damaged each time it is read back.
+/// Upload attempts for an object that fails verification.
 const UPLOADS: usize = 3;
 
-/// A place in a bucket, below which each backup has a folder.
+/// A prefix in a bucket, below which each backup has a directory.
 pub(super) struct Bucket {
     store: Store,
     bucket: String,
-    /// What all keys begin with: nothing, or text that ends with a slash.
+    /// The prefix of all keys: empty, or ending in a slash.
     prefix: String,
     staging: TempDir,
-    /// The backup that is being made.
+    /// The name of the backup in progress.
     name: String,
     /// Cleared once a copy has used up its retries, so that the other shards do not wait too.
     copies: bool,
@@ -59,8 +59,7 @@ impl Bucket {
         })
     }
 
-    /// The folders that are named as backups are and begin with `start`, the oldest first, and what
-    /// is in them.
+    /// Lists the backup directories whose names begin with `start`, oldest first, with their files.
     fn folders(&self, start: &str) -> Result<BTreeMap<String, Contents>, Failure> {
         let mut folders: BTreeMap<String, Contents> = BTreeMap::new();
         for object in self.store.list(&format!("{}{start}", self.prefix))? {
@@ -82,7 +81,7 @@ impl Bucket {
         format!("{}{folder}/{file}", self.prefix)
     }
 
-    /// Downloads a file of the new backup. Returns what is wrong with it, if anything.
+    /// Downloads and verifies a file of the new backup. Returns the error, if any.
     fn read_back(&self, file: &ShardFile) -> Result<Option<String>, Failure> {
         let folder = staging()?;
         let (key, path) = (self.key(&self.name, &file.name()), folder.path().join(file.name()));
@@ -92,7 +91,7 @@ impl Bucket {
         Ok(file.check(folder.path()).err())
     }
 
-    /// The backup of this name, or else the newest one below it.
+    /// Finds the backup at this prefix, or else the newest one below it.
     pub(super) fn stored(self) -> Result<Stored, Failure> {
         let itself = format!("{}{MANIFEST}", self.prefix);
         let mut skipped = Vec::new();
@@ -114,7 +113,7 @@ impl Bucket {
         };
         let Some(manifest) = manifest else {
             return Err(Failure::bad_input(format!(
-                "s3://{}/{} has no backup: name a place that `quartet backup` has filled",
+                "no backup found in s3://{}/{}; specify a location that `quartet backup` has written to",
                 self.bucket, self.prefix
             )));
         };
@@ -226,12 +225,12 @@ impl Repository for Bucket {
 pub(super) struct Stored {
     store: Store,
     bucket: String,
-    /// What the keys of its files begin with.
+    /// The key prefix of its files.
     folder: String,
-    /// The file that was asked for last.
+    /// Holds the most recently requested file.
     staging: TempDir,
     manifest: Vec<u8>,
-    /// The places of newer backups that have no manifest, the newest first.
+    /// The locations of newer backups that have no manifest, newest first.
     pub(super) skipped: Vec<String>,
 }
 

@@ -1,8 +1,8 @@
-//! Backups in a directory.
+//! Stores backups in a local directory.
 //!
-//! A backup is written under a hidden name, and renamed when everything in it is on the disk. So an
-//! interrupted one never looks complete. While it runs, it holds a lock on a file in its directory:
-//! that tells other commands not to remove it.
+//! A backup is written under a hidden name, and renamed once all its files are durable, so an
+//! interrupted backup never appears complete. A running backup holds a lock on a file in its
+//! directory, which keeps other commands from removing it.
 
 use super::failed;
 use super::repository::{Repository, Reuse};
@@ -16,15 +16,15 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How the name of an incomplete backup begins. Earlier versions use it as the whole name.
+/// The name prefix of an incomplete backup. Earlier versions use it as the whole name.
 const UNFINISHED: &str = ".unfinished";
 const LOCK: &str = "lock";
-/// An incomplete backup without a lock file is abandoned if nothing was written for so long.
+/// An incomplete backup without a lock file is abandoned after this long without a write.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
 pub(super) struct Folder {
     path: PathBuf,
-    /// The backup that is being made.
+    /// The name of the backup in progress.
     name: String,
     /// Whether its unfinished directory exists.
     is_running: bool,
@@ -55,8 +55,8 @@ impl Folder {
     }
 }
 
-/// Takes the lock of a new backup. The file gets its name only when it is locked, so nobody finds
-/// it unlocked. `None` if the file system has no locks.
+/// Takes the lock of a new backup. The file is renamed into place only after it is locked, so no
+/// other process sees it unlocked. Returns `None` if the file system has no locks.
 fn lock(unfinished: &Path) -> io::Result<Option<File>> {
     let temporary = unfinished.join("lock.tmp");
     let file = private::create_file(&temporary)?;

@@ -6,7 +6,7 @@
 use crate::terminal::exit::Failure;
 use std::path::Path;
 
-/// Where backups are.
+/// The location of backups.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Place<'a> {
     Folder(&'a Path),
@@ -19,7 +19,7 @@ impl Place<'_> {
             let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
             if bucket.is_empty() {
                 return Err(Failure::bad_input(
-                    "the bucket is missing: write s3://BUCKET or s3://BUCKET/PREFIX",
+                    "the bucket is missing; use s3://BUCKET or s3://BUCKET/PREFIX",
                 ));
             }
             return Ok(Place::Bucket { bucket, prefix: prefix.trim_end_matches('/') });
@@ -35,7 +35,7 @@ impl Place<'_> {
                 if is_scheme(scheme) && (rest.starts_with('/') || scheme.eq_ignore_ascii_case("s3")) =>
             {
                 Err(Failure::bad_input(format!(
-                    "unsupported URL that begins with `{scheme}:`; name a directory or s3://BUCKET/PREFIX (set AWS_ENDPOINT_URL for other S3-compatible stores; write ./ before a directory of this name)"
+                    "unsupported URL that begins with `{scheme}:`; specify a directory or s3://BUCKET/PREFIX (set AWS_ENDPOINT_URL for other S3-compatible stores; write ./ before a directory of this name)"
                 )))
             }
             _ => Ok(Place::Folder(argument)),
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_directories_and_s3_urls_are_places() {
+    fn only_directories_and_s3_urls_are_accepted() {
         let parse = |text: &'static str| Place::parse(Path::new(text)).ok();
         assert_eq!(parse("s3://b/a b/"), Some(Place::Bucket { bucket: "b", prefix: "a b" }));
         assert_eq!(parse("s3://b"), Some(Place::Bucket { bucket: "b", prefix: "" }));

@@ -1,8 +1,8 @@
-//! `backup` and `restore`: the state of a running cluster as of one time, in a folder or a bucket,
-//! and a new cluster from it.
+//! `backup` and `restore`: write a point-in-time snapshot of a running cluster to a directory or
+//! bucket, and create a new cluster from it.
 //!
-//! `source` gets the files from the nodes, a `repository` keeps them, and `server::backup` reads
-//! them.
+//! `source` fetches the files from the nodes, a `repository` (`local` or `bucket`) stores them, and
+//! `server::backup` reads them.
 
 mod bucket;
 mod local;
@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let (name, at) = (repository::name_of(Timestamp(manifest.at)), Timestamp(manifest.at));
     if let Err(failure) = repository.remove_abandoned(at) {
         let why = failure.sentence.unwrap_or_default();
-        output::say(format_args!("warning: cannot remove what an interrupted backup has left: {why}"));
+        output::say(format_args!("warning: cannot remove the files of an interrupted backup: {why}"));
     }
     let base = repository::newest_of(&mut *repository, earlier, &manifest.cluster);
     let folder = repository.begin(&name)?;
@@ -72,13 +72,13 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let pruned = keep.map(|keep| repository::prune(&mut *repository, &name, &manifest.cluster, keep.get()));
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     progress.say(format_args!(
-        "{} as of {}; {unchanged} of {count} shards are as in the backup before",
+        "{} as of {}; {unchanged} of {count} shards unchanged since the previous backup",
         keys(found),
         time::utc(at)
     ));
     if manifest.undecided > 0 {
         progress.say(format_args!(
-            "{} writes at causal or eventual were not resolved at that time, and are not in it",
+            "{} causal or eventual writes were unresolved at that time and are not included",
             manifest.undecided
         ));
     }
@@ -86,7 +86,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     match pruned {
         None | Some(Ok(0)) => {}
         Some(Ok(others)) => progress.say(format_args!(
-            "warning: --keep did not touch backups of other clusters or with a damaged manifest ({others} found); remove them by hand when you no longer need them"
+            "warning: --keep did not touch backups of other clusters or with a damaged manifest ({others} found); remove them manually when you no longer need them"
         )),
         Some(Err(Failure { exit, sentence })) => {
             let why = sentence.unwrap_or_default();
@@ -96,7 +96,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Takes a file over from an earlier backup if it is intact, and warns if it is damaged.
+/// Reuses a file of an earlier backup if it is intact, and warns if it is damaged.
 fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progress: &mut Progress) -> bool {
     let reuse = repository.reuse(from, file);
     if let Reuse::Damaged(why) = &reuse {
@@ -112,13 +112,13 @@ fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progres
 fn verified(place: &Path) -> Result<Exit, Failure> {
     let (mut files, place) = repository::find(place)?;
     let mut progress = Progress::new(false);
-    let each = |file: &ShardFile| progress.show(format_args!("reads shard {}", file.shard));
+    let each = |file: &ShardFile| progress.show(format_args!("verifying shard {}", file.shard));
     let manifest =
         backup::verify(&mut *files, each).map_err(|why| Failure::new(Exit::Refused, why.to_string()))?;
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     drop(progress);
     output::print(format_args!(
-        "{place} is whole: {} as of {}",
+        "{place} is intact: {} as of {}",
         keys(found),
         time::utc(Timestamp(manifest.at))
     ))?;
@@ -129,7 +129,7 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
     let Restore { place, data, shards, replicas } = arguments;
     let (mut files, place) = repository::find(place)?;
     let mut progress = Progress::new(false);
-    let each = |shard| progress.show(format_args!("writes shard {shard}"));
+    let each = |shard| progress.show(format_args!("restoring shard {shard}"));
     let manifest = backup::restore(&mut *files, data, Options { shards: *shards, replicas: *replicas }, each)
         .map_err(|why| Failure::new(Exit::Refused, why.to_string()))?;
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
@@ -151,7 +151,7 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
         ));
     }
     output::print(format_args!("quartet start --data {}", data.display()))?;
-    output::say(format_args!("starts it as a new cluster; others join it with --join and empty folders"));
+    output::say(format_args!("this command starts the new cluster; add nodes with --join and empty data directories"));
     Ok(Exit::Done)
 }
 
@@ -159,7 +159,7 @@ fn failed(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(Exit::Refused, format!("{}: {error}", path.display()))
 }
 
-/// Holds the reading back to a rate.
+/// Limits the read rate.
 struct Pace {
     begun: Instant,
     bytes: u64,

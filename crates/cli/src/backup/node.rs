@@ -1,10 +1,10 @@
-//! One node as a backup sees it: the `QUARTET BACKUP` commands, and the lease on its state.
+//! The `QUARTET BACKUP` commands for one node, and the lease on its point-in-time snapshot.
 //!
-//! A node releases the state of a backup that is not renewed. Reading a shard elsewhere, uploading
-//! and verifying can all take longer than the lease, so a thread renews it until the backup ends.
+//! A node releases a snapshot whose lease is not renewed. Reading a shard from another node,
+//! uploading and verifying can all outlast the lease, so a thread renews it until the backup ends.
 //!
-//! Nodes of earlier versions do not know KEEP. They keep one state, and their commands name no
-//! time.
+//! Earlier versions do not support KEEP. They hold one snapshot, and their commands take no time
+//! argument.
 
 use crate::connect::access::Access;
 use crate::terminal::exit::Failure;
@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// After so long without a reply a node counts as unreachable.
+/// A node is unreachable after this long without a reply.
 const PATIENCE: Duration = Duration::from_secs(10);
 const RENEW_EVERY: Duration = Duration::from_millis(BACKUP_LEASE_MS / 6);
 
@@ -35,7 +35,7 @@ pub(super) struct State {
     pub(super) hints_left_out: u64,
     pub(super) replicas: u32,
     pub(super) count: usize,
-    /// The cluster's settings, and how new this node's copy of them is. Earlier versions send
+    /// The cluster settings, and the index of this node's cluster metadata. Earlier versions send
     /// neither.
     pub(super) settings: Option<BTreeMap<String, String>>,
     #[serde(rename = "directory_index")]
@@ -56,12 +56,12 @@ pub(super) struct Kept {
     pub(super) keys: u64,
     #[serde(default)]
     pub(super) digest: String,
-    /// Tentative writes that this replica knows, and that were not resolved by then.
+    /// Tentative writes on this replica that were unresolved at the time of the snapshot.
     #[serde(default)]
     pub(super) left_out: u64,
 }
 
-/// Why a node does not keep its state.
+/// Why a node did not take a snapshot.
 pub(super) enum NotKept {
     Unreachable(String),
     Rejected(String),
@@ -69,7 +69,7 @@ pub(super) enum NotKept {
 
 pub(super) struct Node {
     member: Member,
-    /// The same node over another connection, for the thread that renews the lease.
+    /// A second connection to the same node, for the thread that renews the lease.
     twin: Option<Arc<Mutex<Node>>>,
     /// Whether the latest command got a reply.
     pub(super) is_reachable: bool,
@@ -91,7 +91,7 @@ impl Node {
         self.member.id
     }
 
-    /// Makes the node keep its state as of this time, or as of one that it chooses, until
+    /// Has the node hold a snapshot as of this time, or a time that it chooses, until
     /// [`Node::release`]. Returns the time.
     pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, NotKept> {
         let time: Vec<u64> = at.iter().map(|at| at.0).collect();
@@ -107,7 +107,7 @@ impl Node {
             Ok(other) => return Err(NotKept::Unreachable(told(format!("unexpected reply {other:?}")))),
             Err(why) => return Err(NotKept::Unreachable(told(why))),
         };
-        let (twin, is_old) = (self.twin.clone().expect("a twin starts no backup"), self.is_old);
+        let (twin, is_old) = (self.twin.clone().expect("a lease connection starts no backup"), self.is_old);
         let (stop, stopped) = sync_channel(0);
         let thread = std::thread::spawn(move || {
             let mut twin = twin.lock().expect("no thread has panicked");
@@ -123,7 +123,7 @@ impl Node {
 
     /// Renews the lease or ends it. If that fails, the node releases the state by itself.
     fn control_lease(&mut self, at: Timestamp, ends: bool) {
-        // An old node may have gone on to another backup, which either command would end.
+        // An old node may have moved on to another backup, which either command would end.
         if self.is_old && self.state(at).shards.is_empty() {
             return;
         }
@@ -134,7 +134,7 @@ impl Node {
         };
     }
 
-    /// Lets the node release its state.
+    /// Releases the node's snapshot.
     pub(super) fn release(&mut self) {
         if let Some((stop, thread)) = self.renewal.take() {
             drop(stop);
@@ -144,7 +144,7 @@ impl Node {
         }
     }
 
-    /// What the node has as of this time; nothing if it does not reply.
+    /// Returns the node's snapshots as of this time; empty if it does not reply.
     pub(super) fn state(&mut self, at: Timestamp) -> State {
         let reply = self.command_at("STATE", &[], at).ok();
         let mut state: State =
@@ -153,7 +153,7 @@ impl Node {
         state
     }
 
-    /// The next bytes of a shard's file; none at its end.
+    /// Reads the next bytes of a shard's file; empty at its end.
     pub(super) fn read(&mut self, at: Timestamp, shard: u32, offset: u64) -> Result<bytes::Bytes, String> {
         match self.command_at("READ", &[shard.into(), offset], at)? {
             Reply::Bulk(bytes) => Ok(bytes),
@@ -162,7 +162,7 @@ impl Node {
         }
     }
 
-    /// The cluster setting that an old node shows to clients.
+    /// Reads the one cluster setting that an old node exposes, with CONFIG GET.
     pub(super) fn settings_by_config(&mut self) -> Result<BTreeMap<String, String>, String> {
         let value = match self.call(&[b"CONFIG", b"GET", key_events::SETTING.as_bytes()])? {
             Reply::Array(mut pair) => pair.pop(),
@@ -173,7 +173,7 @@ impl Node {
         Ok(value.map(|value| (key_events::SETTING.to_owned(), value.to_owned())).into_iter().collect())
     }
 
-    /// A command about the backup as of this time.
+    /// Sends a command for the backup as of this time.
     fn command_at(&mut self, name: &str, numbers: &[u64], at: Timestamp) -> Result<Reply, String> {
         let numbers: Vec<u64> = numbers.iter().copied().chain((!self.is_old).then_some(at.0)).collect();
         self.command(name, &numbers)

@@ -1,5 +1,5 @@
-//! Where backups are kept, and the rules that directories and buckets share: which backup is the
-//! base of the next one, and which ones `--keep` removes.
+//! The storage interface for backups, and the rules that directories and buckets share: which
+//! backup is the base of the next one, and which ones `--keep` removes.
 
 use super::bucket::Bucket;
 use super::local::{self, Folder};
@@ -11,8 +11,8 @@ use proto::hlc::Timestamp;
 use server::backup::{Files, MANIFEST, Manifest, ShardFile};
 use std::path::{Path, PathBuf};
 
-/// A place for backups. Each has its own directory there, named by its time. Several commands may
-/// use one place at the same time.
+/// A store of backups. Each backup has its own directory, named after its time. Several commands
+/// may use one repository concurrently.
 pub(super) trait Repository {
     /// The names of the complete backups, oldest first.
     fn names(&mut self) -> Result<Vec<String>, Failure>;
@@ -20,19 +20,19 @@ pub(super) trait Repository {
     /// The manifest of a backup; `None` if it is missing or damaged.
     fn manifest(&mut self, name: &str) -> Result<Option<Manifest>, Failure>;
 
-    /// Removes what interrupted backups have left, and nothing of those that are still running.
+    /// Removes the files of interrupted backups, but not those of running ones.
     fn remove_abandoned(&mut self, now: Timestamp) -> Result<(), Failure>;
 
-    /// Begins a backup, and returns the directory in which its files are made.
+    /// Begins a backup, and returns the directory in which to write its files.
     fn begin(&mut self, name: &str) -> Result<PathBuf, Failure>;
 
-    /// Takes a file over from an earlier backup, and verifies the result.
+    /// Reuses a file of an earlier backup, and verifies the result.
     fn reuse(&mut self, from: &str, file: &ShardFile) -> Reuse;
 
-    /// Takes a file that is complete.
+    /// Stores a completed file.
     fn take(&mut self, file: &ShardFile) -> Result<(), Failure>;
 
-    /// Makes the backup one that counts, now that all its files are there. Returns its place.
+    /// Commits the backup once all its files are stored. Returns its location.
     fn complete(&mut self, manifest: &Manifest) -> Result<String, Failure>;
 
     /// Removes a backup, its manifest first: a backup that lacks files must not look complete.
@@ -45,11 +45,11 @@ pub(super) enum Reuse {
     Done,
     /// The file could not be linked, copied or read.
     Unavailable,
-    /// What is wrong with the file.
+    /// The file is damaged, for this reason.
     Damaged(String),
 }
 
-/// Opens a place for a new backup.
+/// Opens a repository for a new backup.
 pub(super) fn open(place: &Path) -> Result<Box<dyn Repository>, Failure> {
     Ok(match Place::parse(place)? {
         Place::Bucket { bucket, prefix } => {
@@ -59,8 +59,8 @@ pub(super) fn open(place: &Path) -> Result<Box<dyn Repository>, Failure> {
     })
 }
 
-/// A backup that is to be read, and its place: the one of this name, or the newest that is there.
-/// Warns of newer ones that are incomplete.
+/// Opens the backup at this location, or the newest one below it, and returns it with its location.
+/// Warns about newer incomplete backups.
 pub(super) fn find(place: &Path) -> Result<(Box<dyn Files>, String), Failure> {
     if let Place::Bucket { bucket, prefix } = Place::parse(place)? {
         let stored = Bucket::new(Store::from_environment(bucket)?, bucket, prefix)?.stored()?;
@@ -94,7 +94,7 @@ pub(super) fn newest_of(
     cluster: &str,
 ) -> Option<(String, Manifest)> {
     names.into_iter().rev().find_map(|name| {
-        // A backup that cannot be read does not stand in the way of the next.
+        // An unreadable backup must not block the next one.
         let manifest = repository.manifest(&name).ok()??;
         (manifest.cluster == cluster).then_some((name, manifest))
     })

@@ -1,8 +1,8 @@
-//! Gets the state of all shards as of one time from the nodes.
+//! Fetches a point-in-time snapshot of all shards from the nodes.
 //!
-//! All nodes keep the state as of the same time, until the [`Source`] is dropped. Each shard is
+//! All nodes hold a snapshot as of the same time until the [`Source`] is dropped. Each shard is
 //! read from a node that has it. If that node fails, or the file does not verify, the shard is read
-//! again from another.
+//! again from another node.
 
 use super::node::{Kept, Node, NotKept, State};
 use crate::connect::access::Access;
@@ -16,24 +16,24 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// How often the nodes may be asked for another time, because one of them was later already.
+/// Attempts to choose a snapshot time; one fails if a node is already past that time.
 const TRIES: usize = 5;
 const PAUSE: Duration = Duration::from_millis(50);
-/// The nodes have their states within this time after it has come.
+/// The nodes have their snapshots within this long after the chosen time.
 const SETTLED: Duration = Duration::from_secs(10);
 
-/// The nodes, and what they keep.
+/// The nodes and their snapshots.
 pub(super) struct Source {
     cluster: String,
     at: Timestamp,
     nodes: Vec<Node>,
     states: Vec<State>,
-    /// Why the last node that could not be reached was not.
+    /// The error of the last unreachable node.
     unreachable: Option<String>,
 }
 
 impl Source {
-    /// Lets all nodes keep their state as of one time.
+    /// Has all nodes take a snapshot as of one time.
     pub(super) fn begin(access: &Access) -> Result<Source, Failure> {
         let view = View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
             .map_err(Failure::bad_input)?;
@@ -59,9 +59,8 @@ impl Source {
         ))
     }
 
-    /// Lets the first node that replies choose a new time, and tells it to the others. They are
-    /// told in parallel, because one that hangs must not make the others miss the time. Returns
-    /// whether any node has replied.
+    /// Has the first node that replies choose a new time, and sends it to the others in parallel,
+    /// so that a hanging node cannot make them miss it. Returns whether any node replied.
     fn cut(&mut self) -> Result<bool, Failure> {
         self.nodes.iter_mut().for_each(Node::release);
         self.unreachable = None;
@@ -90,7 +89,7 @@ impl Source {
         Ok(true)
     }
 
-    /// Waits until some node has each shard, or that cannot be expected any more.
+    /// Waits until every shard has a snapshot on some node, or that can no longer be expected.
     fn is_settled(&mut self) -> bool {
         let end = Instant::now() + SETTLED;
         loop {
@@ -129,7 +128,7 @@ impl Source {
             newest.settings.clone().map_or_else(|| node.settings_by_config(), Ok).map_err(|why| {
                 Failure::new(
                     Exit::Unreachable,
-                    format!("the cluster's settings cannot be read: {why}; try again"),
+                    format!("cannot read the cluster settings: {why}; try again"),
                 )
             })?;
         Ok(Manifest {
@@ -143,7 +142,7 @@ impl Source {
         })
     }
 
-    /// Writes and verifies the file of a shard. `progress` hears of each piece.
+    /// Writes and verifies the file of a shard. Calls `progress` with the size of each chunk.
     pub(super) fn fetch(
         &mut self,
         shard: u32,
@@ -151,7 +150,7 @@ impl Source {
         mut progress: impl FnMut(u64),
     ) -> Result<ShardFile, Failure> {
         let mut why = "no node has it".to_owned();
-        // One shard after the other comes from another node. Nodes that have failed come last.
+        // Shards are spread over the nodes in turn. Nodes that have failed are tried last.
         let count = self.nodes.len();
         let mut order: Vec<usize> = (0..count).map(|step| (shard as usize + step) % count).collect();
         order.sort_by_key(|node| !self.nodes[*node].is_reachable);
@@ -176,11 +175,11 @@ impl Source {
                 }
             }
         }
-        Err(Failure::new(Exit::Unreachable, format!("shard {shard} cannot be read: {why}; try again")))
+        Err(Failure::new(Exit::Unreachable, format!("cannot read shard {shard}: {why}; try again")))
     }
 
-    /// How many tentative writes were taken by then and not resolved. Replicas hold the same ones,
-    /// or some of them.
+    /// Counts the tentative writes that were accepted but unresolved at the snapshot time. Replicas
+    /// hold the same writes, or a subset.
     fn undecided(&self) -> u64 {
         let mut by_shard: BTreeMap<u32, u64> = BTreeMap::new();
         for kept in self.kept() {
@@ -192,11 +191,11 @@ impl Source {
     }
 }
 
-/// Why a shard was not read to its end.
+/// Why a shard was not read completely.
 enum Stopped {
-    /// This machine cannot go on.
+    /// A local failure, which ends the backup.
     Here(Failure),
-    /// The node cannot. Another may.
+    /// The node failed; another one may succeed.
     There(String),
 }
 
@@ -225,5 +224,5 @@ fn read(
     out.into_inner().map_err(|error| here(error.into_error()))?.sync_all().map_err(here)?;
     (file.checksum, file.bytes) = checksum(&path).map_err(here)?;
     file.check_blocks(folder)
-        .map_err(|why| Stopped::There(format!("the file from it does not verify: {why}")))
+        .map_err(|why| Stopped::There(format!("its file failed verification: {why}")))
 }

@@ -1,5 +1,5 @@
-//! Directories and buckets keep the same promises: what they reuse is intact, `--keep` stays within
-//! one cluster, and concurrent backups do not disturb each other.
+//! Directories and buckets give the same guarantees: reused files are intact, `--keep` affects only
+//! one cluster, and concurrent backups do not interfere.
 
 use super::bucket::Bucket;
 use super::local::{self, Folder};
@@ -113,7 +113,7 @@ fn a_damaged_file_is_not_reused() {
 }
 
 #[test]
-fn a_file_of_another_point_in_the_log_does_not_verify_although_its_checksum_fits() {
+fn a_file_of_another_log_index_fails_verification_despite_its_checksum() {
     let (folder, mut file) = (tempfile::tempdir().unwrap(), manifest("").shards.remove(0));
     let original = stored().join(file.name());
     assert_eq!(file.check(&stored()), Ok(()));
@@ -152,7 +152,7 @@ fn a_second_backup_leaves_a_running_one_alone() {
 }
 
 #[test]
-fn what_a_killed_backup_has_left_in_a_directory_is_removed() {
+fn an_interrupted_backup_is_removed_from_a_directory() {
     let folder = tempfile::tempdir().unwrap();
     let make = |name: &str| {
         std::fs::create_dir(folder.path().join(name)).unwrap();
@@ -172,7 +172,7 @@ fn what_a_killed_backup_has_left_in_a_directory_is_removed() {
 }
 
 #[test]
-fn what_a_killed_backup_has_left_in_a_bucket_is_removed_after_a_day() {
+fn an_interrupted_backup_is_removed_from_a_bucket_after_a_day() {
     let mock = Mock::start();
     let mut complete = bucket(&mock);
     fill(&mut complete, 0).unwrap();
@@ -184,7 +184,7 @@ fn what_a_killed_backup_has_left_in_a_bucket_is_removed_after_a_day() {
 }
 
 #[test]
-fn a_store_that_ignores_checksums_and_damages_uploads_is_found_out() {
+fn uploads_damaged_by_a_store_that_ignores_checksums_are_detected() {
     for (mut damaged, succeeds) in [(1, true), (usize::MAX, false)] {
         let mock = Mock::start();
         mock.inject(move |request| {
@@ -203,7 +203,7 @@ fn a_store_that_ignores_checksums_and_damages_uploads_is_found_out() {
 }
 
 #[test]
-fn a_multipart_upload_that_the_store_has_forgotten_is_repeated() {
+fn a_multipart_upload_that_the_store_has_lost_is_repeated() {
     let (mock, mut is_first) = (Mock::start(), true);
     mock.inject(move |request| {
         let completes = request.method == "POST" && request.query.contains_key("uploadId");

@@ -1,7 +1,7 @@
-//! `cart` on the command line: one order for each call, or one for each line of stdin.
+//! The `cart` command line: one action per call, or one per line of stdin.
 //!
-//! A file keeps the session from one call to the next. So the cart shows an item that was put a
-//! moment ago, even if another node answers.
+//! A file stores the session between calls, so the cart shows an item that was just added even if
+//! another node serves the request.
 
 use super::state_file::{self, Kept};
 use super::{Cart, Shape};
@@ -15,9 +15,9 @@ use proto::hlc::Timestamp;
 use std::collections::VecDeque;
 use std::io::{BufRead, IsTerminal};
 
-const USAGE: &str = "say login NAME, put ITEM, remove ITEM, get, finalize or logout";
+const USAGE: &str = "use login NAME, put ITEM, remove ITEM, get, finalize or logout";
 
-/// One order of the person.
+/// One user action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Order {
     Login(String),
@@ -28,7 +28,7 @@ enum Order {
     Logout,
 }
 
-/// The person at the command line, and their cart.
+/// The current user and their cart.
 struct Shopper<'a> {
     arguments: &'a arguments::Cart,
     kept: Option<Kept>,
@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &arguments::Cart) -> Result<Exit, Failure> {
     let mut last = Ok(Exit::Done);
     let prompts = std::io::stdin().is_terminal();
     if prompts {
-        output::say(format_args!("{USAGE}; Ctrl-D ends"));
+        output::say(format_args!("{USAGE}; Ctrl-D exits"));
     }
     let mut orders = Orders::of(std::io::stdin().lock());
     while let Some(line) = orders.next()? {
@@ -63,8 +63,8 @@ pub(crate) fn run(arguments: &arguments::Cart) -> Result<Exit, Failure> {
     last
 }
 
-/// Reads orders line by line, each as soon as it is complete, because a person may wait for the
-/// answer. A file may also have a byte order mark, be in UTF-16, or end its lines with CR alone.
+/// Yields each input line as soon as it is complete, for interactive use. A file may also have a
+/// byte order mark, be in UTF-16, or use CR line endings.
 struct Orders<R> {
     from: R,
     has_begun: bool,
@@ -80,8 +80,7 @@ impl<R: BufRead> Orders<R> {
         while self.waiting.is_empty() {
             let unread = |error| Failure::bad_input(format!("cannot read stdin: {error}"));
             let mut bytes = Vec::new();
-            // In UTF-16 a byte that looks like LF may be no line end, so all of the input is read
-            // at once.
+            // In UTF-16 an LF byte may not be a line ending, so the whole input is read at once.
             let is_whole = !std::mem::replace(&mut self.has_begun, true)
                 && text::is_utf16(self.from.fill_buf().map_err(unread)?);
             let read = match is_whole {
@@ -111,9 +110,9 @@ fn order(line: &str) -> Result<Order, Failure> {
         ("get", true) => Ok(Order::Get),
         ("finalize", true) => Ok(Order::Finalize),
         ("logout", true) => Ok(Order::Logout),
-        ("login", true) => Err(Failure::bad_input("whose cart? login NAME")),
-        ("put" | "remove", true) => Err(Failure::bad_input(format!("which item? {word} ITEM"))),
-        _ => Err(Failure::bad_input(format!("'{}' is no order; {USAGE}", line.trim()))),
+        ("login", true) => Err(Failure::bad_input("missing name; use login NAME")),
+        ("put" | "remove", true) => Err(Failure::bad_input(format!("missing item; use {word} ITEM"))),
+        _ => Err(Failure::bad_input(format!("invalid command '{}'; {USAGE}", line.trim()))),
     }
 }
 
@@ -137,8 +136,8 @@ impl Shopper<'_> {
         done
     }
 
-    /// Logs a person in. An earlier session goes on: the new person has seen the same on this
-    /// machine.
+    /// Logs a user in. An existing session continues, because the new user has seen the same data
+    /// on this machine.
     fn login(&mut self, name: String) -> Result<Exit, Failure> {
         let before = self.kept.take();
         self.kept = Some(Kept {
@@ -157,11 +156,10 @@ impl Shopper<'_> {
 
     fn open(&self) -> Result<Cart, Failure> {
         let Some(kept) = &self.kept else {
-            return Err(Failure::bad_input("nobody is logged in; say: quartet cart login NAME"));
+            return Err(Failure::bad_input("not logged in; run `quartet cart login NAME`"));
         };
         let access = &self.arguments.access;
-        // The addresses that the person names come first. Those of the last call follow, in case
-        // none of the first answers.
+        // The addresses in `--at` are tried first, then those saved by the last call.
         let mut known = connect::addresses(access)?;
         let kept_nodes: Vec<String> =
             kept.nodes.iter().filter(|node| !known.contains(node)).cloned().collect();
@@ -179,7 +177,7 @@ impl Shopper<'_> {
     }
 
     fn remember(&mut self, cart: &Cart) -> Result<(), Failure> {
-        let kept = self.kept.as_mut().expect("somebody is logged in");
+        let kept = self.kept.as_mut().expect("a user is logged in");
         kept.token = cart.session().token();
         kept.newest = cart.newest();
         kept.remember_places(cart.session().place(), cart.session().places());
@@ -187,8 +185,7 @@ impl Shopper<'_> {
     }
 }
 
-/// A session that goes on from both. Only a node can make one token of two, so the next request is
-/// sent with both.
+/// Merges two sessions. Only a node can combine two tokens, so the next request carries both.
 fn joined(kept: Option<String>, given: Option<String>) -> Result<Session, Failure> {
     let both: Vec<String> = kept.into_iter().chain(given).collect();
     if both.is_empty() {
@@ -199,7 +196,7 @@ fn joined(kept: Option<String>, given: Option<String>) -> Result<Session, Failur
 
 fn obeyed(cart: &mut Cart, order: &Order) -> Result<Exit, Failure> {
     match order {
-        Order::Login(_) | Order::Logout => unreachable!("they are about who talks, and no cart"),
+        Order::Login(_) | Order::Logout => unreachable!("login and logout do not use a cart"),
         Order::Put(item) => drop(cart.put(item)?),
         Order::Remove(item) => {
             if !cart.remove(item)? {
@@ -221,19 +218,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_that_is_named_joins_the_one_that_was_kept() {
+    fn a_given_session_is_merged_with_the_saved_one() {
         let some = |token: &str| Some(token.to_owned());
         let token = |kept, given| joined(kept, given).unwrap().token();
         assert_eq!(token(None, None), None);
         assert_eq!(token(some("kept"), None), some("kept"));
         assert_eq!(token(None, some("given")), some("given"));
         assert_eq!(token(some("kept"), some("given")), some("kept.given"));
-        assert_eq!(token(some("kept.given"), some("given")), some("kept.given"), "once is enough");
+        assert_eq!(token(some("kept.given"), some("given")), some("kept.given"), "duplicates are dropped");
         assert!(joined(some("no token"), some("given")).is_err());
     }
 
     #[test]
-    fn orders_are_read_however_they_were_saved() {
+    fn input_is_read_in_any_encoding_and_line_ending() {
         let utf16: Vec<u8> = "\u{feff}put tea\r\nget\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [&b"put tea\nget"[..], b"\xef\xbb\xbfput tea\r\nget\r\n", b"put tea\rget\r", &utf16] {
             let mut orders = Orders::of(bytes);
@@ -246,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_a_word_and_what_it_is_about() {
+    fn parses_actions() {
         let read = |line: &str| order(line).map_err(|failure| failure.sentence.unwrap());
         assert_eq!(read("login alice"), Ok(Order::Login("alice".to_owned())));
         assert_eq!(read("  put  two red apples "), Ok(Order::Put("two red apples".to_owned())));
@@ -254,7 +251,7 @@ mod tests {
         assert_eq!(read("get"), Ok(Order::Get));
         assert_eq!((read("finalize"), read("logout")), (Ok(Order::Finalize), Ok(Order::Logout)));
         for (line, why) in
-            [("put", "which item?"), ("login", "whose cart?"), ("get it", "no order"), ("buy x", "no order")]
+            [("put", "missing item"), ("login", "missing name"), ("get it", "invalid command"), ("buy x", "invalid command")]
         {
             assert!(read(line).unwrap_err().contains(why), "{line}");
         }

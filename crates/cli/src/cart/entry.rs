@@ -1,23 +1,22 @@
-//! The entries of a cart, which merge in whatever order they arrive.
+//! The entries of a cart, which merge in any order.
 //!
-//! Each put makes one entry with a stamp of its own: a timestamp like the cluster's (milliseconds
-//! and a counter), and four letters for the session. So no two stamps are the same. A remove takes
-//! away only the entries that its session has seen. An item that another session puts at the same
-//! time stays.
+//! Each put creates one entry with a unique stamp: a timestamp like the cluster's (milliseconds and
+//! a counter), and four characters for the session. A remove deletes only the entries that its
+//! session has seen, so an item that another session adds concurrently stays.
 //!
-//! * In a set the member `STAMP ITEM` is the entry, and SREM takes it away.
-//! * A list can only grow below `sequential`, where LREM does not exist. So a remove appends
-//!   `-STAMP ITEM` for each `+STAMP ITEM` that its session has seen. An entry that has its `-` is
-//!   gone, wherever the two stand: lists that were written on both sides of a partition may change
-//!   their order while they settle.
+//! * In a set, the member `STAMP ITEM` is the entry, and SREM removes it.
+//! * Below `sequential` a list can only grow, because LREM is unavailable. So a remove appends
+//!   `-STAMP ITEM` for each `+STAMP ITEM` that its session has seen. An entry with its `-` is
+//!   removed regardless of their positions: lists that were written on both sides of a partition
+//!   may be reordered when the writes are resolved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// When an entry was made, and by which session. Stamps are in the order of time.
+/// When an entry was created, and by which session. Stamps are ordered by time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stamp {
-    /// The time as the cluster writes it: 48 bits of milliseconds, 16 of counter.
+    /// The time in the cluster's format: 48 bits of milliseconds and a 16-bit counter.
     pub time: u64,
     writer: String,
 }
@@ -42,7 +41,7 @@ impl fmt::Display for Stamp {
 /// One item that one put added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
-    /// The stamp, which no other entry has.
+    /// The unique stamp.
     pub stamp: Stamp,
     /// The item.
     pub item: String,
@@ -76,7 +75,7 @@ pub(super) fn of_set(members: &[String]) -> Vec<Entry> {
     entries.into_iter().collect()
 }
 
-/// The entries of a list that no remove has taken away, by time.
+/// The entries of a list that have not been removed, by time.
 pub(super) fn of_list(elements: &[String]) -> Vec<Entry> {
     let (mut put, mut removed) = (BTreeSet::new(), BTreeSet::new());
     for element in elements {
@@ -113,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_read_as_it_was_written() {
+    fn entries_round_trip() {
         let apple = entry(113, "ab12", "two red apples");
         assert_eq!(apple.to_string(), "113-ab12 two red apples");
         assert_eq!(
@@ -124,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_remove_takes_what_was_seen_in_whatever_order_the_list_has_it() {
+    fn a_remove_deletes_seen_entries_in_any_list_order() {
         let (mine, theirs) = (entry(1, "aaaa", "apple"), entry(1, "bbbb", "apple"));
         let mut list = vec![mine.put_in_list(), theirs.put_in_list(), mine.removed_from_list()];
         assert_eq!(of_list(&list), std::slice::from_ref(&theirs));

@@ -1,14 +1,14 @@
-//! `cart`: a shopping cart at `causal`. It is the example of data that stays available on every
-//! side of a partition and merges afterwards (`docs/guide/examples/cart.md`).
+//! `cart`: a shopping cart at `causal`. It is an example of data that stays available on every side
+//! of a partition and merges afterwards (`docs/guide/examples/cart.md`).
 //!
-//! * `entry` has the parts of a cart, and why they merge. `command` reads a person's orders, and
-//!   `state_file` keeps the session from one call to the next.
+//! * `entry` has the entries of a cart, and explains why they merge. `command` parses user input,
+//!   and `state_file` stores the session between calls.
 //!
-//! A [`Cart`] is a key of its own and a session. The key is `cart:NAME` for a set and
-//! `cart-list:NAME` for a list. All requests are made in the session. So a cart shows its own puts
-//! at every node, and those of another session once it has that session's token.
+//! A [`Cart`] is a key and a session. The key is `cart:NAME` for a set and `cart-list:NAME` for a
+//! list. All requests use the session, so a cart shows its own puts on every node, and those of
+//! another session once it has that session's token.
 //!
-//! No write here waits for a majority: the cart works at a node that is cut off.
+//! No write waits for a quorum, so the cart works on an isolated node.
 
 mod command;
 mod entry;
@@ -27,7 +27,7 @@ use std::time::SystemTime;
 /// The type of value that holds a cart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// A set. A remove takes away the members that its session has seen.
+    /// A set. A remove deletes the members that its session has seen.
     Set,
     /// A list, which only grows. A remove appends an element.
     List,
@@ -69,10 +69,10 @@ impl Cart {
         self.newest = self.newest.max(newest);
     }
 
-    /// Puts an item in and returns its stamp.
+    /// Adds an item and returns its stamp.
     ///
     /// # Errors
-    /// Those of every write.
+    /// The write failed.
     pub fn put(&mut self, item: &str) -> Result<Stamp, Error> {
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let wall = Timestamp::from_wall_ms(u64::try_from(wall.as_millis()).unwrap_or(u64::MAX));
@@ -85,10 +85,11 @@ impl Cart {
         Ok(entry.stamp)
     }
 
-    /// Removes an item, as far as this session has seen it. `Ok(false)` if it has seen none.
+    /// Removes the entries of an item that this session has seen. Returns `false` if there are
+    /// none.
     ///
     /// # Errors
-    /// Those of every operation.
+    /// The read or the write failed.
     pub fn remove(&mut self, item: &str) -> Result<bool, Error> {
         let mut seen = self.entries()?;
         seen.retain(|entry| entry.item == item);
@@ -96,24 +97,24 @@ impl Cart {
         Ok(!seen.is_empty())
     }
 
-    /// Each item with the stamp of its newest put, by time.
+    /// Returns each item with the stamp of its newest put, by time.
     ///
     /// # Errors
-    /// Those of every read.
+    /// The read failed.
     pub fn items(&mut self) -> Result<Vec<Entry>, Error> {
         Ok(entry::items(&self.entries()?))
     }
 
-    /// Erases all that this session has seen of the cart, on every node. A put that it has not seen
-    /// stays in a set. In a list such a put may go, if it is older than this. A list leaves nothing
-    /// behind, and so forgets what was removed.
+    /// Deletes all entries that this session has seen, on every node. In a set, unseen puts stay.
+    /// In a list, an unseen put may be lost if it is older than this call. The list's key is
+    /// deleted, along with its record of removals.
     ///
     /// # Errors
-    /// Those of every operation.
+    /// The read or a write failed.
     pub fn finalize(&mut self) -> Result<(), Error> {
         let seen = self.entries()?;
-        // A newer put of another session may outlive the DEL of a list. The entries that this
-        // session has seen are then removed all the same.
+        // A newer put of another session may supersede the DEL of a list. The entries that this
+        // session has seen must still be removed in that case.
         self.remove_entries(&seen)?;
         match self.shape {
             Shape::Set => Ok(()),
@@ -152,7 +153,7 @@ impl Cart {
         let (Reply::Array(values) | Reply::Set(values)) = answer.reply else {
             return Err(Error::new(
                 ErrorKind::Refused,
-                format!("the cart's key holds something else: {:?}", answer.reply),
+                format!("the cart's key has an unexpected value: {:?}", answer.reply),
             ));
         };
         let values: Vec<String> = values.iter().filter_map(text_of).collect();

@@ -1,5 +1,5 @@
-//! The file that one call of `cart` leaves for the next: the name of the cart, the session, and the
-//! addresses of the nodes, so that the next call finds another node if this one is down.
+//! The file that stores state between calls of `cart`: the cart's name, the session, and the node
+//! addresses, so that the next call can use another node if this one is down.
 
 use super::Shape;
 use crate::terminal::exit::Failure;
@@ -16,7 +16,7 @@ pub(super) struct Kept {
     pub(super) token: Option<String>,
     /// The time of the newest stamp that was made or seen.
     pub(super) newest: u64,
-    /// `HOST:PORT` of each node. The one that was asked last comes first.
+    /// `HOST:PORT` of each node, the most recently used first.
     pub(super) nodes: Vec<String>,
 }
 
@@ -31,12 +31,12 @@ impl Kept {
     }
 }
 
-/// The state that the last call left, or `None` if nobody has logged in.
+/// Loads the saved state, or returns `None` if no user is logged in.
 pub(super) fn load(file: &Path) -> Result<Option<Kept>, Failure> {
     match text::read(file) {
         Ok(text) => serde_json::from_str(&text).map(Some).map_err(|error| {
             Failure::bad_input(format!(
-                "{} is damaged ({error}); move it away, or log in anew",
+                "{} is damaged ({error}); remove it and log in again",
                 file.display()
             ))
         }),
@@ -46,10 +46,10 @@ pub(super) fn load(file: &Path) -> Result<Option<Kept>, Failure> {
 }
 
 pub(super) fn save(file: &Path, kept: &Kept) -> Result<(), Failure> {
-    let text = serde_json::to_string(kept).expect("texts and numbers are valid JSON");
+    let text = serde_json::to_string(kept).expect("strings and numbers are valid JSON");
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
     let made = folder.map_or(Ok(()), std::fs::create_dir_all);
-    // A reader finds the old file or the new one, never half of one.
+    // The rename makes the update atomic for readers.
     let aside = file.with_extension("new");
     let written =
         made.and_then(|()| std::fs::write(&aside, text + "\n")).and_then(|()| std::fs::rename(&aside, file));
@@ -74,7 +74,7 @@ pub(super) fn forget(file: &Path) -> Result<(), Failure> {
 /// Reads text that may be a state file, for the fuzz targets.
 pub(super) fn read_all(text: &str) {
     if let Ok(kept) = serde_json::from_str::<Kept>(text) {
-        let again = serde_json::to_string(&kept).expect("texts and numbers are valid JSON");
+        let again = serde_json::to_string(&kept).expect("strings and numbers are valid JSON");
         assert_eq!(serde_json::from_str::<Kept>(&again).ok(), Some(kept));
     }
 }
@@ -84,9 +84,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_found_again() {
+    fn state_round_trips() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("new folder").join("cart.json");
+        let file = folder.path().join("new dir").join("cart.json");
         assert_eq!(load(&file).unwrap(), None);
         let mut kept = Kept {
             name: "alice".to_owned(),

@@ -1,5 +1,5 @@
-//! Options that many commands share: where the cluster is, how long the command may take, and what
-//! an operation promises.
+//! Options that many commands share: cluster addresses, deadline, password, consistency level and
+//! durability.
 
 use crate::terminal::values::milliseconds;
 use clap::Args;
@@ -9,43 +9,43 @@ use proto::limits::MAX_REPLICAS;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How to reach the cluster. What it means is in `reach`.
+/// How to connect to the cluster. The parent module interprets these options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Access {
-    /// The RESP address of any node; several with commas [else: QUARTET_AT; default:
+    /// RESP addresses of one or more nodes, separated by commas [default: $QUARTET_AT, or
     /// 127.0.0.1:7001]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub(crate) at: Vec<String>,
-    /// Give up after this time: 500ms, 2s; a bare number counts milliseconds
+    /// Timeout, such as 500ms or 2s; a bare number is milliseconds
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = milliseconds)]
     pub(crate) deadline: Duration,
-    /// A file whose first line is the password [else: the environment's QUARTET_REQUIREPASS]
+    /// File whose first line is the password [default: the password in $QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE")]
     pub(crate) requirepass_file: Option<PathBuf>,
 }
 
-/// What one operation is to promise, and whether to say what it did.
+/// The consistency options of an operation.
 #[derive(Debug, Args)]
 pub(crate) struct Promise {
-    /// The level, or levels to try one after the other: sequential, or "linearizable;50ms,
+    /// Consistency level, or a ladder of levels to try in order, such as "linearizable;50ms,
     /// sequential"
-    #[arg(long, value_name = "LADDER", default_value = "linearizable")]
-    pub(crate) consistency: Ladder,
-    /// Go on from the session with this token: what it wrote and saw is seen
+    #[arg(long = "consistency", value_name = "LADDER", default_value = "linearizable")]
+    pub(crate) ladder: Ladder,
+    /// Continue the session with this token, and observe everything that it wrote or read
     #[arg(long, value_name = "TOKEN")]
     pub(crate) session: Option<Session>,
-    /// How old the state that answers a read may be: 500ms, 2s
+    /// Maximum age of the state that a read may return, such as 500ms or 2s
     #[arg(long, value_name = "TIME", value_parser = milliseconds)]
     pub(crate) max_staleness: Option<Duration>,
-    /// Print on stderr, as one line of JSON, what was achieved: level, session, age, version, node
+    /// Print the achieved level, session token, age, version and node to stderr as one line of JSON
     #[arg(long)]
     pub(crate) meta: bool,
 }
 
-/// How safe a write below sequential is to be.
+/// The durability options of a causal or eventual write.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct Safety {
-    /// On how many nodes a write that is answered at causal or eventual is durable before that
+    /// Number of nodes that must persist a causal or eventual write before it is acknowledged
     /// [default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=MAX_REPLICAS as i64))]
     pub(crate) acks: Option<u8>,

@@ -1,11 +1,11 @@
-//! Reaches one particular member: directly if possible, and otherwise through a node of `--at`.
+//! Connects to one particular member: directly if possible, and otherwise through a node in `--at`.
 //!
-//! The address that a member advertises may be unreachable from this machine, as behind a
-//! port-forward. It may also lead to another node, or to another cluster. So a connection counts as
-//! direct only once the node has named its id. If there is no such connection, a node of `--at`
+//! A member's advertised address may be unreachable from this machine, for example behind a
+//! port-forward. It may also lead to another node or another cluster. So a connection counts as
+//! direct only after the node has returned its ID. Without a direct connection, a node in `--at`
 //! relays the commands (`QUARTET RELAY`).
 //!
-//! A command may be sent more than once, so it must be safe to repeat.
+//! A command may be sent more than once, so it must be idempotent.
 
 use super::ATTEMPT;
 use crate::connect::access::Access;
@@ -15,7 +15,7 @@ use client::blocking::Connection;
 use client::{Error, ErrorKind, Reply};
 use std::time::{Duration, Instant};
 
-/// One member of a cluster, and the ways to it.
+/// One member of a cluster, and the routes to it.
 pub(crate) struct Member {
     pub(crate) id: u64,
     cluster: String,
@@ -29,7 +29,7 @@ pub(crate) struct Member {
 #[derive(Clone)]
 struct Route {
     address: String,
-    /// Whether the operator named it. Only such a node is asked to relay.
+    /// Whether the address is in `--at`. Only such a node is used as a relay.
     is_named: bool,
 }
 
@@ -60,8 +60,8 @@ impl Member {
         Member { id: node.id, cluster, password, advertised: node.resp.clone(), routes, link: None }
     }
 
-    /// All members that are up. Their routes are found now and in parallel, so that no first call
-    /// waits for an address that does not answer.
+    /// Returns all members that are up. Their routes are resolved now, in parallel, so that no
+    /// first call waits for an unresponsive address.
     pub(crate) fn all_up(access: &Access, view: &View) -> Result<Vec<Member>, Failure> {
         let up = view.nodes.iter().filter(|node| node.state == "up");
         let mut members = up.map(|node| Member::new(access, view, node)).collect::<Result<Vec<_>, _>>()?;
@@ -70,8 +70,8 @@ impl Member {
         Ok(members)
     }
 
-    /// Runs a command on the member. `limit` is the time for each try. An error of the member is a
-    /// reply.
+    /// Runs a command on the member. `limit` is the timeout of each attempt. An error from the
+    /// member is returned as a reply.
     pub(crate) fn call(&mut self, words: &[&[u8]], limit: Duration) -> Result<Reply, Error> {
         if let Some(mut link) = self.link.take()
             && let Ok(reply) = link.call(self.id, words, limit)
@@ -159,7 +159,7 @@ impl Link {
     }
 }
 
-/// Does something with each member, all at once, and returns the results in their order.
+/// Runs `work` for each member in parallel, and returns the results in order.
 pub(crate) fn in_parallel<T: Send>(members: &mut [Member], work: impl Fn(&mut Member) -> T + Sync) -> Vec<T> {
     let work = &work;
     std::thread::scope(|scope| {

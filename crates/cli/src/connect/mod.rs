@@ -1,12 +1,15 @@
-//! Finds the cluster: addresses, password, and messages when no node answers.
+//! Connects to the cluster: addresses, password, and error messages when no node is reachable.
 //!
-//! Most commands use a [`Client`], which sends each key's requests to the leader of its shard.
-//! Status questions and fault commands go to exactly the nodes that the person names ([`ask`]).
-//! Commands for one particular member go through [`Member`], which needs no address but `--at`.
+//! Most commands use a [`Client`], which sends each request to the leader of the key's shard.
+//! Status and fault commands go only to the nodes in `--at` ([`send`]). Commands for one particular
+//! member go through [`Member`], which needs no address but `--at`.
 //!
-//! Every command tries until its deadline, so a cluster that is just starting serves it as soon as
-//! it can. If no node listens at all, a message appears after a moment, and the command goes on
-//! trying.
+//! Every command retries until its deadline, so it works against a cluster that is still starting.
+//! If no node is listening, the command prints a hint after a short delay and keeps trying.
+//!
+//! * `access` has the shared connection and consistency options, and `secret` reads passwords.
+//! * `view` parses a node's status, and `reply` extracts text from replies.
+//! * `pinned_session` lists the nodes for sessions that are pinned to one.
 
 pub(crate) mod access; mod member; pub(crate) mod pinned_session; pub(crate) mod reply; pub(crate) mod secret; pub mod view;
 
@@ -24,27 +27,27 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// The environment variable that stands in for `--at`.
+/// The environment variable that `--at` defaults to.
 const AT: &str = "QUARTET_AT";
 /// The first node of `dev`.
 const USUAL: &str = "127.0.0.1:7001";
-/// The time that one node has before the next is asked.
+/// How long to wait for one node before trying the next.
 const ATTEMPT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
-/// Most commands have ended within this time.
+/// Most commands finish within this time, and need no probe.
 const MOMENT: Duration = Duration::from_millis(250);
 
-const HINT: &str = "is a cluster running? `quartet dev` starts one; --at names another address";
+const HINT: &str = "is the cluster running? Start one with `quartet dev`, or pass another address with --at";
 
 /// Whether the hint has been printed.
 static IS_TOLD: AtomicBool = AtomicBool::new(false);
 
-/// Whether words may be sent again when it is not certain that they arrived.
+/// Whether a command may be resent when it is uncertain that it arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// They change nothing, so they are sent until they are answered.
+    /// The command is idempotent, and is resent until a node replies.
     Question,
-    /// They are sent once. A pause of five seconds must not become one of ten.
+    /// The command is sent once: a five-second pause must not become a ten-second one.
     Order,
 }
 
@@ -63,7 +66,7 @@ pub(crate) fn addresses(access: &Access) -> Result<Vec<String>, Failure> {
     if list.contains('@') {
         let shown = redact_url(&list);
         return Err(Failure::bad_input(format!(
-            "{shown:?} is no address; write HOST:PORT, and give a password with --requirepass-file or {}",
+            "invalid address {shown:?}; use HOST:PORT, and pass a password with --requirepass-file or {}",
             secret::REQUIREPASS
         )));
     }
@@ -82,10 +85,10 @@ pub(crate) fn password(access: &Access) -> Result<Option<String>, Failure> {
     secret::from_file_or_environment(access.requirepass_file.as_deref(), secret::REQUIREPASS)
 }
 
-/// A client at the default level, in a session of its own, for commands with many requests.
+/// Returns a client at the default level, with its own session, for commands with many requests.
 ///
-/// If the address of a member does not lead to it from this machine, the client avoids it, and the
-/// other nodes forward its requests. Otherwise each of them could wait for a timeout, or go to
+/// If a member's advertised address does not lead to it from this machine, the client avoids that
+/// address and other nodes forward its requests. Otherwise each request could time out, or reach
 /// another cluster.
 pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
     let (mut addresses, options) = (addresses(access)?, options(access)?);
@@ -104,18 +107,18 @@ pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
     Ok(client)
 }
 
-/// The status of the first of the named nodes that answers.
+/// Returns the status of the first node in `--at` that replies.
 pub(crate) fn status(access: &Access) -> Result<View, Failure> {
     View::from_reply(&ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?).map_err(Failure::bad_input)
 }
 
-/// Sends these words to the first of the named nodes that answers. While the cluster is founded or
-/// starts, it waits.
+/// Sends a command to the first node in `--at` that replies. Waits while the cluster is
+/// bootstrapping or starting.
 pub(crate) fn ask(access: &Access, words: &[&[u8]], kind: Kind) -> Result<Reply, Failure> {
     ask_at(&addresses(access)?, access, words, kind)
 }
 
-/// The same, at these addresses instead of the arguments'.
+/// Like [`send`], but uses these addresses instead of `--at`.
 pub(crate) fn ask_at(
     addresses: &[String],
     access: &Access,
@@ -128,7 +131,7 @@ pub(crate) fn ask_at(
     let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
     loop {
         let mut last =
-            Error::new(ErrorKind::Invalid, "no address was given; name at least one node as HOST:PORT");
+            Error::new(ErrorKind::Invalid, "no address was given; specify at least one node as HOST:PORT");
         for address in addresses {
             let limit = if kind == Kind::Order { left() } else { left().min(ATTEMPT) };
             let said = Connection::open(address, password.as_deref(), left().min(ATTEMPT))
@@ -140,7 +143,7 @@ pub(crate) fn ask_at(
                 Ok(Ok(reply)) => return Ok(reply),
                 Ok(Err(error)) if kind == Kind::Order => return Err(error.into()),
                 Err(error) if error.kind == ErrorKind::Invalid => return Err(error.into()),
-                // The question changed nothing, even if it arrived.
+                // The command is safe to resend, even if it arrived.
                 Ok(Err(error)) | Err(error) => Error::new(ErrorKind::Unreachable, error.message),
             };
         }
@@ -163,18 +166,18 @@ impl From<Error> for Failure {
     }
 }
 
-/// The error as a message that names the next step.
+/// Adds the next step to an error message.
 fn explained(error: &Error) -> String {
     let says = |word: &str| error.message.split([' ', ':']).any(|part| part == word);
     if says("NOAUTH") {
         return format!(
-            "the cluster asks for a password: give it with --requirepass-file FILE, or in {}",
+            "the cluster requires a password; pass it with --requirepass-file FILE or {}",
             secret::REQUIREPASS
         );
     }
     if says("WRONGPASS") {
         return format!(
-            "the password is not the cluster's: look at --requirepass-file or, without it, {}",
+            "wrong password; check --requirepass-file or {}",
             secret::REQUIREPASS
         );
     }
@@ -194,9 +197,9 @@ enum Found {
     Somebody,
 }
 
-/// Checks in a thread of its own whether anything listens at these addresses, unless the command
-/// ends within a moment. If nothing does, the thread prints a hint, and the command goes on trying.
-/// If all of them are HTTP ports, it ends the process.
+/// Probes these addresses in a background thread, unless the command finishes first. If nothing is
+/// listening, the thread prints a hint and the command keeps trying. If all addresses are HTTP
+/// ports, the thread exits the process.
 pub(crate) fn tell_if_nobody_listens(addresses: &[String], deadline: Duration) {
     static HAS_BEGUN: AtomicBool = AtomicBool::new(false);
     if addresses.is_empty() || HAS_BEGUN.swap(true, Ordering::Relaxed) {
@@ -210,13 +213,13 @@ pub(crate) fn tell_if_nobody_listens(addresses: &[String], deadline: Duration) {
         if found.iter().all(|&found| found == Found::Nobody) {
             IS_TOLD.store(true, Ordering::Relaxed);
             output::say(format_args!(
-                "quartet: nobody listens at {shown}: {HINT} (trying for {} s)",
+                "quartet: no node is listening on {shown}: {HINT} (retrying for {} s)",
                 deadline.as_secs_f32()
             ));
         }
         if found.iter().all(|&found| found == Found::Http) {
             output::say(format_args!(
-                "quartet: {shown} speaks HTTP: name the port for the Redis protocol with --at (7001, where HTTP is at 7101)"
+                "quartet: {shown} is an HTTP port; pass the RESP port with --at (by default 7001, with HTTP on 7101)"
             ));
             // No node has received anything, and there is no other address to try.
             std::process::exit(Exit::Unreachable as i32);
@@ -246,7 +249,7 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
-    fn what_is_found_at_an_address_is_told_apart() {
+    fn probe_distinguishes_http_and_closed_ports() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
@@ -263,13 +266,13 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_what_to_do() {
+    fn errors_name_the_next_step() {
         let told = |kind, text: &str| explained(&Error::new(kind, text));
         let denied = told(ErrorKind::Invalid, "127.0.0.1:7001: NOAUTH HELLO must be called with …");
         assert!(denied.contains("--requirepass-file") && denied.contains("QUARTET_REQUIREPASS"), "{denied}");
-        assert!(told(ErrorKind::Invalid, "h:1: WRONGPASS invalid").contains("not the cluster's"));
+        assert!(told(ErrorKind::Invalid, "h:1: WRONGPASS invalid").contains("wrong password"));
         let refused = told(ErrorKind::Unreachable, "h:1: Connection refused (os error 111)");
-        assert!(refused.contains("`quartet dev` starts one"), "{refused}");
+        assert!(refused.contains("Start one with `quartet dev`"), "{refused}");
         assert_eq!(told(ErrorKind::Refused, "WRONGTYPE no"), "refused: WRONGTYPE no");
     }
 }

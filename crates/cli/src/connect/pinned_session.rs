@@ -1,7 +1,7 @@
-//! Chooses the node for a session that is pinned to one.
+//! Lists the nodes that a pinned session can use.
 //!
-//! `run` spreads its clients over the nodes, `cart` begins at the node that answers first, and
-//! `demo` asks both sides of a partition. The session itself is the client crate's
+//! `run` spreads its clients over the nodes, `cart` starts at the first node that replies, and
+//! `demo` queries both sides of a partition. The session itself is the client crate's
 //! [`PinnedSession`](client::blocking::PinnedSession).
 
 use crate::connect::access::Access;
@@ -11,12 +11,12 @@ use crate::connect::view::View;
 use client::blocking::Place;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// All nodes in the order of their ids, and the index of the one that answered.
+/// Returns all nodes in ID order, and the index of the node that replied.
 pub(crate) fn places(access: &Access) -> Result<(Vec<Place>, usize), Failure> {
     places_at(&connect::addresses(access)?, access)
 }
 
-/// The same, found at these addresses instead of the arguments'.
+/// Like [`nodes`], but queries these addresses instead of `--at`.
 pub(crate) fn places_at(addresses: &[String], access: &Access) -> Result<(Vec<Place>, usize), Failure> {
     let reply = connect::ask_at(addresses, access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
     let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
@@ -27,9 +27,9 @@ pub(crate) fn places_at(addresses: &[String], access: &Access) -> Result<(Vec<Pl
     Ok((places, asked))
 }
 
-/// A name that no other session has. A session numbers its writes under it.
+/// Returns a unique session name, which prefixes the session's request IDs.
 pub(crate) fn random_name() -> String {
-    // The standard library seeds these from the system, and makes no two alike.
+    // The standard library seeds `RandomState` from the OS, differently for each instance.
     format!("{:016x}", RandomState::new().build_hasher().finish())
 }
 
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_two_names_are_alike() {
+    fn names_are_unique() {
         assert_ne!(random_name(), random_name());
     }
 }

@@ -1,8 +1,8 @@
-//! Reads the replies of a node as text.
+//! Extracts text and JSON from a node's replies.
 
 use client::Reply;
 
-/// The text of a reply, if it has one. Bytes that are no text are replaced.
+/// The text of a reply, if it has one. Invalid UTF-8 is replaced.
 pub(crate) fn text_of(reply: &Reply) -> Option<String> {
     match reply {
         Reply::Bulk(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
@@ -19,9 +19,9 @@ pub(crate) fn text_of(reply: &Reply) -> Option<String> {
 pub(crate) fn json_of(reply: &Reply) -> Result<&str, String> {
     match reply {
         Reply::Bulk(bytes) => {
-            std::str::from_utf8(bytes).map_err(|error| format!("the node's answer is no text: {error}"))
+            std::str::from_utf8(bytes).map_err(|error| format!("the node's reply is not valid UTF-8: {error}"))
         }
         Reply::Status(text) | Reply::Verbatim(_, text) | Reply::Error(text) => Ok(text),
-        other => Err(format!("the node answered in words that this version does not know: {other:?}")),
+        other => Err(format!("unexpected reply from the node: {other:?}")),
     }
 }

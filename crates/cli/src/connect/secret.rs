@@ -1,7 +1,7 @@
-//! Reads passwords and secrets from a file or the environment. They are never on the command line,
-//! which every user of the machine can read.
+//! Reads passwords and secrets from a file or the environment. They are never passed on the command
+//! line, which every user of the machine can read.
 //!
-//! Byte order marks and line ends are no part of a secret; blanks and quotes are.
+//! Byte order marks and line endings are not part of a secret; spaces and quotes are.
 
 use crate::terminal::exit::Failure;
 use crate::terminal::output; use crate::terminal::text;
@@ -10,11 +10,11 @@ use std::path::Path;
 
 /// The environment variable with the clients' password.
 pub(crate) const REQUIREPASS: &str = "QUARTET_REQUIREPASS";
-/// The environment variable with the secret that nodes prove to each other.
+/// The environment variable with the secret that authenticates nodes to each other.
 pub(crate) const CLUSTER_SECRET: &str = "QUARTET_CLUSTER_SECRET";
 
-/// The first line of the file if one is named, else the variable's value. An empty variable is
-/// none.
+/// Returns the first line of the file if one is given, otherwise the variable's value. An empty
+/// variable counts as unset.
 pub(crate) fn from_file_or_environment(file: Option<&Path>, name: &str) -> Result<Option<String>, Failure> {
     match (file, std::env::var_os(name)) {
         (Some(file), _) => {
@@ -29,22 +29,22 @@ pub(crate) fn from_file_or_environment(file: Option<&Path>, name: &str) -> Resul
     }
 }
 
-/// Warns of a variable that is set and empty: the person may think that there is a password.
+/// Warns if a variable is set but empty, since the user may believe that a password is set.
 pub(crate) fn warn_of_empty(file: Option<&Path>, name: &str) {
     if file.is_none() && std::env::var_os(name).is_some_and(|value| value.is_empty()) {
         let so = match name {
-            REQUIREPASS => "every client is let in without a password",
-            _ => "only peers on this machine are let in",
+            REQUIREPASS => "clients can connect without a password",
+            _ => "only peers on this machine can connect",
         };
-        output::say(format_args!("quartet: {name} is set and empty, so {so}"));
+        output::say(format_args!("quartet: {name} is set but empty, so {so}"));
     }
 }
 
 fn secret(bytes: &[u8], from: &str) -> Result<String, Failure> {
     let text = std::str::from_utf8(bytes)
-        .map_err(|_| Failure::bad_input(format!("the secret in {from} is not written in UTF-8")))?;
+        .map_err(|_| Failure::bad_input(format!("the secret in {from} is not valid UTF-8")))?;
     match text.trim_end_matches(['\r', '\n']) {
-        "" => Err(Failure::bad_input(format!("{from} is empty; its first line is the secret"))),
+        "" => Err(Failure::bad_input(format!("{from} is empty; put the secret on its first line"))),
         secret => Ok(secret.to_owned()),
     }
 }
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_the_same_however_its_file_was_saved() {
+    fn encoding_and_line_endings_do_not_change_a_password() {
         let utf16: Vec<u8> = "\u{feff}sesame\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in
             [&b"sesame"[..], b"sesame\n", b"sesame\r\n", b"sesame\r", b"\xef\xbb\xbfsesame\r\nmore", &utf16]
@@ -70,12 +70,12 @@ mod tests {
         assert_eq!(
             read(b"\"se same\" \n").unwrap().as_deref(),
             Some("\"se same\" "),
-            "what was typed is kept"
+            "quotes and spaces are kept"
         );
     }
 
     #[test]
-    fn an_empty_or_unreadable_secret_is_refused_in_words() {
+    fn an_empty_or_invalid_secret_is_rejected() {
         for bytes in [&b""[..], b"\n", b"\r\nsesame\n", b"\xef\xbb\xbf"] {
             assert!(read(bytes).unwrap_err().sentence.unwrap().contains("is empty"), "{bytes:?}");
         }

@@ -1,5 +1,5 @@
-//! The answer to `QUARTET STATUS`, as far as this program uses it. Other fields are skipped, so
-//! newer nodes may add some.
+//! The fields of the `QUARTET STATUS` reply that the CLI uses. Other fields are ignored, so newer
+//! nodes may add more.
 
 use crate::connect::reply::json_of;
 use client::Reply;
@@ -13,7 +13,7 @@ pub struct View {
     /// The version of the protocol between nodes.
     #[serde(default)]
     pub protocol: u8,
-    /// The node that answered.
+    /// The node that replied.
     pub node: u64,
     /// The version of the program on that node.
     pub version: String,
@@ -23,49 +23,48 @@ pub struct View {
     pub nodes: Vec<NodeView>,
     /// All shards.
     pub shards: Vec<ShardView>,
-    /// The answering node's replica of the directory, if it has one.
+    /// The responding node's replica of the metadata group, if it has one.
     #[serde(default, rename = "directory")]
     pub metadata: Option<GroupView>,
-    /// Which nodes replicate the directory. Older nodes leave this out.
+    /// The nodes that replicate the metadata group. Older nodes omit this.
     #[serde(default, rename = "directory_placement")]
     pub metadata_placement: Option<PlacementView>,
-    /// Replicas of the answering node that are being rebuilt from its peers.
+    /// Replicas on the responding node that are being rebuilt from a snapshot.
     #[serde(default)]
     pub rebuilding: u64,
     /// Bytes of data, as the memory limit counts them.
     pub data_bytes: u64,
-    /// The limit beyond which writes that grow the data are refused.
+    /// The limit above which writes that grow the data are rejected.
     pub memory_limit_bytes: Option<u64>,
-    /// Tentative writes that the node keeps and that are not resolved as far as it has learned,
-    /// hints included.
-    #[serde(default)]
+    /// Tentative writes, including hints, that the node holds and has not seen resolved.
+    #[serde(default, rename = "undecided")]
     pub undecided: u64,
-    /// Those of them for shards of which the node has no replica.
+    /// Those of them that are for shards without a replica on the node.
     #[serde(default)]
     pub hints: u64,
     /// The state of its disk: `ok`, `low`, `out` or `stalled`.
     #[serde(default)]
     pub disk: String,
-    /// Free bytes on the file system of its data folder, if the system reports them.
+    /// Free bytes on the file system of its data directory, if the OS reports them.
     #[serde(default)]
     pub disk_free_bytes: Option<u64>,
     /// The state of its wall clock: `ok`, `wrong` or `disputed`.
     #[serde(default)]
     pub clock: String,
-    /// The log of the node.
+    /// The node's write-ahead log.
     pub log: LogView,
-    /// Snapshots on their way to other nodes or from them.
+    /// Snapshot transfers in progress, in both directions.
     #[serde(default)]
     pub transfers: Vec<TransferView>,
-    /// Whether people have paused the plan that gives nodes their replicas.
+    /// Whether an operator has paused replica moves.
     #[serde(default)]
     pub moves_paused: bool,
-    /// Faults that a person made. Older nodes leave this out.
+    /// Injected faults. Older nodes omit this.
     #[serde(default)]
     pub faults: FaultsView,
 }
 
-/// Faults, as the answering node has them.
+/// The injected faults that the responding node reports.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct FaultsView {
     /// Whether it was started with `--allow-faults`.
@@ -77,7 +76,7 @@ pub struct FaultsView {
     pub delays: Vec<Delay>,
 }
 
-/// A link that holds each frame for a while.
+/// A link that delays each frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct Delay {
     /// Both ends of the link.
@@ -108,7 +107,7 @@ pub struct NodeView {
     pub peer: String,
     /// `up`, `stopping`, `silent` or `never heard`.
     pub state: String,
-    /// How long ago the answering node received something from it, in milliseconds.
+    /// Milliseconds since the responding node last received from it.
     pub heard_ms_ago: Option<u64>,
     /// The nodes that it receives from directly, and how long ago, in milliseconds.
     pub hears: Vec<(u64, u64)>,
@@ -143,33 +142,35 @@ pub struct ShardView {
     pub last_slot: u16,
     /// The nodes with a replica.
     pub replicas: Vec<u64>,
-    /// Those of them whose replica does not count for decisions.
-    #[serde(default)]
+    /// Those of them that are learners.
+    #[serde(default, rename = "followers")]
     pub followers: Vec<u64>,
-    /// The nodes that are to have one, if that is changing.
+    /// The target replica set, if it is changing.
     #[serde(default)]
     pub next: Option<Vec<u64>>,
-    /// Its leader, if the answering node has one for it.
+    /// Its leader, if the responding node has one for it.
     pub leader: Option<u64>,
-    /// The answering node's replica, if it has one.
+    /// The responding node's replica, if it has one.
     pub local: Option<GroupView>,
 }
 
-/// The replicas of the directory.
+/// The replicas of the metadata group.
 #[derive(Clone, Debug, Deserialize)]
 pub struct PlacementView {
     /// The nodes with a replica.
     pub replicas: Vec<u64>,
-    /// Those of them whose replica does not vote.
+    /// Those of them that are learners.
+    #[serde(rename = "followers")]
     pub followers: Vec<u64>,
 }
 
-/// A replica of the answering node.
+/// A replica on the responding node.
 #[derive(Clone, Debug, Deserialize)]
 pub struct GroupView {
     /// Its term.
     pub term: u64,
-    /// The last entry that is committed as far as this replica has learned.
+    /// The commit index.
+    #[serde(rename = "decided")]
     pub decided: u64,
     /// Its leader, if it has one.
     #[serde(default)]
@@ -193,18 +194,18 @@ pub struct GroupView {
     pub keys: u64,
 }
 
-/// A snapshot on its way.
+/// A snapshot transfer in progress.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct TransferView {
-    /// The group: 0 is the directory, others are one more than their shard.
+    /// The group: 0 for the metadata group, otherwise the shard number plus one.
     pub group: u32,
     /// The node at the other end.
     pub peer: u64,
-    /// Whether the answering node sends it.
+    /// Whether the responding node is the sender.
     pub outgoing: bool,
-    /// Bytes that have travelled.
+    /// Bytes transferred so far.
     pub bytes: u64,
-    /// About how many there are, if that is known.
+    /// The approximate total size, if known.
     #[serde(default)]
     pub of_bytes: Option<u64>,
     /// For how long it has been running, in milliseconds.
@@ -212,35 +213,35 @@ pub struct TransferView {
     pub running_ms: u64,
 }
 
-/// The answering node's log.
+/// The responding node's write-ahead log.
 #[derive(Clone, Debug, Deserialize)]
 pub struct LogView {
-    /// Syncs since the node started.
+    /// The number of fsyncs since the node started.
     pub syncs: u64,
     /// Bytes of all segments on disk.
     pub disk_bytes: u64,
 }
 
 impl View {
-    /// Reads the reply to `QUARTET STATUS`.
+    /// Parses the reply to `QUARTET STATUS`.
     ///
     /// # Errors
-    /// The reply is an error, or no status that this version can read.
+    /// The reply is an error, or not a status that this version can parse.
     pub fn from_reply(reply: &Reply) -> Result<View, String> {
         if let Reply::Error(text) = reply {
             return Err(text.clone());
         }
         serde_json::from_str(json_of(reply)?)
-            .map_err(|error| format!("the node's status is none that this version understands: {error}"))
+            .map_err(|error| format!("cannot parse the node's status: {error}"))
     }
 
-    /// Why this node does not serve, or `None` if it does.
+    /// Returns why this node is not ready, or `None` if it is.
     pub fn trouble(&self, node: u64) -> Option<String> {
         if self.node != node {
-            return Some(format!("the node expected as {node} is node {}", self.node));
+            return Some(format!("expected node {node}, but found node {}", self.node));
         }
         if let Some(shard) = self.shards.iter().find(|shard| shard.leader.is_none()) {
-            return Some(format!("node {node} knows no leader of shard {}", shard.shard));
+            return Some(format!("node {node} has no leader for shard {}", shard.shard));
         }
         if self.rebuilding > 0 {
             return Some(format!("{} replicas of node {node} are being rebuilt", self.rebuilding));
@@ -251,7 +252,7 @@ impl View {
         None
     }
 
-    /// Whether the answering node reaches this member, or reaches a node that hears it.
+    /// Whether the responding node reaches this member, directly or through another node.
     pub fn reaches(&self, node: u64) -> bool {
         let mut answering =
             self.nodes.iter().filter(|other| matches!(other.state.as_str(), "up" | "stopping"));

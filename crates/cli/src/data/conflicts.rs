@@ -1,7 +1,7 @@
-//! `conflicts KEY`: the newest writes of a key that were superseded, and by what.
+//! `conflicts KEY`: lists a key's most recent superseded writes and what superseded them.
 //!
 //! It is a read like `get`, with levels and sessions. With `--json` it prints the object that
-//! `/conflicts/KEY` answers over HTTP.
+//! `/conflicts/KEY` returns over HTTP.
 
 use crate::connect::access::Safety;
 use crate::arguments::Conflicts;
@@ -20,14 +20,14 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     let operator = Operator::new(&arguments.access, &arguments.promise, Safety::default())?;
     let reply = operator.perform(command)?.reply;
     let conflicts = Superseded::read(&reply).ok_or_else(|| {
-        Failure::bad_input(format!("the node answered in words that this version does not know: {reply:?}"))
+        Failure::bad_input(format!("unexpected reply from the node: {reply:?}"))
     })?;
     if arguments.json {
         let all = serde_json::json!({ "key": key, "conflicts": conflicts });
         return output::print_json(all).map(|()| Exit::Done);
     }
     if conflicts.is_empty() {
-        output::say(format_args!("nothing of {key:?} is known to have been superseded"));
+        output::say(format_args!("no superseded writes are recorded for {key:?}"));
     }
     for conflict in &conflicts {
         output::print_lines(format_args!("{}", shown(conflict)))?;
@@ -35,10 +35,10 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// One superseded write, for people.
+/// Formats one superseded write.
 pub(crate) fn shown(conflict: &Superseded) -> String {
     format!(
-        "{}\n  taken       {} as {}\n  superseded  {} by {}",
+        "{}\n  accepted    {} as {}\n  superseded  {} by {}",
         escape(&conflict.write),
         utc(conflict.taken),
         conflict.operation,
@@ -47,13 +47,13 @@ pub(crate) fn shown(conflict: &Superseded) -> String {
     )
 }
 
-/// The write or the rule that superseded it.
+/// Describes the write or rule that superseded a write.
 pub(crate) fn winner(by: &SupersededBy) -> String {
     match by {
-        SupersededBy::StrongWrite { at } => format!("a strong write of {} that it had not seen", utc(*at)),
-        SupersededBy::NewerWrite { operation, at } => format!("the newer {operation}, decided {}", utc(*at)),
+        SupersededBy::StrongWrite { at } => format!("a concurrent strong write at {}", utc(*at)),
+        SupersededBy::NewerWrite { operation, at } => format!("the newer write {operation}, resolved at {}", utc(*at)),
         SupersededBy::Floor { at } => {
-            format!("what is forgotten: deletions up to {}, and it had seen less", utc(*at))
+            format!("garbage collection: it had not seen all deletions up to {}", utc(*at))
         }
         SupersededBy::Value => by.to_string(),
     }
@@ -65,7 +65,7 @@ mod tests {
     use proto::hlc::Timestamp;
 
     #[test]
-    fn a_person_reads_what_was_lost_when_and_to_what() {
+    fn output_shows_the_write_its_times_and_the_winner() {
         let lost = Superseded {
             key: (&b"lock"[..]).into(),
             write: "SET \"mine\"".to_owned(),
@@ -77,9 +77,9 @@ mod tests {
         };
         assert_eq!(
             shown(&lost),
-            "SET \"mine\"\n  taken       1970-01-01 00:00:01.000 UTC as n3.0.1:4\n  superseded  1970-01-01 00:00:03.000 UTC by a strong write of 1970-01-01 00:00:02.000 UTC that it had not seen"
+            "SET \"mine\"\n  accepted    1970-01-01 00:00:01.000 UTC as n3.0.1:4\n  superseded  1970-01-01 00:00:03.000 UTC by a concurrent strong write at 1970-01-01 00:00:02.000 UTC"
         );
         let newer = SupersededBy::NewerWrite { operation: "n1.0.1:9".to_owned(), at: Timestamp::ZERO };
-        assert_eq!(winner(&newer), "the newer n1.0.1:9, decided 1970-01-01 00:00:00.000 UTC");
+        assert_eq!(winner(&newer), "the newer write n1.0.1:9, resolved at 1970-01-01 00:00:00.000 UTC");
     }
 }

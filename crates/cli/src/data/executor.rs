@@ -1,6 +1,6 @@
-//! Operations on keys, with the promise that the arguments ask for.
+//! Runs operations on keys with the requested consistency options.
 //!
-//! With `--meta`, each operation first prints what it achieved, as a line of JSON on stderr.
+//! With `--meta`, each operation first prints its achieved consistency as a line of JSON on stderr.
 
 use crate::connect::access::{Access, Promise, Safety};
 use crate::terminal::exit::Failure;
@@ -10,7 +10,7 @@ use client::core::Command;
 use client::{Achieved, Answer, Bytes, Error, operations};
 use std::time::Duration;
 
-/// A client that keeps the promise. All its operations are of one session.
+/// A client configured from the arguments. All its operations share one session.
 pub(crate) struct Operator {
     pub(crate) client: Client,
     has_meta: bool,
@@ -19,7 +19,7 @@ pub(crate) struct Operator {
 impl Operator {
     pub(crate) fn new(access: &Access, promise: &Promise, safety: Safety) -> Result<Operator, Failure> {
         let addresses = connect::addresses(access)?;
-        let mut client = Client::new(&addresses, connect::options(access)?)?.at(promise.consistency);
+        let mut client = Client::new(&addresses, connect::options(access)?)?.at(promise.ladder);
         if !promise.meta {
             // With `--meta`, the first line on stderr is data.
             connect::tell_if_nobody_listens(&addresses, access.deadline);
@@ -53,8 +53,7 @@ impl Operator {
     }
 }
 
-/// The line of `--meta`. Versions are text, because they have more digits than many readers of JSON
-/// keep.
+/// The output of `--meta`. Versions are strings, because many JSON parsers would lose digits.
 fn meta(achieved: &Achieved) -> serde_json::Value {
     serde_json::json!({
         "level": achieved.level.name(),

@@ -29,10 +29,10 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
         for (key, value) in keys.iter().zip(keys::at_once(keys, |key| operator.get(key))) {
             match value {
                 Ok(Some(value)) => form.add_pair(key, &value, &mut out),
-                // The key was found by its prefix, and deleted since.
+                // The key matched the prefix, but was deleted after the scan.
                 Ok(None) if !are_named => continue,
                 Ok(None) => {
-                    told.trouble(Exit::Absent, format_args!("{:?} is absent", OsStr::from_bytes(key)))
+                    told.trouble(Exit::Absent, format_args!("key {:?} not found", OsStr::from_bytes(key)))
                 }
                 Err(failure) if failure.exit == Exit::Refused => told.trouble(
                     Exit::Refused,
@@ -51,7 +51,7 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
 #[derive(Default)]
 struct Told {
     keys: u64,
-    /// The gravest exit code so far.
+    /// The most severe exit code so far.
     exit: Option<Exit>,
 }
 
@@ -66,15 +66,15 @@ impl Told {
             Some(exit) => Ok(exit),
             None if self.keys == 0 => {
                 let prefixes: Vec<String> = keys.iter().map(|key| format!("{key:?}")).collect();
-                Err(Failure::new(Exit::Absent, format!("no key begins with {}", prefixes.join(" or "))))
+                Err(Failure::new(Exit::Absent, format!("no keys found with prefix {}", prefixes.join(" or "))))
             }
             None => Ok(Exit::Done),
         }
     }
 }
 
-/// Passes on the named keys, or pages of all keys that begin with them; and whether they were
-/// named.
+/// Calls `visit` with the named keys, or with each page of keys that have these prefixes. The
+/// second argument is true for named keys.
 fn each(
     operator: &Operator,
     keys: &[OsString],
@@ -106,7 +106,7 @@ pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
     let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
     if arguments.prefix && arguments.keys.iter().any(|prefix| prefix.is_empty()) {
         return Err(Failure::bad_input(
-            "an empty prefix means every key; if that is what you want, say FLUSHALL with a Redis client",
+            "an empty prefix matches every key; to delete all keys, run FLUSHALL with a Redis client",
         ));
     }
     let mut told = Told::default();
@@ -114,7 +114,7 @@ pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
         for (key, was_there) in keys.iter().zip(keys::at_once(keys, |key| operator.del(key))) {
             let was_there = was_there?;
             if !was_there && are_named {
-                told.trouble(Exit::Absent, format_args!("{:?} is absent", OsStr::from_bytes(key)));
+                told.trouble(Exit::Absent, format_args!("key {:?} not found", OsStr::from_bytes(key)));
             }
             told.keys += u64::from(was_there);
         }
@@ -132,11 +132,11 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
         (new, None, true) => (None, new),
         (_, None, false) => {
             return Err(Failure::bad_input(
-                "one value is missing: quartet cas KEY OLD NEW, or --absent KEY NEW",
+                "missing value; use `quartet cas KEY OLD NEW` or `quartet cas --absent KEY NEW`",
             ));
         }
         (_, Some(_), true) => {
-            return Err(Failure::bad_input("one value too many: quartet cas --absent KEY NEW"));
+            return Err(Failure::bad_input("too many values; use `quartet cas --absent KEY NEW`"));
         }
     };
     let command = operations::cas(arguments.key.as_bytes(), expected, new.as_bytes());
@@ -146,9 +146,9 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
         false => Err(Failure::new(
             Exit::Refused,
             format!(
-                "{:?} {}; nothing was changed",
+                "key {:?} {}; nothing was changed",
                 arguments.key,
-                if arguments.absent { "is there already" } else { "does not hold that value" }
+                if arguments.absent { "already exists" } else { "does not have the expected value" }
             ),
         )),
     }
@@ -169,7 +169,7 @@ pub(crate) fn append(arguments: &Append) -> Result<Exit, Failure> {
 }
 
 fn absent(key: &OsStr) -> Result<Exit, Failure> {
-    Err(Failure::new(Exit::Absent, format!("{key:?} is absent")))
+    Err(Failure::new(Exit::Absent, format!("key {key:?} not found")))
 }
 
 /// The bytes of the argument, or those of stdin for `-`.
@@ -177,7 +177,7 @@ fn value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Failure> {
     if argument != "-" {
         return Ok(Cow::Borrowed(argument.as_bytes()));
     }
-    // One byte beyond the limit is enough for the cluster to refuse the value.
+    // One byte over the limit is enough for the cluster to reject the value.
     let mut bytes = Vec::new();
     std::io::stdin()
         .take(proto::limits::MAX_VALUE_BYTES as u64 + 1)

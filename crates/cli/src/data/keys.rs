@@ -1,8 +1,8 @@
-//! `keys`, and the work of `get` and `del` on more than one key: finds keys by a prefix or a
-//! pattern, and works on several at once.
+//! `keys`, and support for `get` and `del` on several keys: scans by prefix or pattern, processes
+//! keys in parallel, and prints them.
 //!
-//! Keys are bytes. In a pipe each is a line, as it is; with `--null` a NUL follows each. A terminal
-//! always shows lines, and a key that is not plain text as a shell reads it: `$'caf\xe9'`.
+//! Keys are bytes. In a pipe each key is printed unchanged on its own line, or followed by a NUL
+//! with `--null`. On a terminal, keys that are not plain text are shell-quoted: `$'caf\xe9'`.
 
 use crate::arguments::Keys;
 use crate::terminal::exit::{Exit, Failure};
@@ -13,9 +13,9 @@ use proto::printable::{escape, is_control};
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 
-/// Keys that one call of SCAN looks at, and so the most that are in memory.
+/// The COUNT of each SCAN, which bounds the keys in memory.
 const PAGE: usize = 1_024;
-/// The most requests under way at once.
+/// Maximum number of requests in flight.
 const WORKERS: usize = 16;
 
 pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
@@ -30,8 +30,8 @@ pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// The pattern for a word of the command line. A word with `*`, `?` or `[` is a pattern already;
-/// any other is a prefix.
+/// Converts an argument to a pattern. An argument with `*`, `?` or `[` is already a pattern; any
+/// other is a prefix.
 fn pattern(wanted: &[u8]) -> Vec<u8> {
     match wanted.iter().any(|byte| b"*?[".contains(byte)) {
         true => wanted.to_vec(),
@@ -52,7 +52,8 @@ pub(crate) fn beginning_with(prefix: &[u8]) -> Vec<u8> {
     pattern
 }
 
-/// Passes on all keys that match, one page at a time. A key that exists throughout comes once.
+/// Calls `visit` with each page of matching keys. A key that exists throughout the scan is returned
+/// exactly once.
 pub(crate) fn each_page(
     client: &Client,
     pattern: Option<&[u8]>,
@@ -71,7 +72,7 @@ pub(crate) fn each_page(
     }
 }
 
-/// Does the same work for each key, several at once. The results are in the order of the keys.
+/// Runs `work` for each key in parallel. The results are in the order of the keys.
 pub(crate) fn at_once<K: AsRef<[u8]> + Sync, T: Send>(
     keys: &[K],
     work: impl Fn(&[u8]) -> T + Sync,
@@ -86,14 +87,14 @@ pub(crate) fn at_once<K: AsRef<[u8]> + Sync, T: Send>(
     })
 }
 
-/// The form of keys and values on stdout.
+/// The format of keys and values on stdout.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Form {
     /// A line for each key, with a tab before its value.
     Lines,
-    /// The same, but readable and safe on a terminal.
+    /// Like `Lines`, but quoted for a terminal.
     Terminal,
-    /// A NUL behind each key and each value.
+    /// A NUL after each key and each value.
     Null,
 }
 
@@ -125,8 +126,8 @@ impl Form {
     }
 }
 
-/// Prints one value. A pipe or file gets its bytes as they are. A terminal gets text with its line
-/// feeds and tabs, anything else quoted, and a final line feed.
+/// Prints one value. A pipe or file gets the raw bytes. A terminal gets text with its line feeds
+/// and tabs, anything else quoted, and a final line feed.
 pub(crate) fn print_value(value: &[u8]) -> Result<(), Failure> {
     if !std::io::stdout().is_terminal() {
         return output::print_bytes(value);
@@ -138,7 +139,7 @@ pub(crate) fn print_value(value: &[u8]) -> Result<(), Failure> {
     output::print_bytes(format!("{}\n", shown.strip_suffix('\n').unwrap_or(&shown)).as_bytes())
 }
 
-/// Plain text as it is, and anything else in the form that a shell reads back.
+/// Returns plain text unchanged, and anything else in shell quoting.
 pub(crate) fn for_eyes(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.is_empty() && !text.contains(is_control) => text.to_owned(),
@@ -158,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_is_taken_literally_and_a_pattern_as_one() {
+    fn prefixes_are_escaped_and_patterns_are_not() {
         assert_eq!(pattern(b"user:"), b"user:*");
         assert_eq!(pattern(b"user:?"), b"user:?");
         assert_eq!(beginning_with(b"a*b\\[\xff"), b"a\\*b\\\\\\[\xff*");
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn results_stand_in_the_order_of_their_keys() {
+    fn results_keep_the_order_of_their_keys() {
         let keys: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
         let doubled = at_once(&keys, |key| std::str::from_utf8(key).unwrap().parse::<u32>().unwrap() * 2);
         assert_eq!(doubled, (0..1_000).map(|number| number * 2).collect::<Vec<_>>());
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_shows_odd_keys_as_a_shell_takes_them_back() {
+    fn terminal_output_shell_quotes_binary_keys() {
         assert_eq!(for_eyes("zwölf äpfel".as_bytes()), "zwölf äpfel");
         assert_eq!(for_eyes(b"caf\xe9"), "$'caf\\xe9'");
         assert_eq!(for_eyes(b"it's\n\x1b[31m\\"), "$'it\\'s\\n\\x1b[31m\\\\'");
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_get_bytes_as_they_are() {
+    fn piped_output_is_raw() {
         let mut out = Vec::new();
         Form::Lines.add_pair(b"a", b"1", &mut out);
         Form::Null.add_pair(b"b\n", b"\xff", &mut out);

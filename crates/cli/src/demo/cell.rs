@@ -1,5 +1,5 @@
-//! One answer in a few words for a table: the value or the error word, whether it is committed, and
-//! how long it took.
+//! Formats a reply as a table cell: the value or error code, whether it is committed, and the
+//! latency.
 
 use crate::connect::reply::text_of;
 use client::blocking::PinnedAnswer;
@@ -9,7 +9,7 @@ use std::time::Duration;
 /// The cell of a write.
 pub(super) fn write(answer: &Result<PinnedAnswer, Error>, took: Duration) -> String {
     match answer {
-        Ok(answer) => format!("taken, {}, {}", state(answer), span(took)),
+        Ok(answer) => format!("accepted, {}, {}", state(answer), span(took)),
         Err(error) => refusal(error, took),
     }
 }
@@ -22,7 +22,7 @@ pub(super) fn read(answer: &Result<PinnedAnswer, Error>, took: Duration) -> Stri
     }
 }
 
-/// A value as people write it.
+/// Formats a value for display.
 pub(super) fn value(reply: &Reply) -> String {
     match reply {
         Reply::Nil => "absent".to_owned(),
@@ -42,12 +42,12 @@ pub(super) fn value(reply: &Reply) -> String {
 
 fn state(answer: &PinnedAnswer) -> &'static str {
     match answer.achieved.state {
-        State::Committed => "decided",
+        State::Committed => "committed",
         State::Tentative => "tentative",
     }
 }
 
-/// The error word, or the kind of an error without one.
+/// The error code, or the kind of an error that has none.
 fn refusal(error: &Error, took: Duration) -> String {
     let word = error.message.split(' ').next().unwrap_or_default();
     let is_word = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_uppercase());
@@ -75,12 +75,12 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_says_the_answer_its_state_and_its_time() {
-        assert_eq!(read(&answer(Reply::bulk("left"), State::Committed), SHORT), "\"left\", decided, 1.3 ms");
+    fn a_cell_shows_the_reply_its_state_and_its_latency() {
+        assert_eq!(read(&answer(Reply::bulk("left"), State::Committed), SHORT), "\"left\", committed, 1.3 ms");
         assert_eq!(read(&answer(Reply::Nil, State::Tentative), SHORT), "absent, tentative, 1.3 ms");
         assert_eq!(
             write(&answer(Reply::OK, State::Tentative), Duration::from_millis(14)),
-            "taken, tentative, 14 ms"
+            "accepted, tentative, 14 ms"
         );
         let refused = Err(Error::new(ErrorKind::NoQuorum, "NOQUORUM no majority"));
         assert_eq!(read(&refused, SHORT), "NOQUORUM, 1.3 ms");
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_all_shapes_have_one_line() {
+    fn values_of_all_types_fit_one_line() {
         assert_eq!(value(&Reply::bulk("5")), "5");
         assert_eq!(value(&Reply::Set(vec![Reply::bulk("bob"), Reply::bulk("ann")])), "ann, bob");
     }

@@ -1,8 +1,8 @@
-//! The cluster of a demonstration. It runs with the code of `dev`, in a temporary folder that is
+//! The cluster of a demonstration. It runs with the code of `dev`, in a temporary directory that is
 //! removed at the end.
 //!
-//! Unless the person names a port, the cluster takes free ones from 10,000 on. These are below the
-//! ports that systems give to outgoing connections, and away from those of `dev`.
+//! Without `--port`, the cluster uses free ports from 10,000 up. These are below the ephemeral port
+//! range, and away from the ports of `dev`.
 
 use crate::dev::{Cluster, Plan};
 use crate::terminal::exit::{Exit, Failure};
@@ -11,49 +11,40 @@ use client::blocking::{Connection, PinnedSession, Place};
 use client::{Options, Reply};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 
 const NODES: usize = 3;
-/// The time for anything that a healthy cluster does at once.
+/// The timeout for operations that a healthy cluster completes quickly.
 const PATIENCE: Duration = Duration::from_secs(60);
 const GLANCE: Duration = Duration::from_millis(20);
 
-/// A running cluster. Its folder is removed when it is dropped.
+/// A running cluster. Its directory is removed when it is dropped.
 pub(super) struct Stage {
-    // This is dropped first, because the nodes write into the folder.
+    // Dropped first, because the nodes write to the directory.
     cluster: Cluster,
-    folder: Folder,
+    folder: TempDir,
     password: Option<String>,
     stop: Arc<AtomicBool>,
 }
 
-/// A folder that is removed at the end.
-struct Folder(PathBuf);
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        // If the folder cannot be removed, the system will empty its temporary folder some day.
-        let _left = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 impl Stage {
-    /// Starts a cluster at this port, or at free ones, and waits until it serves.
+    /// Starts a cluster on this port, or on free ports, and waits until it is ready.
     pub(super) fn set(port: Option<u16>) -> Result<Stage, Failure> {
         let stop = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM, SIGHUP] {
             signal_hook::flag::register(signal, stop.clone())
-                .map_err(|error| Failure::bad_input(format!("cannot listen for signals: {error}")))?;
+                .map_err(|error| Failure::bad_input(format!("cannot install signal handlers: {error}")))?;
         }
         let program = std::env::current_exe()
-            .map_err(|error| Failure::bad_input(format!("cannot find this program's own file: {error}")))?;
-        let name = format!("quartet-demo-{}-{}", std::process::id(), pinned_session::random_name());
-        let folder = Folder(std::env::temp_dir().join(name));
+            .map_err(|error| Failure::bad_input(format!("cannot locate the quartet executable: {error}")))?;
+        let folder = TempDir::with_prefix("quartet-demo-")
+            .map_err(|error| Failure::bad_input(format!("cannot create a temporary directory: {error}")))?;
         let password = secret::from_file_or_environment(None, secret::REQUIREPASS)?;
-        let mut plan = Plan::new(program, folder.0.clone(), NODES, port.map_or_else(free_ports, Ok)?);
+        let mut plan = Plan::new(program, folder.path(), NODES, port.map_or_else(free_ports, Ok)?);
         plan.password = password.clone();
         let cluster = Cluster::start(plan)?;
         let mut stage = Stage { cluster, folder, password, stop };
@@ -62,7 +53,7 @@ impl Stage {
     }
 
     pub(super) fn folder(&self) -> &Path {
-        &self.folder.0
+        self.folder.path()
     }
 
     pub(super) fn places(&self) -> Vec<Place> {
@@ -70,15 +61,15 @@ impl Stage {
         self.cluster.ids().into_iter().map(place).collect()
     }
 
-    /// A new session that stays at this node.
+    /// A new session that is pinned to this node.
     pub(super) fn session(&self, node: u64, deadline: Duration) -> PinnedSession {
         let home = usize::try_from(node).expect("ids are small") - 1;
         let options = Options { password: self.password.clone(), deadline, ..Options::default() };
         PinnedSession::new(self.places(), home, pinned_session::random_name(), options).that_stays(true)
     }
 
-    /// Cuts a node off, and waits until both sides have noticed: the others have elected leaders,
-    /// and no node takes one beyond the cut for up.
+    /// Isolates a node, and waits until both sides have detected it: the majority has elected
+    /// leaders, and no node reports a node on the other side as up.
     pub(super) fn isolate(&mut self, lone: u64) -> Result<(), Failure> {
         self.fault(lone, &["ISOLATE", &lone.to_string()])?;
         self.until(|cluster| {
@@ -87,18 +78,18 @@ impl Stage {
                     Ok(view) => view,
                     Err(error) => return Some(error.to_string()),
                 };
-                // A leader that is cut off still takes itself for the leader.
+                // An isolated leader still reports itself as the leader.
                 let misled = view.shards.iter().any(|shard| shard.leader.is_none_or(|leader| leader == lone));
                 let hears = view
                     .nodes
                     .iter()
                     .any(|node| node.id != id && node.state == "up" && (id == lone || node.id == lone));
-                (id != lone && misled || hears).then(|| format!("node {id} has not taken the cut in"))
+                (id != lone && misled || hears).then(|| format!("node {id} has not detected the partition"))
             })
         })
     }
 
-    /// Heals all faults, and waits until the cluster serves.
+    /// Heals all faults, and waits until the cluster is ready.
     pub(super) fn heal(&mut self, at: u64) -> Result<(), Failure> {
         self.fault(at, &["HEAL"])?;
         self.until(Cluster::trouble)
@@ -111,7 +102,7 @@ impl Stage {
         }
     }
 
-    /// The reply of a node to a command that is in no session.
+    /// Sends a command to a node outside of any session.
     pub(super) fn call(&self, node: u64, words: &[&str]) -> Result<Reply, Failure> {
         let address = &self.cluster.node(node).resp;
         let mut connection = Connection::open(address, self.password.as_deref(), PATIENCE)?;
@@ -119,29 +110,29 @@ impl Stage {
         Ok(connection.call(&words, PATIENCE)?)
     }
 
-    /// Waits until `trouble` finds nothing any more.
+    /// Waits until `problem` returns `None`.
     fn until(&mut self, mut trouble: impl FnMut(&Cluster) -> Option<String>) -> Result<(), Failure> {
         let end = Instant::now() + PATIENCE;
         loop {
             self.goes_on()?;
             let Some(what) = trouble(&self.cluster) else { return Ok(()) };
             if let Some(death) = self.cluster.deaths().first() {
-                return Err(Failure::bad_input(format!("node {} ended; {}", death.id, death.last_words)));
+                return Err(Failure::bad_input(format!("node {} exited; {}", death.id, death.last_words)));
             }
             if Instant::now() >= end {
                 return Err(Failure::new(
                     Exit::Unreachable,
-                    format!("not after {} s: {what}", PATIENCE.as_secs()),
+                    format!("timed out after {} s: {what}", PATIENCE.as_secs()),
                 ));
             }
             std::thread::sleep(GLANCE);
         }
     }
 
-    /// Ends the demonstration if the person has asked for it (Ctrl-C).
+    /// Fails if the user has interrupted the demonstration (Ctrl-C).
     pub(super) fn goes_on(&self) -> Result<(), Failure> {
         match self.stop.load(Ordering::Relaxed) {
-            true => Err(Failure::bad_input("stopped before its end")),
+            true => Err(Failure::bad_input("interrupted")),
             false => Ok(()),
         }
     }

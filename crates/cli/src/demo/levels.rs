@@ -1,12 +1,12 @@
-//! `demo levels`: shows what each level answers on both sides of a partition, and what becomes of
-//! the writes after the healing.
+//! `demo levels`: shows how each level behaves on both sides of a partition, and the outcome of the
+//! writes after it heals.
 //!
-//! The table is that of `docs/guide/consistency.md`, *In a partition*, from live nodes. Nodes 1 and 2
-//! have a majority (*left*), and node 3 is cut off (*right*). Each level has a key that both sides
-//! write. Three more keys show what merges and what is superseded. An end-to-end test compares the
-//! output with the page.
+//! The table is that of `docs/guide/consistency.md`, *In a partition*, from live nodes. Nodes 1 and
+//! 2 have a quorum (*left*), and node 3 is isolated (*right*). Each level has a key that both sides
+//! write. Three more keys show which writes merge and which are superseded. An end-to-end test
+//! compares the output with the page.
 //!
-//! Each row is a plain line and appears when it is answered, so the demo needs no terminal.
+//! Each row is a plain line, printed as its replies arrive, so the demo needs no terminal.
 
 use super::cell;
 use super::cluster::Stage;
@@ -24,7 +24,7 @@ const RIGHT: u64 = 3;
 const DEADLINE: Duration = Duration::from_millis(600);
 /// The deadline of every other request.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// The pause between two looks at what settles.
+/// The interval between polls for convergence.
 const GLANCE: Duration = Duration::from_millis(50);
 
 const LOCK: &str = "demo:lock";
@@ -46,15 +46,15 @@ struct Side {
 pub(super) fn run(port: Option<u16>) -> Result<Exit, Failure> {
     output::say(format_args!("starting three nodes"));
     let mut stage = Stage::set(port)?;
-    output::print(format_args!("three nodes, in {}, which goes away at the end", stage.folder().display()))?;
+    output::print(format_args!("three nodes are running in the temporary directory {}", stage.folder().display()))?;
     prepare(&stage)?;
     output::print_lines(format_args!(
-        "every key holds \"before\"; now node {RIGHT} is cut off (fault isolate {RIGHT})\n"
+        "every key holds \"before\"; isolating node {RIGHT} (fault isolate {RIGHT})\n"
     ))?;
     stage.isolate(RIGHT)?;
     table(&stage)?;
     let cut_off = merging(&stage)?;
-    output::print_lines(format_args!("\nhealed (fault heal); what settled:"))?;
+    output::print_lines(format_args!("\npartition healed (fault heal); final values:"))?;
     stage.heal(RIGHT)?;
     let all_settled = settled(&stage)?;
     superseded(&stage, &cut_off)?;
@@ -80,7 +80,7 @@ fn prepare(stage: &Stage) -> Result<(), Failure> {
 /// A new session that has seen what this one has.
 fn continued(session: &PinnedSession) -> Session {
     let token = session.token();
-    token.map_or_else(Session::new, |token| token.parse().expect("a node made it"))
+    token.map_or_else(Session::new, |token| token.parse().expect("a node issued the token"))
 }
 
 fn timed(ask: impl FnOnce() -> Answer) -> (Answer, Duration) {
@@ -101,7 +101,7 @@ fn row(name: &str, left: &str, right: &str) -> Result<(), Failure> {
 
 /// Prints the rows of the partition table.
 fn table(stage: &Stage) -> Result<(), Failure> {
-    row("", "left: nodes 1 and 2", "right: node 3, cut off")?;
+    row("", "left: nodes 1 and 2", "right: node 3, isolated")?;
     for level in Level::ALL {
         stage.goes_on()?;
         let needs_quorum = matches!(level, Level::Linearizable | Level::Sequential);
@@ -140,8 +140,8 @@ fn table(stage: &Stage) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes the same three keys on both sides: a lock, a counter, a set. Each write has a session of
-/// its own. Returns the one in which the side that is cut off has taken the lock.
+/// Writes the same three keys on both sides: a lock, a counter and a set. Each write has its own
+/// session. Returns the session in which the isolated side took the lock.
 fn merging(stage: &Stage) -> Result<Session, Failure> {
     output::print(format_args!(""))?;
     let in_session = |session: &mut PinnedSession, level, words: &[&str]| {
@@ -171,7 +171,7 @@ fn all_keys() -> Vec<String> {
     Level::ALL.into_iter().map(key).chain(weak).collect()
 }
 
-/// Waits until all nodes answer the same, committed, for each key. `false` if some still do not.
+/// Waits until all nodes return the same committed value for each key. Returns `false` on timeout.
 fn settled(stage: &Stage) -> Result<bool, Failure> {
     let end = Instant::now() + PATIENCE;
     let mut all = true;
@@ -207,7 +207,7 @@ fn look(stage: &Stage, node: u64, key: &str) -> Answer {
     stage.session(node, PATIENCE).read(Level::Eventual, &words)
 }
 
-/// The value, if all nodes answer the same and it is committed.
+/// The value, if it is committed and the same on all nodes.
 fn agreed(told: &[(u64, Answer)]) -> Option<String> {
     let mut values = told.iter().map(|(_, answer)| match answer {
         Ok(answer) if answer.achieved.state == State::Committed => Some(cell::value(&answer.reply)),
@@ -217,12 +217,12 @@ fn agreed(told: &[(u64, Answer)]) -> Option<String> {
     values.all(|value| value.as_ref() == Some(&first)).then_some(first)
 }
 
-/// Prints the writes that were not applied, and why.
+/// Prints the superseded writes, and what superseded them.
 ///
-/// All nodes can answer with the winner before the loser is resolved. So this reads in the session
-/// of the loser: a linearizable read waits until that session's writes are resolved.
+/// All nodes can return the winner before the loser is resolved. So this reads in the loser's
+/// session: a linearizable read waits until that session's writes are resolved.
 fn superseded(stage: &Stage, cut_off: &Session) -> Result<(), Failure> {
-    output::print(format_args!("superseded writes, and by what (quartet conflicts KEY):"))?;
+    output::print(format_args!("superseded writes (quartet conflicts KEY):"))?;
     let mut reader = stage.session(LEFT, PATIENCE).in_session(cut_off);
     for key in all_keys() {
         match reader.read(Level::Linearizable, &[b"CONFLICTS", key.as_bytes()])?.reply {

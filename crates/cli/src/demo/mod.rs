@@ -1,6 +1,6 @@
-//! `demo`: shows what Quartet does, on a cluster of its own.
+//! `demo`: demonstrations on a temporary cluster.
 //!
-//! `levels` is the demonstration, `stage` its cluster, and `cell` an answer in a few words.
+//! `levels` is the demonstration, `cluster` runs its nodes, and `cell` formats replies.
 
 mod cell;
 mod levels;

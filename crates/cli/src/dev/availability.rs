@@ -1,7 +1,8 @@
-//! Finds the process that has the folder or a port of a node that is to start.
+//! Checks that a node's data directory and ports are free, and identifies the process that uses
+//! them.
 //!
-//! A node of this folder may still be ending, because its `dev` was killed a moment ago or is
-//! stopping it. `dev` waits for such a node. It names any other process, and what ends it.
+//! A previous node may still be exiting, because its `dev` was just killed or is stopping it. `dev`
+//! waits for such a node. For any other process it reports the process and how to stop it.
 
 use super::cluster::{DevError, PAUSE, STOP_LIMIT};
 use super::plan::NodePlan;
@@ -10,15 +11,15 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-/// A process that was killed keeps its folder and its ports for a moment. A node that still answers
-/// after this time is not ending.
+/// A killed process holds its data directory and ports briefly. A node that still responds after
+/// this time is not exiting.
 const GRACE: Duration = Duration::from_secs(1);
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
 
 /// Waits until a node can start.
 ///
 /// # Errors
-/// Another process has the node's place. The message names it.
+/// Another process uses the node's data directory or a port. The message names it.
 pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
     let begun = Instant::now();
     loop {
@@ -26,9 +27,9 @@ pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
         match server::holder(&node.data) {
             None if used.is_none() => return Ok(()),
             None if begun.elapsed() >= GRACE || !node.data.exists() => {
-                let (port, error) = used.expect("else it is free");
+                let (port, error) = used.expect("a port is in use");
                 return Err(DevError(format!(
-                    "port {port} of node {} cannot be used ({error}); stop what uses it, or choose other ports with --port and another folder with --data",
+                    "cannot use port {port} for node {} ({error}); stop the process that uses it, or choose other ports with --port and another directory with --data",
                     node.id
                 )));
             }
@@ -40,14 +41,14 @@ pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
     }
 }
 
-/// The process of a node that a person has started by hand, with the line that `dev` prints.
+/// The process ID of a node that was started manually, with the command that `dev` prints.
 pub(super) fn by_hand(node: &NodePlan) -> Option<u32> {
     let process = server::holder(&node.data)?.process?;
     (parent_dev(process) == Some(None)).then_some(process)
 }
 
 fn used_port(node: &NodePlan) -> Option<(u16, std::io::Error)> {
-    // A node on a host of its own also has the ports of that host to itself.
+    // A node on its own host has that host's ports to itself.
     let host = node.host.parse::<Ipv4Addr>().ok().filter(Ipv4Addr::is_loopback)?;
     node.ports().into_iter().find_map(|port| check_port((host, port).into()).err().map(|error| (port, error)))
 }
@@ -65,7 +66,7 @@ pub fn check_port(address: SocketAddr) -> std::io::Result<()> {
     socket.bind(&address.into())
 }
 
-/// Whether a node takes commands. One that is ending does not.
+/// Whether a node responds to commands. An exiting node does not.
 fn answers(node: &NodePlan) -> bool {
     let ask = || -> std::io::Result<usize> {
         let address: SocketAddr = node.resp.parse().map_err(std::io::Error::other)?;
@@ -82,24 +83,24 @@ fn runs_already(node: &NodePlan, process: Option<u32>) -> String {
     match process.map(|process| (process, parent_dev(process))) {
         Some((_, Some(Some(dev)))) => {
             format!(
-                "the cluster of this folder runs already, under the `dev` with process id {dev}: use it, or end it with `quartet dev --stop`"
+                "the cluster in this directory is already running under `dev` process {dev}; use it, or stop it with `quartet dev --stop`"
             )
         }
         Some((process, Some(None))) => {
             format!(
-                "node {} runs already: process {process}, which was started by hand; `kill {process}` ends it",
+                "node {} is already running as process {process}, which was started manually; stop it with `kill {process}`",
                 node.id
             )
         }
         Some((process, None)) => {
-            format!("node {}: process {process} is using the data folder {folder}; stop it first", node.id)
+            format!("node {}: process {process} is using the data directory {folder}; stop it first", node.id)
         }
-        None => format!("node {}: another process is using the data folder {folder}; stop it first", node.id),
+        None => format!("node {}: another process is using the data directory {folder}; stop it first", node.id),
     }
 }
 
-/// The `dev` with which a node ends, or `Some(None)` for a node that was started by hand. `None` if
-/// the process is no node, or the system does not show it.
+/// The parent `dev` of a node, or `Some(None)` for a node that was started manually. `None` if the
+/// process is not a node, or its command line is unavailable.
 fn parent_dev(process: u32) -> Option<Option<u32>> {
     let line = std::fs::read(format!("/proc/{process}/cmdline")).ok()?;
     let words: Vec<&[u8]> = line.split(|byte| *byte == 0).collect();

@@ -1,8 +1,8 @@
-//! `dev --detach` and `dev --stop`: a cluster without a terminal.
+//! `dev --detach` and `dev --stop`: run a cluster in the background.
 //!
-//! The first `dev` starts a second one, which runs on in a session of its own and writes to
-//! `DIR/dev.log`. The first waits for the second's line of JSON, and then the cluster serves. If
-//! the person ends the first one earlier, the second cannot write its line, and ends with its
+//! The first `dev` starts a second one, which runs in its own session and logs to `DIR/dev.log`.
+//! The first waits for the second's line of JSON, which means that the cluster is ready. If the
+//! user interrupts the first one earlier, the second cannot write that line, and exits with its
 //! nodes.
 
 use super::cluster::DevError;
@@ -19,9 +19,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The time that a cluster which runs already has until it serves.
+/// How long to wait for an already running cluster to become ready.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The time that `dev` has to stop. It kills its nodes sooner, if it must.
+/// How long to wait for `dev` to stop. It kills its nodes before this, if necessary.
 const STOP_LIMIT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -29,18 +29,18 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     let plan = plan(arguments)?;
     if lock::running(&plan.data)?.is_some() {
         if arguments.json {
-            return Err(DevError(format!("the cluster in {} runs already", plan.data.display())).into());
+            return Err(DevError(format!("the cluster in {} is already running", plan.data.display())).into());
         }
         let addresses: Vec<String> = plan.node_plans().into_iter().map(|node| node.resp).collect();
         let absent = wait::until_serving(&addresses, plan.password.as_deref(), PATIENCE, false)?;
         let first = plan.node_plans().into_iter().map(|node| node.id).find(|id| !absent.contains(id));
         output::say(format_args!(
-            "the cluster in {} runs already, with the options that it was started with",
+            "the cluster in {} is already running with its original options",
             plan.data.display()
         ));
         return announce(&plan, first.unwrap_or(1), arguments, true).map(|()| Exit::Done);
     }
-    output::say(format_args!("starting {} nodes; data below {}", plan.nodes, plan.data.display()));
+    output::say(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
     let line = described_by(&plan, arguments)?;
     match arguments.json {
         true => output::print_json(line.trim_end())?,
@@ -49,13 +49,13 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// The first node that runs, from the line that describes them.
+/// Extracts the first running node from the JSON description.
 fn first_of(line: &str) -> u64 {
     let described: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
     described["nodes"][0]["id"].as_u64().unwrap_or(1)
 }
 
-/// Starts the second `dev` and waits for its line.
+/// Starts the second `dev`, and returns its JSON description of the cluster.
 fn described_by(plan: &Plan, arguments: &Dev) -> Result<String, Failure> {
     let log = plan.data.join("dev.log");
     let cannot = |error| Failure::bad_input(format!("cannot write {}: {error}", log.display()));
@@ -75,14 +75,14 @@ fn described_by(plan: &Plan, arguments: &Dev) -> Result<String, Failure> {
     let stdout = process.stdout.take().expect("it is piped");
     BufReader::new(stdout).read_line(&mut line).map_err(cannot)?;
     if line.is_empty() {
-        // The second `dev` has ended, and its log has the reason.
+        // The second `dev` has exited, and its log has the reason.
         let _ended = process.wait();
         return Err(Failure::bad_input(last_words(&log, said_before)));
     }
     Ok(line)
 }
 
-/// The last line that the log has behind this place.
+/// The last line of the log after this offset.
 fn last_words(log: &Path, from: u64) -> String {
     let bytes = std::fs::read(log).unwrap_or_default();
     let said =
@@ -90,14 +90,14 @@ fn last_words(log: &Path, from: u64) -> String {
             .into_owned();
     match said.trim().lines().last() {
         Some(line) => line.strip_prefix("quartet: ").unwrap_or(line).to_owned(),
-        None => format!("the cluster did not start; {} may say why", log.display()),
+        None => format!("the cluster did not start; see {}", log.display()),
     }
 }
 
 pub(super) fn stop(arguments: &Dev) -> Result<Exit, Failure> {
     let folder = arguments.data.display();
     let Some(pid) = lock::running(&arguments.data)? else {
-        output::say(format_args!("no cluster runs in {folder}"));
+        output::say(format_args!("no cluster is running in {folder}"));
         return Ok(Exit::Done);
     };
     let process = Pid::from_raw(pid).filter(|_| pid > 0);
@@ -117,7 +117,7 @@ pub(super) fn stop(arguments: &Dev) -> Result<Exit, Failure> {
         std::thread::sleep(PAUSE);
     }
     output::say(format_args!(
-        "the cluster in {folder} is stopped; `quartet dev` starts it again with its data"
+        "stopped the cluster in {folder}; `quartet dev` restarts it with its data"
     ));
     Ok(Exit::Done)
 }

@@ -1,8 +1,8 @@
-//! The node processes of one cluster: starts, watches and stops them. For tests it also kills,
-//! pauses and resumes them.
+//! Starts, monitors and stops the node processes of one cluster. For tests it also kills, pauses
+//! and resumes them.
 //!
-//! A `Cluster` that is dropped kills the nodes that still run. Each node has a process group of its
-//! own, so Ctrl-C in a terminal reaches `dev` alone, which then stops the nodes in order.
+//! Dropping a `Cluster` kills its running nodes. Each node has its own process group, so Ctrl-C in
+//! a terminal reaches only `dev`, which then stops the nodes gracefully.
 
 use super::layout::{self, Remembered};
 use super::availability;
@@ -21,11 +21,11 @@ use std::time::{Duration, Instant};
 
 /// The time that a node has to stop before it is killed.
 pub(super) const STOP_LIMIT: Duration = Duration::from_secs(20);
-/// The time for one question about a node's status.
+/// The timeout of one status request.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 pub(super) const PAUSE: Duration = Duration::from_millis(20);
 
-/// Why a cluster does not start or serve, as a message that names the next step.
+/// Why a cluster cannot start or is not ready, as a message that names the next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DevError(pub(super) String);
 
@@ -51,24 +51,24 @@ struct Node {
     process: Option<Child>,
 }
 
-/// A node that ended by itself.
+/// A node that exited on its own.
 #[derive(Debug)]
 pub struct Death {
     /// The id of the node.
     pub id: u64,
-    /// How the process ended.
+    /// The exit status.
     pub status: ExitStatus,
-    /// The last line of its log, or where the log is.
+    /// The last line of its log, or the log's path.
     pub last_words: String,
 }
 
 impl Cluster {
-    /// Starts all nodes of a plan, after nodes of the same folder that are just ending. The cluster
-    /// serves later: see [`Cluster::wait_until_serving`].
+    /// Starts all nodes of a plan, after waiting for exiting nodes of the same directory. The
+    /// cluster becomes ready later: see [`Cluster::wait_until_serving`].
     ///
     /// # Errors
-    /// The folder holds another cluster, or a process cannot be started. Or other processes have
-    /// the places of more nodes than the cluster can spare.
+    /// The directory holds another cluster, a process cannot be started, or other processes use the
+    /// ports or data directories of more nodes than the cluster can spare.
     pub fn start(plan: Plan) -> Result<Cluster, DevError> {
         let settled = layout::settle(&plan.data, Some(plan.nodes), Some(plan.port))?;
         let mut cluster = Cluster { nodes: Vec::with_capacity(plan.nodes), plan, left_out: Vec::new() };
@@ -91,7 +91,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Nodes that were not started because another process has their place, with the reason.
+    /// Nodes that were not started because their port or data directory is in use, with the reason.
     pub fn left_out(&self) -> &[(u64, DevError)] {
         &self.left_out
     }
@@ -100,13 +100,13 @@ impl Cluster {
         self.left_out.iter().any(|(left_out, _)| *left_out == id)
     }
 
-    /// Whether the cluster serves with these nodes alone. An existing cluster needs a majority; to
-    /// found one takes all nodes.
+    /// Whether the cluster can serve with only these nodes. An existing cluster needs a majority;
+    /// bootstrap needs all nodes.
     fn can_do_with(&self, ids: &[u64]) -> bool {
         ids.len() > self.nodes.len() / 2 && ids.iter().all(|id| self.node(*id).data.join("identity").exists())
     }
 
-    /// Whether the cluster serves with the nodes that run.
+    /// Whether the cluster can serve with the running nodes.
     pub fn can_go_on(&self) -> bool {
         let running: Vec<u64> = self.ids().into_iter().filter(|id| self.pid(*id).is_some()).collect();
         self.can_do_with(&running)
@@ -122,7 +122,7 @@ impl Cluster {
         self.nodes.iter().map(|node| node.plan.id).collect()
     }
 
-    /// One node's addresses and folders.
+    /// One node's addresses and paths.
     pub fn node(&self, id: u64) -> &NodePlan {
         &self.nodes[place(id)].plan
     }
@@ -132,23 +132,23 @@ impl Cluster {
         self.nodes.iter().map(|node| node.plan.resp.clone()).collect()
     }
 
-    /// The process id of a node that runs.
+    /// The process ID of a running node.
     pub fn pid(&self, id: u64) -> Option<u32> {
         self.nodes[place(id)].process.as_ref().map(Child::id)
     }
 
-    /// Starts a node that does not run.
+    /// Starts a stopped node.
     ///
     /// # Errors
-    /// A process cannot be started, or its log file cannot be written.
+    /// The process cannot be started, or its log file cannot be written.
     pub fn restart(&mut self, id: u64) -> Result<(), DevError> {
         let node = &mut self.nodes[place(id)];
-        assert!(node.process.is_none(), "node {id} runs already");
+        assert!(node.process.is_none(), "node {id} is already running");
         let words = self.plan.words(&node.plan);
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]);
         command.args(["--exit-with-parent", &std::process::id().to_string()]);
-        // The nodes share this machine's processors with each other and with their clients.
+        // The nodes share this machine's CPUs with each other and with their clients.
         let share = (std::thread::available_parallelism().map_or(1, usize::from) / (self.plan.nodes + 1))
             .clamp(1, MAX_CORES.into());
         command.env("QUARTET_CORES", std::env::var("QUARTET_CORES").unwrap_or_else(|_| share.to_string()));
@@ -167,14 +167,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// Nodes that have ended by themselves since the last call.
+    /// Returns the nodes that have exited on their own since the last call.
     pub fn deaths(&mut self) -> Vec<Death> {
         let mut deaths = Vec::new();
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
             if let Ok(Some(status)) = process.try_wait() {
                 node.process = None;
-                // A process that is killed has no time to write to its log.
+                // A killed process cannot log the reason.
                 let last_words = match status.signal() {
                     Some(_) => format!("its log is {}", node.plan.log.display()),
                     None => last_words(&node.plan.log),
@@ -185,10 +185,10 @@ impl Cluster {
         deaths
     }
 
-    /// The status of the cluster, from this node.
+    /// Returns the cluster status from this node.
     ///
     /// # Errors
-    /// The node does not answer, or its answer is no status.
+    /// The node is unreachable, or its reply is not a status.
     pub fn view(&self, id: u64) -> Result<View, DevError> {
         let asked = Connection::open(&self.node(id).resp, self.plan.password.as_deref(), ASK_LIMIT)
             .and_then(|mut connection| connection.call(&[b"QUARTET", b"STATUS"], ASK_LIMIT));
@@ -196,12 +196,12 @@ impl Cluster {
         View::from_reply(&reply).map_err(DevError)
     }
 
-    /// Why the cluster does not serve, or `None` if it does: then each running node has a leader
-    /// for every shard.
+    /// Returns why the cluster is not ready, or `None` if each running node has a leader for every
+    /// shard.
     pub fn trouble(&self) -> Option<String> {
         let running: Vec<_> = self.nodes.iter().filter(|node| node.process.is_some()).collect();
         if running.is_empty() {
-            return Some("no node runs".to_owned());
+            return Some("no node is running".to_owned());
         }
         running.into_iter().find_map(|node| match self.view(node.plan.id) {
             Ok(view) => view.trouble(node.plan.id),
@@ -212,15 +212,15 @@ impl Cluster {
     /// Waits until each running node has a leader for every shard.
     ///
     /// # Errors
-    /// A node has ended, or the time is over. The message has the reason.
+    /// A node exited, or the wait timed out. The message has the reason.
     pub fn wait_until_serving(&mut self, limit: Duration) -> Result<(), DevError> {
         self.wait_until(limit, Cluster::trouble)
     }
 
-    /// Waits until `trouble` finds nothing any more.
+    /// Waits until `problem` returns `None`.
     ///
     /// # Errors
-    /// A node has ended, or the time is over. The message has the last trouble.
+    /// A node exited, or the wait timed out. The message has the last problem.
     pub fn wait_until(
         &mut self,
         limit: Duration,
@@ -230,28 +230,28 @@ impl Cluster {
         loop {
             if let Some(death) = self.deaths().first() {
                 return Err(DevError(format!(
-                    "node {} ended ({}); {}",
+                    "node {} exited ({}); {}",
                     death.id, death.status, death.last_words
                 )));
             }
             let Some(what) = trouble(self) else { return Ok(()) };
             if Instant::now() >= end {
-                return Err(DevError(format!("not after {} s: {what}", limit.as_secs())));
+                return Err(DevError(format!("timed out after {} s: {what}", limit.as_secs())));
             }
             std::thread::sleep(PAUSE);
         }
     }
 
-    /// Ends a node at once, as a crash would (SIGKILL). A node that does not run is left alone.
+    /// Kills a node (SIGKILL), as a crash would. Does nothing if the node is not running.
     pub fn kill(&mut self, id: u64) {
         if let Some(mut process) = self.nodes[place(id)].process.take() {
-            // Both calls fail only for a process that has ended.
+            // Both calls fail only if the process has exited.
             let _gone = process.kill();
             let _gone = process.wait();
         }
     }
 
-    /// Ends several nodes at once, before any of them can notice.
+    /// Kills several nodes at once, before any of them can detect it.
     pub fn kill_all(&mut self, ids: &[u64]) {
         for &id in ids {
             self.signal(id, Signal::KILL);
@@ -261,15 +261,15 @@ impl Cluster {
         }
     }
 
-    /// Asks a node to stop (SIGTERM) and does not wait. See [`Cluster::stopped`].
+    /// Sends SIGTERM to a node and does not wait. See [`Cluster::stopped`].
     pub fn ask_to_stop(&self, id: u64) {
         self.signal(id, Signal::TERM);
     }
 
-    /// Waits until a node that was asked to stop has ended.
+    /// Waits until a node has exited after SIGTERM.
     ///
     /// # Errors
-    /// The node did not end in time and was killed, or it ended with a failure.
+    /// The node did not exit in time and was killed, or it exited with a failure.
     pub fn stopped(&mut self, id: u64) -> Result<(), DevError> {
         let node = &mut self.nodes[place(id)];
         let Some(process) = &mut node.process else { return Ok(()) };
@@ -292,7 +292,7 @@ impl Cluster {
         match status.success() {
             true => Ok(()),
             false => {
-                Err(DevError(format!("node {id} ended badly ({status}); {}", last_words(&node.plan.log))))
+                Err(DevError(format!("node {id} exited with an error ({status}); {}", last_words(&node.plan.log))))
             }
         }
     }
@@ -306,11 +306,10 @@ impl Cluster {
         self.stopped(id)
     }
 
-    /// Stops all nodes gracefully, at the same time, also those that a person has started again by
-    /// hand.
+    /// Stops all nodes gracefully and in parallel, including those that were restarted manually.
     ///
     /// # Errors
-    /// That of the first node that did not stop well. The others are stopped all the same.
+    /// The error of the first node that did not stop cleanly. The others are still stopped.
     pub fn stop_all(&mut self) -> Result<(), DevError> {
         let ids = self.ids();
         for &id in &ids {
@@ -325,12 +324,12 @@ impl Cluster {
         ends.into_iter().collect()
     }
 
-    /// Halts a node where it stands (SIGSTOP).
+    /// Pauses a node (SIGSTOP).
     pub fn pause(&self, id: u64) {
         self.signal(id, Signal::STOP);
     }
 
-    /// Lets a paused node go on (SIGCONT).
+    /// Resumes a paused node (SIGCONT).
     pub fn resume(&self, id: u64) {
         self.signal(id, Signal::CONT);
     }
@@ -338,7 +337,7 @@ impl Cluster {
     fn signal(&self, id: u64, signal: Signal) {
         let pid = self.pid(id).and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
         if let Some(pid) = pid {
-            // A process that has just ended needs no signal.
+            // A process that has just exited needs no signal.
             let _ended = kill_process(pid, signal);
         }
     }
@@ -356,7 +355,7 @@ fn place(id: u64) -> usize {
     usize::try_from(id).expect("ids are small") - 1
 }
 
-/// Asks a node that a person has started again by hand to stop. `false` if there is none.
+/// Sends SIGTERM to a node that was restarted manually. Returns `false` if there is none.
 fn end_by_hand(node: &NodePlan) -> bool {
     let process = availability::by_hand(node).and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
     process.is_some_and(|process| kill_process(process, Signal::TERM).is_ok())
@@ -375,9 +374,9 @@ fn last_words(log: &Path) -> String {
     };
     match read() {
         Ok(text) => match text.trim().lines().last() {
-            Some(line) => format!("its last words: {line}"),
-            None => "it said nothing".to_owned(),
+            Some(line) => format!("last log line: {line}"),
+            None => "its log is empty".to_owned(),
         },
-        Err(_) => "it left no log".to_owned(),
+        Err(_) => "it has no log file".to_owned(),
     }
 }

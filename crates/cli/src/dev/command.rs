@@ -1,5 +1,5 @@
-//! The output of `dev`: messages on stderr, and on stdout the lines to paste next, or one line of
-//! JSON.
+//! Runs `dev` in the foreground. Messages go to stderr; stdout gets example commands, or one line
+//! of JSON.
 
 use super::cluster::{Cluster, Death, DevError};
 use super::plan::{Plan, shown};
@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// The pause between two looks at the processes.
+/// The interval at which the processes are polled.
 const GLANCE: Duration = Duration::from_millis(50);
-/// How often a message says why the cluster does not serve yet.
+/// The interval between messages about why the cluster is not ready.
 const NEWS: Duration = Duration::from_secs(5);
 
 /// The line of `--json`.
@@ -53,25 +53,25 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
     if arguments.background {
         // The cluster outlives the terminal.
         rustix::process::setsid()
-            .map_err(|error| Failure::bad_input(format!("cannot leave the terminal: {error}")))?;
+            .map_err(|error| Failure::bad_input(format!("cannot detach from the terminal: {error}")))?;
     }
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM, SIGHUP] {
         signal_hook::flag::register(signal, stop.clone())
-            .map_err(|error| Failure::bad_input(format!("cannot listen for signals: {error}")))?;
+            .map_err(|error| Failure::bad_input(format!("cannot install signal handlers: {error}")))?;
     }
-    // Without this, these signals would end `dev` and its nodes without a message.
+    // By default these signals would terminate `dev` and its nodes without a message.
     for signal in [SIGUSR1, SIGUSR2] {
         signal_hook::flag::register(signal, Arc::new(AtomicBool::new(false)))
-            .map_err(|error| Failure::bad_input(format!("cannot listen for signals: {error}")))?;
+            .map_err(|error| Failure::bad_input(format!("cannot install signal handlers: {error}")))?;
     }
     let plan = plan(arguments)?;
-    output::say(format_args!("starting {} nodes; data below {}", plan.nodes, plan.data.display()));
+    output::say(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
     let mut cluster = Cluster::start(plan)?;
-    // An earlier `dev` of this folder may have been ending until now.
+    // An earlier `dev` in this directory may have been exiting until now.
     let _presence = lock::take(&cluster.plan().data)?;
     for (id, why) in cluster.left_out() {
-        output::say(format_args!("{why}; going on without node {id}"));
+        output::say(format_args!("{why}; continuing without node {id}"));
     }
     if !serves(&mut cluster, &stop)? {
         return stopped(cluster);
@@ -90,10 +90,10 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
 }
 
 pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
-    let nodes = arguments.nodes.map(|nodes| usize::try_from(nodes).expect("at most 7"));
+    let nodes = arguments.nodes.map(|nodes| usize::try_from(nodes).expect("at most 10"));
     let settled = layout::settle(&arguments.data, nodes, arguments.port)?;
     let program = std::env::current_exe()
-        .map_err(|error| Failure::bad_input(format!("cannot find this program's own file: {error}")))?;
+        .map_err(|error| Failure::bad_input(format!("cannot locate the quartet executable: {error}")))?;
     let data = std::path::absolute(&arguments.data)
         .map_err(|error| Failure::bad_input(format!("{}: {error}", arguments.data.display())))?;
     let mut plan = Plan::new(program, data, settled.nodes, settled.port);
@@ -131,7 +131,7 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     Ok(plan)
 }
 
-/// Waits until the cluster serves. `false` if a signal ends the wait.
+/// Waits until the cluster is ready. Returns `false` if a signal interrupts the wait.
 fn serves(cluster: &mut Cluster, stop: &AtomicBool) -> Result<bool, Failure> {
     let mut told = Instant::now();
     while !stop.load(Ordering::Relaxed) {
@@ -154,13 +154,13 @@ fn serves(cluster: &mut Cluster, stop: &AtomicBool) -> Result<bool, Failure> {
     Ok(false)
 }
 
-/// Prints what the person can do with a cluster that serves.
+/// Prints example commands for a ready cluster.
 pub(super) fn announce(plan: &Plan, first: u64, arguments: &Dev, is_detached: bool) -> Result<(), Failure> {
     let program = shown(plan.program.as_os_str());
     let stop = format!("{program} dev --stop --data {}", shown(plan.data.as_os_str()));
     match is_detached {
-        true => output::say(format_args!("the cluster serves; to stop it: {stop}")),
-        false => output::say(format_args!("the cluster serves; Ctrl-C stops it")),
+        true => output::say(format_args!("the cluster is ready; to stop it: {stop}")),
+        false => output::say(format_args!("the cluster is ready; Ctrl-C stops it")),
     }
     if !plan.verbose {
         output::say(format_args!("logs are in {}", plan.data.join("node-*.log").display()));
@@ -170,17 +170,17 @@ pub(super) fn announce(plan: &Plan, first: u64, arguments: &Dev, is_detached: bo
         output::print(format_args!("  {line}"))?;
     }
     output::say(format_args!(
-        "the last of these makes a fault; `fault heal` undoes it, `fault --help` says more"
+        "the last command injects a fault; `fault heal` removes it, and `fault --help` lists others"
     ));
     Ok(())
 }
 
-/// The first node that runs.
+/// The first running node.
 fn first_running(cluster: &Cluster) -> u64 {
     cluster.ids().into_iter().find(|id| cluster.pid(*id).is_some()).unwrap_or(1)
 }
 
-/// Lines that work as they are, also if the cluster has a password.
+/// Commands that can be pasted unchanged, even if the cluster has a password.
 fn lines_to_paste(plan: &Plan, first: u64, program: &str, password_file: Option<&Path>) -> Vec<String> {
     let nodes = plan.node_plans();
     let last = nodes.len();
@@ -220,14 +220,14 @@ fn described(cluster: &Cluster) -> Result<String, Failure> {
     });
     let described =
         Described { cluster: cluster.view(first_running(cluster))?.cluster, nodes: nodes.collect() };
-    Ok(serde_json::to_string(&described).expect("texts and numbers are valid JSON"))
+    Ok(serde_json::to_string(&described).expect("strings and numbers are valid JSON"))
 }
 
 fn report(cluster: &Cluster, death: &Death) {
     let node = cluster.node(death.id);
-    output::say(format_args!("node {} ended ({}); {}", death.id, death.status, death.last_words));
+    output::say(format_args!("node {} exited ({}); {}", death.id, death.status, death.last_words));
     if death.last_words.contains("quartet rebuild") {
-        output::say(format_args!("to empty its folder before: {}", cluster.plan().rebuild_line(node)));
+        output::say(format_args!("to reset its data directory first: {}", cluster.plan().rebuild_line(node)));
     }
     output::say(format_args!("to start it again: {}", cluster.plan().restart_line(node)));
 }
@@ -236,7 +236,7 @@ fn stopped(mut cluster: Cluster) -> Result<Exit, Failure> {
     output::say(format_args!("stopping"));
     match cluster.stop_all() {
         Ok(()) => Ok(Exit::Done),
-        // The cluster is down, as the person wanted, and the data is safe.
+        // The cluster is down as requested, and the data is safe.
         Err(error) => {
             output::say(format_args!("{error}"));
             Ok(Exit::Done)
@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lines_show_the_password_that_was_given_and_never_spell_it_out() {
+    fn example_commands_use_the_password_without_printing_it() {
         let mut plan = Plan::new("quartet", "/d", 3, 7001);
         let plain = lines_to_paste(&plan, 1, "quartet", None);
         assert_eq!(plain[1], "curl http://127.0.0.1:7101/kvs/greeting");

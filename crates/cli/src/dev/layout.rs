@@ -1,5 +1,5 @@
-//! The file `dev.json` in the folder of a `dev` cluster. It has the number of nodes and the first
-//! port, so that the cluster is started again as it was.
+//! The file `dev.json` in the directory of a `dev` cluster. It stores the number of nodes and the
+//! first port, so that the cluster restarts with the same layout.
 
 use super::cluster::DevError;
 use crate::terminal::text;
@@ -20,13 +20,13 @@ fn path(folder: &Path) -> PathBuf {
     folder.join("dev.json")
 }
 
-/// The cluster to start in this folder: the earlier one, or a new one as the person asks for it.
+/// Returns the stored layout of this directory, or the requested one for a new cluster.
 pub(super) fn settle(folder: &Path, nodes: Option<usize>, port: Option<u16>) -> Result<Remembered, DevError> {
     let path = path(folder);
     let before: Remembered = match text::read(&path) {
         Ok(text) => serde_json::from_str(&text).map_err(|error| {
             DevError(format!(
-                "{} is damaged ({error}); move the folder away, or choose another with --data",
+                "{} is damaged ({error}); move the directory away, or choose another with --data",
                 path.display()
             ))
         })?,
@@ -41,13 +41,13 @@ pub(super) fn settle(folder: &Path, nodes: Option<usize>, port: Option<u16>) -> 
     let folder = folder.display();
     if nodes.is_some_and(|nodes| nodes != before.nodes) {
         return Err(DevError(format!(
-            "{folder} holds a cluster of {} nodes: start it with --nodes {}, or choose another folder with --data",
+            "{folder} holds a cluster of {} nodes: start it with --nodes {}, or choose another directory with --data",
             before.nodes, before.nodes
         )));
     }
     if port.is_some_and(|port| port != before.port) {
         return Err(DevError(format!(
-            "{folder} holds a cluster at port {}: start it with --port {}, or choose another folder with --data",
+            "{folder} holds a cluster at port {}: start it with --port {}, or choose another directory with --data",
             before.port, before.port
         )));
     }
@@ -59,7 +59,7 @@ pub(super) fn remember(folder: &Path, remembered: Remembered) -> Result<(), DevE
     let text = serde_json::to_string(&remembered).expect("two numbers are valid JSON");
     let path = path(folder);
     std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, text + "\n")).map_err(|error| {
-        DevError(format!("cannot write {}: {error}; choose another folder with --data", path.display()))
+        DevError(format!("cannot write {}: {error}; choose another directory with --data", path.display()))
     })
 }
 
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_started_as_it_was_or_not_at_all() {
+    fn an_existing_cluster_restarts_only_with_its_stored_layout() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path();
         assert_eq!(settle(path, None, None).unwrap(), Remembered { nodes: 3, port: 7001 });

@@ -1,7 +1,7 @@
-//! Finds the `dev` that runs in a folder.
+//! Finds the `dev` process that is running in a directory.
 //!
-//! A `dev` holds a lock on `DIR/dev.lock` until it ends, in whatever way, and the file has its
-//! process id. So no other process is ever taken for it.
+//! A `dev` holds a lock on `DIR/dev.lock` until it exits, and the file contains its process ID. So
+//! another process is never mistaken for it.
 
 use super::cluster::DevError;
 use std::fs::{File, OpenOptions, TryLockError};
@@ -10,24 +10,24 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 const NAME: &str = "dev.lock";
-/// The time that another process may have the lock. A check holds it for a moment, and a `dev`
-/// whose nodes have ended a little longer.
+/// How long to wait for the lock. A check holds it briefly, and a `dev` whose nodes have exited
+/// slightly longer.
 const MOMENT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A folder that belongs to this process until it ends.
+/// The lock on a directory, held until this value is dropped or the process exits.
 #[derive(Debug)]
 pub(super) struct Presence {
     _lock: File,
 }
 
-/// Takes the folder.
+/// Locks the directory.
 ///
 /// # Errors
-/// Another `dev` runs in the folder, or it cannot be written.
+/// Another `dev` is running in the directory, or it is not writable.
 pub(super) fn take(folder: &Path) -> Result<Presence, DevError> {
     let cannot = |error| {
-        DevError(format!("cannot write {}: {error}; choose another folder with --data", folder.display()))
+        DevError(format!("cannot write {}: {error}; choose another directory with --data", folder.display()))
     };
     std::fs::create_dir_all(folder).map_err(cannot)?;
     let mut options = OpenOptions::new();
@@ -40,7 +40,7 @@ pub(super) fn take(folder: &Path) -> Result<Presence, DevError> {
             Err(TryLockError::WouldBlock) if Instant::now() < end => std::thread::sleep(PAUSE),
             Err(TryLockError::WouldBlock) => {
                 return Err(DevError(format!(
-                    "the cluster in {} runs already; `quartet dev --stop` ends it, and --data names another folder",
+                    "the cluster in {} is already running; stop it with `quartet dev --stop`, or choose another directory with --data",
                     folder.display()
                 )));
             }
@@ -51,10 +51,10 @@ pub(super) fn take(folder: &Path) -> Result<Presence, DevError> {
     Ok(Presence { _lock: lock })
 }
 
-/// The process that runs in this folder, if one does.
+/// Returns the ID of the `dev` process that is running in this directory, if any.
 ///
 /// # Errors
-/// The folder exists and cannot be read.
+/// The directory exists but cannot be read.
 pub(super) fn running(folder: &Path) -> Result<Option<i32>, DevError> {
     let path = folder.join(NAME);
     let cannot = |error| DevError(format!("cannot read {}: {error}", path.display()));
@@ -70,7 +70,7 @@ pub(super) fn running(folder: &Path) -> Result<Option<i32>, DevError> {
             let pid = text
                 .trim()
                 .parse()
-                .map_err(|_| DevError("the cluster is just starting; try again".to_owned()));
+                .map_err(|_| DevError("the cluster is still starting; try again".to_owned()));
             pid.map(Some)
         }
         Err(TryLockError::Error(error)) => Err(cannot(error)),
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_taken_once_and_free_when_its_process_ends() {
+    fn the_lock_is_exclusive_until_released() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new");
         assert_eq!(running(&path).unwrap(), None);

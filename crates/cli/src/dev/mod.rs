@@ -1,17 +1,16 @@
 //! `dev`: a cluster of node processes on this machine.
 //!
-//! * `plan` has the folders, ports and flags of a cluster, and `folder` keeps them for the next
-//!   start.
-//! * `cluster` starts, watches and stops the processes, and for tests kills, pauses and resumes
-//!   them. `occupied` finds the process that has a node's place.
-//! * `command` prints for the person. `background` runs a cluster without a terminal, and
-//!   `presence` finds a `dev` that runs in a folder.
+//! * `plan` has the directories, ports and flags of a cluster, and `layout` stores them for the
+//!   next start.
+//! * `cluster` starts, monitors and stops the processes, and for tests kills, pauses and resumes
+//!   them. `availability` checks that a node's ports and data directory are free.
+//! * `command` runs a cluster in the foreground and `background` without a terminal. `lock` finds
+//!   the `dev` that is running in a directory, and `parent` ties a node's lifetime to it.
 //!
-//! End-to-end tests start their clusters with the same [`Cluster`], so they test what a person
-//! runs.
+//! End-to-end tests start their clusters with the same [`Cluster`], so they test what users run.
 //!
-//! Invariants: no node outlives the process that started it, however that one ends. A node that has
-//! ended is never started again by itself.
+//! Invariants: no node outlives the process that started it, however that process exits. A node
+//! that has exited is never restarted automatically.
 
 mod background;
 mod cluster;

@@ -1,5 +1,5 @@
-//! The plan of a `dev` cluster: a folder and three ports for each node, all derived from a few
-//! numbers.
+//! The plan of a `dev` cluster: a data directory and three ports for each node, derived from the
+//! node count and the first port.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -11,13 +11,13 @@ const HTTP_OFFSET: u16 = 100;
 /// The distance from a node's RESP port to its peer port.
 const PEER_OFFSET: u16 = 200;
 
-/// A host of its own for a node. With it, tests put links between nodes that they can cut.
+/// A separate host for a node, which lets tests cut the network between nodes.
 #[derive(Clone, Debug)]
 pub struct Host {
     /// The address that the node listens on. This host can reach it.
     pub address: String,
-    /// The words before the command that starts the node, such as `ip netns exec NAME`. They must
-    /// become that command (`exec`).
+    /// The prefix of the command that starts the node, such as `ip netns exec NAME`. It must `exec`
+    /// that command.
     pub launcher: Vec<OsString>,
 }
 
@@ -26,7 +26,7 @@ pub struct Host {
 pub struct Plan {
     /// The binary `quartet`.
     pub program: PathBuf,
-    /// The folder of the cluster. Each node has a folder in it.
+    /// The cluster's directory, which contains each node's data directory.
     pub data: PathBuf,
     /// The number of nodes.
     pub nodes: usize,
@@ -38,9 +38,9 @@ pub struct Plan {
     pub flags: Vec<OsString>,
     /// Further environment for each node.
     pub environment: Vec<(String, String)>,
-    /// The clients' password, if there is one. `dev` needs it to ask the nodes for their status.
+    /// The client password, if any. `dev` needs it to query the nodes' status.
     pub password: Option<String>,
-    /// Whether the nodes log to this process's stderr. Else each has a file.
+    /// Whether the nodes log to this process's stderr instead of to files.
     pub verbose: bool,
 }
 
@@ -67,9 +67,9 @@ pub struct NodePlan {
     pub http: String,
     /// `HOST:PORT` for peers.
     pub peer: String,
-    /// Its data folder.
+    /// Its data directory.
     pub data: PathBuf,
-    /// The file of its log.
+    /// Its log file.
     pub log: PathBuf,
     /// The address that it listens on.
     pub(super) host: String,
@@ -133,24 +133,24 @@ impl Plan {
             arguments.extend(["--join".into(), peers.join(",").into()]);
             arguments.extend(["--bootstrap-expect".into(), self.nodes.to_string().into()]);
         }
-        // These nodes are for trying out faults.
+        // Development nodes allow fault injection.
         arguments.push("--allow-faults".into());
         arguments.extend(self.flags.iter().cloned());
         arguments
     }
 
-    /// All words that start this node, from its launcher or the program on.
+    /// The full command that starts this node, including its launcher.
     pub(super) fn words(&self, node: &NodePlan) -> Vec<OsString> {
         let program = self.program.clone().into_os_string();
         node.launcher.iter().cloned().chain([program]).chain(self.arguments(node)).collect()
     }
 
-    /// The line that starts this node by hand.
+    /// The shell command that starts this node manually.
     pub fn restart_line(&self, node: &NodePlan) -> String {
         self.words(node).iter().map(|word| shown(word)).collect::<Vec<_>>().join(" ")
     }
 
-    /// The line that empties this node's damaged folder.
+    /// The shell command that resets this node's damaged data directory.
     pub(super) fn rebuild_line(&self, node: &NodePlan) -> String {
         format!("{} rebuild {}", shown(self.program.as_os_str()), shown(node.data.as_os_str()))
     }
@@ -163,7 +163,7 @@ impl NodePlan {
     }
 }
 
-/// A word as a shell reads it.
+/// Quotes an argument for a shell.
 pub(super) fn shown(word: &std::ffi::OsStr) -> String {
     let text = Path::new(word).display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=+@%".contains(c);
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_and_folders_follow_from_the_first_port() {
+    fn derives_ports_and_data_dirs() {
         let plan = Plan::new("quartet", "/d", 3, 7001);
         let node = &plan.node_plans()[1];
         assert_eq!(
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_that_restarts_a_node_survives_a_shell() {
+    fn the_restart_command_is_shell_quoted() {
         let plan = Plan::new("quartet", "/my data", 1, 7001);
         let line = plan.restart_line(&plan.node_plans()[0]);
         assert_eq!(

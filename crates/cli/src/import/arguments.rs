@@ -1,5 +1,5 @@
-//! The arguments of `import`. They are here and not with the others, because `--from-redis` takes
-//! an address of its own kind.
+//! The arguments of `import`. They are defined here because `--from-redis` has its own address
+//! type.
 
 use super::address::{self, Address};
 use crate::connect::access::Access;
@@ -10,18 +10,18 @@ use std::path::PathBuf;
 pub(crate) struct Import {
     /// An export, an RDB file, an AOF, or the directory of a multi-part AOF [default: stdin]
     pub(crate) file: Option<PathBuf>,
-    /// Read a running Redis or Valkey instead: redis://[USER:PASSWORD@]HOST:PORT[/DB]; the password
-    /// may also be in the environment's REDISCLI_AUTH. /DB works as --db does
+    /// Import from a running Redis or Valkey server: redis://[USER:PASSWORD@]HOST:PORT[/DB]. The
+    /// password can also be set in REDISCLI_AUTH. /DB works like --db
     #[arg(long, value_name = "URL", value_parser = address::parse, conflicts_with_all = ["file", "db"])]
     pub(crate) from_redis: Option<Address>,
-    /// Import only this database of the file, into database 0 or --into-db [default: all, and each
-    /// keeps its number]
+    /// Import only this database of the file, into database 0 or --into-db [default: all, keeping
+    /// their numbers]
     #[arg(long, value_name = "N")]
     pub(crate) db: Option<u64>,
     /// Write the keys into this database. If the source has several, choose one with --db or /DB
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=15))]
     pub(crate) into_db: Option<u8>,
-    /// Leave keys alone that are there already; else they are replaced
+    /// Keep existing keys instead of replacing them
     #[arg(long)]
     pub(crate) keep_existing: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Gathers the elements of one collection into parts, and passes each on when it is full.
+//! Collects the elements of one collection into parts, and emits each part when it is full.
 
 use super::item::{Found, Subject, Take};
 use crate::terminal::exit::Failure;
@@ -9,11 +9,11 @@ use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTE
 use proto::stream_id::StreamId;
 use rdb::{Counters, Elements, Text};
 
-/// A part ends with the element that brings it to one of these.
+/// A part ends with the element that reaches one of these limits.
 const PART_BYTES: usize = 1024 * 1024;
 const PART_WORDS: usize = 8_192;
 
-/// The key of a value, if the value is wanted.
+/// The key of a value that is being imported.
 #[derive(Clone, Debug)]
 pub(super) struct Owner {
     pub(super) database: u64,
@@ -32,7 +32,7 @@ impl Owner {
     }
 }
 
-/// A collection that is being read. Without an owner its elements are dropped.
+/// A collection that is being read. Without a key, its elements are dropped.
 pub(super) struct Gather<'a, 'b> {
     owner: Option<Owner>,
     kind: Kind,
@@ -41,7 +41,7 @@ pub(super) struct Gather<'a, 'b> {
     bytes: usize,
     number: u64,
     too_long: u64,
-    /// Of the fields in `flat`.
+    /// The expiries of the fields in `flat`.
     expiries: Vec<(Bytes, u64)>,
     groups: Vec<Group>,
     counters: Option<Counters>,
@@ -70,7 +70,7 @@ impl<'a, 'b> Gather<'a, 'b> {
         }
         self.bytes = 0;
         let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
-            let left = owner.subject().left("one of its scores is no number, so the rest of it was left out");
+            let left = owner.subject().left("a score is not a number, so the remaining members were skipped");
             self.owner = None;
             return (self.take)(left);
         };
@@ -82,7 +82,7 @@ impl<'a, 'b> Gather<'a, 'b> {
         Ok(())
     }
 
-    /// Passes on what is left, with remarks on what was left out.
+    /// Emits the remaining parts, and an issue for skipped elements.
     pub(super) fn end(mut self) -> Result<(), Failure> {
         self.pass_on()?;
         let Some(owner) = &self.owner else { return Ok(()) };
@@ -160,7 +160,7 @@ impl Elements for Gather<'_, '_> {
     fn skip_packed(&mut self, bytes: u64) -> Result<(), Failure> {
         let Some(owner) = &self.owner else { return Ok(()) };
         let why = format!(
-            "elements left out that are packed into {bytes} bytes, and {MAX_IMPORT_PACKED_BYTES} is the most; import it from the running server, with --from-redis"
+            "skipped a packed block of {bytes} bytes (the limit is {MAX_IMPORT_PACKED_BYTES}); import from the running server with --from-redis"
         );
         (self.take)(owner.subject().left(&why))
     }

@@ -10,7 +10,7 @@ use client::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
 use rdb::{Counters, Pending};
 
-/// A collection is written in commands of about so many bytes, or so many words.
+/// The approximate maximum size of one command, in bytes and in arguments.
 const COMMAND_BYTES: usize = 1024 * 1024;
 const COMMAND_WORDS: usize = 16_384;
 /// Pending entries of one step, which must fit the smallest `script-budget`.
@@ -38,7 +38,7 @@ pub(super) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u
             .collect(),
         Content::Groups(all) => all
             .iter()
-            .flat_map(|group| make_group(key, groups::parse(group).expect("its source has checked it")))
+            .flat_map(|group| make_group(key, groups::parse(group).expect("the source validated the group")))
             .collect(),
         Content::Counters(counters) => vec![set_counters(key, counters, is_first)],
         Content::Expiries(fields) => expire_fields(key, fields),
@@ -58,7 +58,7 @@ fn command(name: &'static str, key: &Bytes, arguments: impl IntoIterator<Item = 
     [word(name), key.clone()].into_iter().chain(arguments).collect()
 }
 
-/// Adds elements to a collection, of one or two words each.
+/// Adds elements of one or two arguments each to a collection.
 fn fill(
     name: &'static str,
     key: &Bytes,

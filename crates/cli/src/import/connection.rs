@@ -1,6 +1,6 @@
-//! A connection to a running Redis or Valkey: several questions at once, and their answers.
+//! A pipelined connection to a running Redis or Valkey server.
 //!
-//! It speaks RESP2 and asks for nothing else, so that servers of any age answer.
+//! It uses only RESP2, so that it works with servers of any version.
 
 use super::address::Address;
 use crate::terminal::exit::{Exit, Failure};
@@ -15,28 +15,27 @@ use std::time::Duration;
 /// The connection.
 pub(super) struct Server {
     address: Address,
-    /// How long the server may be silent.
+    /// The connect, read and write timeout.
     patience: Duration,
     stream: TcpStream,
     inbox: BytesMut,
     decoder: ReplyDecoder,
 }
 
-/// Why there are no answers.
+/// Why a pipeline has no replies.
 pub(super) enum Lost {
-    /// The connection is of no more use.
+    /// The connection is unusable.
     Connection(Failure),
-    /// An answer has a string that is longer than any that fits here. The connection was opened
-    /// anew.
+    /// A reply contains a string that exceeds the size limit. The connection was reopened.
     TooLong,
 }
 
 impl Server {
-    /// Connects, logs in and chooses the database.
+    /// Connects, authenticates and selects the database.
     pub(super) fn open(address: &Address, patience: Duration) -> Result<Server, Failure> {
         let lost = |why: &str| lost(address, why);
         let sockets = address.at.to_socket_addrs().map_err(|error| lost(&error.to_string()))?;
-        let mut why = "the name has no address".to_owned();
+        let mut why = "the host name has no address".to_owned();
         for socket in sockets {
             match TcpStream::connect_timeout(&socket, patience) {
                 Ok(stream) => {
@@ -81,10 +80,10 @@ impl Server {
     pub(super) fn rejection(&self, error: &str) -> Failure {
         let next = match error {
             _ if error.starts_with("NOPERM") => "grant the user this command",
-            _ if error.starts_with("ERR DB") || error.starts_with("ERR SELECT") => "name another database",
-            _ => "name USER and PASSWORD in the URL, or the password in REDISCLI_AUTH",
+            _ if error.starts_with("ERR DB") || error.starts_with("ERR SELECT") => "choose another database",
+            _ => "put USER and PASSWORD in the URL, or the password in REDISCLI_AUTH",
         };
-        Failure::bad_input(format!("{} refuses: {error}; {next}", self.address.at))
+        Failure::bad_input(format!("{} rejected the request: {error}; {next}", self.address.at))
     }
 
     /// The database that is selected.
@@ -101,12 +100,12 @@ impl Server {
         Ok(reply)
     }
 
-    /// The answer to one question.
+    /// Sends one command and returns its reply.
     pub(super) fn ask(&mut self, question: Vec<Bytes>) -> Result<Reply, Lost> {
-        Ok(self.ask_all(&[question])?.pop().expect("one answer a question"))
+        Ok(self.ask_all(&[question])?.pop().expect("one reply per command"))
     }
 
-    /// The answers, in the order of the questions.
+    /// Sends a pipeline and returns the replies in order.
     pub(super) fn ask_all(&mut self, questions: &[Vec<Bytes>]) -> Result<Vec<Reply>, Lost> {
         self.try_all(questions).map_err(|why| match why {
             Why::TooLong => match Server::open(&self.address, self.patience) {
@@ -139,7 +138,7 @@ impl Server {
                     Err(error) => return Err(Why::of(&error)),
                 },
                 Err(DecodeError::Size) => return Err(Why::TooLong),
-                Err(_) => return Err(Why::Told("what answers there is no Redis".to_owned())),
+                Err(_) => return Err(Why::Told("it does not use the Redis protocol".to_owned())),
             }
         }
         Ok(replies)
@@ -155,7 +154,7 @@ impl Why {
     fn of(error: &std::io::Error) -> Why {
         Why::Told(match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-                "no answer in time; --deadline allows more".to_owned()
+                "timed out; increase --deadline".to_owned()
             }
             _ => error.to_string(),
         })
@@ -163,12 +162,12 @@ impl Why {
 
     fn told(self) -> String {
         match self {
-            Why::TooLong => "its answer is too long".to_owned(),
+            Why::TooLong => "its reply is too long".to_owned(),
             Why::Told(why) => why,
         }
     }
 }
 
 fn lost(address: &Address, why: &str) -> Failure {
-    Failure::new(Exit::Unreachable, format!("the Redis at {}: {why}", address.at))
+    Failure::new(Exit::Unreachable, format!("cannot read from the source server {}: {why}", address.at))
 }

@@ -11,14 +11,14 @@ use super::report::Report;
 use crate::transfer::Part;
 use proto::database::Database;
 
-/// The choice of databases, and what it has left out so far.
+/// The database selection, and the keys that it has skipped so far.
 pub(super) struct Databases {
     only: Option<u64>,
     into: Option<u8>,
     /// The first database that had a key.
     first: Option<u64>,
     has_imported: bool,
-    /// The database whose keys are being left out, and how many they are.
+    /// The database whose keys are being skipped, and their number.
     skipped: Option<(u64, u64)>,
 }
 
@@ -59,11 +59,11 @@ impl Databases {
             "Quartet has databases 0 to 15"
         };
         report.add(Remark::misfit(format!(
-            "database {database}: its {keys} keys left out, because {why}; import them with --db {database} (or /{database} in the URL) and --into-db"
+            "database {database}: skipped {keys} keys, because {why}; import them with --db {database} (or /{database} in the URL) and --into-db"
         )));
     }
 
-    /// Lists what is still to be listed.
+    /// Reports the remaining skipped keys, and a source database without keys.
     pub(super) fn finish(mut self, report: &mut Report) {
         self.list_skipped(report);
         let Some(only) = self.only.filter(|_| !self.has_imported) else { return };
@@ -71,7 +71,7 @@ impl Databases {
             Some(other) => Remark::mistake(format!(
                 "the input has no keys in database {only}, but has some in database {other}; --db chooses the source, and --into-db the target"
             )),
-            // RDB files and servers do not pass on the keys of other databases.
+            // RDB and live sources do not emit the keys of other databases.
             None => Remark::notice(format!(
                 "warning: no keys were found in database {only} of the source; --db (or /{only} in the URL) chooses the source, and --into-db the target"
             )),

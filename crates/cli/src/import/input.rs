@@ -15,9 +15,9 @@ use std::io::{self, BufRead, BufReader, Cursor, Read, Seek};
 use std::path::Path;
 
 const BUFFER_BYTES: usize = 256 * 1024;
-/// The declaration of a preamble is within so many bytes.
+/// A preamble declares itself within this many bytes.
 const DECLARATION_BYTES: usize = 1024;
-/// `redis-cli --rdb -` leaves the end mark of the transfer after the file: so many hex digits.
+/// `redis-cli --rdb -` leaves the transfer's end mark, this many hex digits, after the file.
 const MARK_BYTES: usize = 40;
 
 /// An input whose format is known.
@@ -110,7 +110,7 @@ impl Input {
         })
     }
 
-    /// Reads all of it. Keys of other databases than `only` may be skipped.
+    /// Reads the whole input. Keys of databases other than `only` may be skipped.
     pub(super) fn read(self, only: Option<u64>, take: &mut Take<'_>) -> Result<(), Failure> {
         match self {
             Input::Lines(from) => lines::read(from, take),
@@ -141,7 +141,7 @@ fn buffered(file: File) -> Box<dyn BufRead> {
     Box::new(BufReader::with_capacity(BUFFER_BYTES, file))
 }
 
-/// Appends up to so many bytes.
+/// Appends up to `count` bytes.
 pub(super) fn read_up_to(from: impl Read, count: usize, bytes: &mut Vec<u8>) -> Result<usize, Failure> {
     let read = from.take(count as u64).read_to_end(bytes);
     read.map_err(|error| Failure::bad_input(format!("cannot read the input: {error}")))

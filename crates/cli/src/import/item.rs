@@ -1,14 +1,14 @@
-//! What a source of keys passes on: parts of keys, function libraries, and remarks on what cannot
-//! be imported.
+//! The items that an import source emits: parts of keys, function libraries, and issues about data
+//! that cannot be imported.
 //!
-//! Every source calls a function with them as it goes on, so nothing piles up.
+//! Each source passes items to a callback as it reads them, so they do not accumulate in memory.
 
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Part, quoted};
 use client::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
 
-/// One thing that a source has found.
+/// One item from a source.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Found {
     Part(Part),
@@ -17,21 +17,21 @@ pub(crate) enum Found {
     Left(Remark),
 }
 
-/// Takes what was found. Its error ends the reading.
+/// Receives items. An error stops the source.
 pub(crate) type Take<'a> = dyn FnMut(Found) -> Result<(), Failure> + 'a;
 
-/// Something that could not be taken.
+/// A problem to report at the end of the import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Remark {
     pub(crate) exit: Exit,
-    /// What it is, why it was left, and what to do.
+    /// The affected data, the reason, and the next step.
     pub(crate) text: String,
 }
 
-/// A key that a remark is about.
+/// The key that an issue is about.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Subject<'a> {
-    /// The line that it stands in, if it came from one.
+    /// Its line number, if the input has lines.
     pub(crate) line: Option<u64>,
     pub(crate) database: u64,
     pub(crate) key: &'a [u8],
@@ -56,13 +56,13 @@ impl<'a> Subject<'a> {
 
     /// Elements of the collection do not fit.
     pub(crate) fn too_long(self, elements: u64) -> Remark {
-        let why = format!("{elements} of its elements left out: longer than {MAX_VALUE_BYTES} bytes each");
+        let why = format!("skipped {elements} elements longer than {MAX_VALUE_BYTES} bytes");
         self.remark(Exit::Refused, &why)
     }
 
     /// The key has a type that Quartet does not have.
     pub(crate) fn foreign(self, kind: &str) -> Found {
-        self.left(&format!("left out: Quartet has no type {kind}"))
+        self.left(&format!("skipped: Quartet does not support type {kind}"))
     }
 
     /// The stream has records of idempotent producers.
@@ -77,12 +77,12 @@ impl Remark {
         Remark { exit: Exit::Done, text }
     }
 
-    /// About input that somebody has to correct.
+    /// Input that the user has to correct.
     pub(crate) fn mistake(text: String) -> Remark {
         Remark { exit: Exit::BadInput, text }
     }
 
-    /// About data for which Quartet has no place.
+    /// Data that Quartet does not support or could not read.
     pub(crate) fn misfit(text: String) -> Remark {
         Remark { exit: Exit::Refused, text }
     }

@@ -1,11 +1,10 @@
-//! Reads a file of lines, one at a time: those that `export` writes, or a person or a program in
-//! the same form.
+//! Reads JSON lines in the format of `export`, one at a time.
 //!
-//! A line that is wrong is named by its number, and the rest goes on. The lines of one key stand
-//! together, in their order. Where one is missing, those behind it are refused, as they would add
-//! to something else. A key whose last line announces `more` is listed as incomplete.
+//! An invalid line is reported with its number, and reading continues. The lines of one key must be
+//! contiguous and in order. If one is missing, the following parts are rejected, because they would
+//! extend a different value. A key whose last line announces `more` is reported as incomplete.
 //!
-//! JSON writes a line end inside a text as `\n` or `\r`, so either byte ends a line, whatever
+//! JSON escapes line endings inside strings as `\n` or `\r`, so either byte ends a line, whichever
 //! editor saved the file.
 
 use super::item::{Found, Remark, Subject, Take};
@@ -22,25 +21,25 @@ pub(crate) fn read(mut from: impl BufRead, take: &mut Take<'_>) -> Result<(), Fa
     if !text::is_utf16(from.fill_buf().map_err(unread)?) {
         return read_utf8(from, take);
     }
-    // In UTF-16 a byte that looks like a line end may be none, so all of it is read at once.
+    // In UTF-16 a CR or LF byte may not be a line ending, so the whole input is read at once.
     let mut bytes = Vec::new();
     from.take(MAX_IMPORT_LINE_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(unread)?;
     if bytes.len() > MAX_IMPORT_LINE_BYTES {
-        return Err(Failure::bad_input("so long a file is not read in UTF-16; save it in UTF-8"));
+        return Err(Failure::bad_input("the file is too large to read as UTF-16; save it as UTF-8"));
     }
     read_utf8(&*text::utf8(&bytes), take)
 }
 
 fn unread(error: io::Error) -> Failure {
-    Failure::bad_input(format!("cannot read the lines: {error}"))
+    Failure::bad_input(format!("cannot read the input: {error}"))
 }
 
 fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
     let mut lines = Lines { from, number: 0, ends_in_cr: false };
     let mut bytes = Vec::new();
-    // The database and key of the line before, its type, and which part it was.
+    // The database, key, type and part number of the previous line.
     let mut before: Option<(u64, Bytes, Kind, u64)> = None;
-    // What to report if the line that the last part announced does not come.
+    // The issue to report if the line that the last part announced is missing.
     let mut incomplete: Option<Remark> = None;
     while let Some(fits) = lines.next(&mut bytes)? {
         let text = if lines.number == 1 { text::utf8(&bytes) } else { (&bytes[..]).into() };
@@ -49,7 +48,7 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
         }
         let part = match fits {
             true => line::read_marked(&text),
-            false => Err(format!("it has more than {MAX_IMPORT_LINE_BYTES} bytes; write the key in parts")),
+            false => Err(format!("the line is longer than {MAX_IMPORT_LINE_BYTES} bytes; split the key into parts")),
         };
         let mut cut = None;
         let found = part.and_then(|(line, more)| {
@@ -62,7 +61,7 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
             cut = incomplete.take().filter(|_| !goes_on);
             if part.number > 1 && !goes_on {
                 return Err(format!(
-                    "part {} of {} does not stand behind part {}; keep the lines of a key together and in their order",
+                    "part {} of {} does not follow part {}; keep the lines of a key together and in order",
                     part.number,
                     quoted(&part.key),
                     part.number - 1
@@ -88,17 +87,18 @@ fn missing_continuation(part: &Part, line: u64) -> Remark {
     Subject { line: Some(line), database: part.database, key: &part.key }.remark(Exit::BadInput, &why)
 }
 
-/// Lines of any number, one of which is in memory.
+/// A line reader that holds one line in memory.
 struct Lines<R> {
     from: R,
     /// The number of the line that was read last.
     number: u64,
-    /// It ended in CR, so an LF that follows belongs to its end.
+    /// Whether it ended in CR, in which case a following LF is part of its ending.
     ends_in_cr: bool,
 }
 
 impl<R: BufRead> Lines<R> {
-    /// Reads the next line without its end. `Some(false)`: it is too long, and was passed over.
+    /// Reads the next line without its ending. Returns `Some(false)` if it was too long and
+    /// skipped.
     fn next(&mut self, line: &mut Vec<u8>) -> Result<Option<bool>, Failure> {
         line.clear();
         self.number += 1;
@@ -139,7 +139,7 @@ mod tests {
 
     fn all(bytes: &[u8]) -> Vec<String> {
         let mut all = Vec::new();
-        // A small buffer, so that lines and their ends are cut up.
+        // A small buffer, so that lines and their endings are split across reads.
         let from = BufReader::with_capacity(3, bytes);
         read(from, &mut |found| {
             all.push(match found {
@@ -159,7 +159,7 @@ mod tests {
 "#;
 
     #[test]
-    fn lines_end_as_any_editor_ends_them() {
+    fn accepts_all_line_endings_and_encodings() {
         let read = ["1 b\"a\" 1", "3 b\"b\" 1"];
         let utf16: Vec<u8> = LINES.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let saved = [
@@ -177,14 +177,14 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_named_and_the_rest_goes_on() {
+    fn an_invalid_line_is_reported_and_reading_continues() {
         let read = all(b"{\"key\":\"a\",\"type\":\"set\",\"value\":[\"m\"]}\nSET k v\n\xff\n{\"key\":\"b\",\"type\":\"string\",\"value\":\"v\"}");
         assert_eq!((&*read[0], &*read[3]), ("1 b\"a\" 1", "4 b\"b\" 1"));
         assert!(read[1].starts_with("line 2: ") && read[2].starts_with("line 3: "), "{read:?}");
     }
 
     #[test]
-    fn a_key_whose_announced_line_is_missing_is_named() {
+    fn a_key_whose_announced_line_is_missing_is_reported() {
         let part = |key: &str, number: u64, more: bool| {
             format!(r#"{{"key":"{key}","type":"list","part":{number},"more":{more},"value":["v"]}}"#) + "\n"
         };
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_without_the_one_before_it_is_refused() {
+    fn a_part_without_its_predecessor_is_rejected() {
         let part = |key: &str, number: u64| {
             format!("{{\"key\":\"{key}\",\"type\":\"list\",\"part\":{number},\"value\":[\"v\"]}}\n")
         };
@@ -209,6 +209,6 @@ mod tests {
         let read = all(lines.concat().as_bytes());
         let is_refused: Vec<bool> = read.iter().map(|line| line.starts_with("line ")).collect();
         assert_eq!(is_refused, [false, false, true, true, true, false], "{read:?}");
-        assert!(read[2].contains("does not stand behind part 3"), "{}", read[2]);
+        assert!(read[2].contains("does not follow part 3"), "{}", read[2]);
     }
 }

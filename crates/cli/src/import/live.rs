@@ -1,8 +1,8 @@
-//! Reads a running Redis or Valkey: its function libraries, and then database after database. In
-//! each it runs SCAN, asks for type, expiry and length of many keys at once, then for the values.
+//! Reads a running Redis or Valkey server: its function libraries, and then each database. It runs
+//! SCAN, pipelines requests for the type, expiry and length of the keys, and then reads the values.
 //!
-//! The server goes on serving meanwhile. A key that is written while it is read may come with parts
-//! of both states, and SCAN may name a key twice; then it is written twice.
+//! The server keeps serving meanwhile. A key that is written during the read may have parts of both
+//! states. SCAN may return a key twice; it is then written twice.
 
 use super::address::Address;
 use super::item::{Found, Remark, Subject, Take};
@@ -17,9 +17,9 @@ use client::{Bytes, Reply};
 use proto::limits::{MAX_IMPORT_DATABASES, MAX_VALUE_BYTES};
 use std::time::Duration;
 
-/// Keys that one SCAN looks at.
+/// The COUNT of each SCAN.
 const PAGE: &[u8] = b"512";
-/// Strings are asked for together until they have so many bytes.
+/// Strings are read in pipelines of about this size.
 const TOGETHER_BYTES: usize = 4 * 1024 * 1024;
 
 /// A server whose keys are read.
@@ -27,10 +27,10 @@ pub(super) struct Running {
     server: Server,
     /// Whether the URL names no database.
     reads_all: bool,
-    /// Whether it may know of fields that expire by themselves, as Redis does since 7.4.
+    /// Whether the server may support hash field expiry, as Redis does since 7.4.
     has_expiring_fields: bool,
-    /// Whether it may know the moment at which a key expires, as Redis does since 7.0. An older one
-    /// says how long that is from now, which is a millisecond or two less exact.
+    /// Whether the server may support PEXPIRETIME, as Redis does since 7.0. Older servers report
+    /// only the remaining TTL, which is a millisecond or two less exact.
     has_expiry_times: bool,
 }
 
@@ -107,7 +107,7 @@ impl Running {
         keyspace.lines().filter_map(count).filter(|(database, _)| *database > last).try_for_each(
             |(database, keys)| {
                 take(Found::Left(Remark::misfit(format!(
-                    "database {database}: its {keys} keys left out: {why}"
+                    "database {database}: skipped {keys} keys: {why}"
                 ))))
             },
         )
@@ -122,7 +122,7 @@ impl Running {
                 let text = format!(
                     "function libraries, if there are any, were not imported ({why}); grant +function|list"
                 );
-                // Whoever names a database asks for its keys, and they are complete.
+                // A URL with a database requests only its keys, and those are complete.
                 take(Found::Left(if self.reads_all { Remark::misfit(text) } else { Remark::notice(text) }))
             }
         }
@@ -158,7 +158,7 @@ impl Running {
         let asked_at_ms = now_ms();
         let replies = self.server.ask_all(&questions).map_err(|lost| match lost {
             Lost::Connection(failure) => failure,
-            Lost::TooLong => Failure::bad_input("the Redis answers a question for types in another form"),
+            Lost::TooLong => Failure::bad_input("the source server returned an oversized reply to a key type query"),
         })?;
         if self.has_expiry_times && replies.iter().skip(1).step_by(3).any(Reply::is_error) {
             self.has_expiry_times = false;
@@ -170,20 +170,20 @@ impl Running {
             let [kind, ttl, length] = replies else { continue };
             let subject = Subject::new(self.server.database(), key);
             if let Some(Reply::Error(text)) = [kind, ttl].into_iter().find(|reply| reply.is_error()) {
-                take(subject.left(&format!("left out: {text}")))?;
+                take(subject.left(&format!("skipped: {text}")))?;
                 continue;
             }
             let (name, Reply::Int(ttl @ -1..)) = (text_of(kind).unwrap_or_default(), ttl) else { continue };
             let expires_at_ms = u64::try_from(*ttl).ok().map(|ms| counted_from_ms.saturating_add(ms));
             match (Kind::named(&name), length) {
-                // It was deleted since SCAN named it.
+                // The key was deleted after the scan.
                 (None, _) if name == "none" => {}
                 (None, _) => take(subject.foreign(&name))?,
                 (Some(Kind::String), Reply::Int(length)) => {
                     let bytes = usize::try_from(*length).unwrap_or_default();
                     if bytes > MAX_VALUE_BYTES {
                         let why = format!(
-                            "left out: its value has {bytes} bytes, and {MAX_VALUE_BYTES} is the most"
+                            "skipped: its value has {bytes} bytes (the limit is {MAX_VALUE_BYTES})"
                         );
                         take(subject.left(&why))?;
                         continue;
@@ -206,7 +206,7 @@ impl Running {
         let replies = self.server.ask_all(&questions).map_err(|lost| match lost {
             Lost::Connection(failure) => failure,
             Lost::TooLong => {
-                Failure::bad_input("a string grew while it was read; make the same import again")
+                Failure::bad_input("a string grew while it was read; run the import again")
             }
         })?;
         for ((string, pages), reply) in strings.into_iter().zip(&mut pages).zip(replies) {
@@ -237,7 +237,7 @@ impl Running {
                 Err(Lost::Connection(failure)) => return Err(failure),
                 Err(Lost::TooLong) => {
                     let why =
-                        "one of its elements is too long to be read, so it and what follows are left out";
+                        "an element is too long to read, so it and the following elements were skipped";
                     return take(owner.subject().left(why));
                 }
             };
@@ -279,7 +279,7 @@ impl Running {
         if state.has_producers { take(owner.subject().has_producers()) } else { Ok(()) }
     }
 
-    /// Asks when fields expire, until the server has said that it does not know the command.
+    /// Queries field expiries, unless the server has already rejected the command as unknown.
     fn ask_of_fields(&mut self, question: Vec<Bytes>) -> Result<Reply, Failure> {
         if !self.has_expiring_fields {
             return Ok(Reply::Nil);
@@ -297,14 +297,14 @@ fn failure_of(lost: Lost) -> Failure {
     }
 }
 
-/// Whether the error of a SELECT says that there is no such database.
+/// Whether a SELECT error means that the database does not exist.
 fn is_beyond_last_database(error: &str) -> bool {
     ["ERR DB index", "ERR invalid DB index", "ERR SELECT is not allowed"]
         .iter()
         .any(|text| error.starts_with(text))
 }
 
-/// The remark on a key of which the server did not return something.
+/// The issue for a part of a key that the server did not return.
 fn unread(owner: &Owner, what: &str, error: &str) -> Found {
     let next = match error {
         _ if error.starts_with("NOPERM") => "grant the user this command, and import again",
@@ -314,11 +314,11 @@ fn unread(owner: &Owner, what: &str, error: &str) -> Found {
     owner.subject().left(&format!("{what} could not be read ({error}); {next}"))
 }
 
-/// The next cursor and the keys that a SCAN answers.
+/// Parses a SCAN reply into the next cursor and the keys.
 fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
     let read = match reply {
         Reply::Error(text) => {
-            return Err(Failure::new(Exit::Refused, format!("the Redis refuses SCAN: {text}")));
+            return Err(Failure::new(Exit::Refused, format!("the source server rejected SCAN: {text}")));
         }
         Reply::Array(items) => <[Reply; 2]>::try_from(items).ok(),
         _ => None,
@@ -333,7 +333,7 @@ fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
         }
         _ => None,
     });
-    page.ok_or_else(|| Failure::bad_input("the Redis answers SCAN in a form that this program does not know"))
+    page.ok_or_else(|| Failure::bad_input("the source server returned an unexpected reply to SCAN"))
 }
 
 #[cfg(test)]
@@ -349,8 +349,8 @@ mod tests {
         Reply::Array(words.iter().map(|word| Reply::bulk(*word)).collect())
     }
 
-    /// The answers of a Redis that has a string, a hash and the value of a module. It knows fields
-    /// that expire, but not when a key expires.
+    /// The replies of a server with a string, a hash and a module value. It supports field expiry,
+    /// but not PEXPIRETIME.
     fn answer(question: &str) -> Reply {
         let page = |words| Reply::Array(vec![Reply::bulk("0"), texts(words)]);
         match question {
@@ -372,7 +372,7 @@ mod tests {
         }
     }
 
-    /// The same as a Redis since 7.0 answers it.
+    /// The same replies, with PEXPIRETIME as in Redis 7.0 and later.
     fn answer_with_times(question: &str) -> Reply {
         match question {
             "PEXPIRETIME h" => Reply::Int(4_102_444_800_000),
@@ -383,7 +383,7 @@ mod tests {
         }
     }
 
-    /// The parts and the remarks that are read from a server that answers so.
+    /// Reads the parts and issues from a server that returns these replies.
     fn read(answer: fn(&str) -> Reply) -> (Vec<Part>, Vec<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let at = listener.local_addr().unwrap().to_string();
@@ -402,7 +402,7 @@ mod tests {
         });
         let address = Address { at, user: None, password: Some("sesame".to_owned()), database: Some(2) };
         let mut running = Running::open(&address, Duration::from_secs(30)).unwrap();
-        assert_eq!(running.cluster().unwrap(), None, "a Redis is no node of Quartet");
+        assert_eq!(running.cluster().unwrap(), None, "Redis is not a Quartet node");
         let (mut parts, mut remarks) = (Vec::new(), Vec::new());
         running
             .read(&mut |found| {
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_expires_at_the_very_millisecond_at_which_it_did_before() {
+    fn expiry_times_are_preserved_exactly() {
         let (parts, _) = read(answer_with_times);
         let times: Vec<Option<u64>> = parts.iter().map(|part| part.expires_at_ms).collect();
         assert_eq!(times, [Some(4_102_444_800_000), Some(4_102_444_800_000), None]);

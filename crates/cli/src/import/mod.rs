@@ -1,15 +1,15 @@
-//! `import`: writes keys and function libraries into the cluster, from lines of `export`, an RDB
-//! file, an AOF, or a running Redis.
+//! `import`: writes keys and function libraries to the cluster, from the output of `export`, an RDB
+//! file, an AOF, or a running Redis or Valkey server.
 //!
-//! * Sources: `lines`, `rdb`, `aof`, and `running` with `server` and `address`. `input` tells the
-//!   kinds of files apart. Each source passes on what it has `found`; `gather` makes the parts.
+//! * Sources: `lines`, `rdb`, `aof`, and `live` with `connection` and `address`. `input` detects
+//!   the file format. Each source emits an `item` at a time; `collector` builds the parts.
 //! * `databases` chooses the target of each key, and `stream_order` reorders the parts of streams.
-//! * `writers` write the keys with `commands`, several at once. `report` counts them, and lists
-//!   what could not be imported.
+//! * `writers` write the keys in parallel, with `commands`. `report` counts them, and lists the
+//!   data that could not be imported.
 //!
-//! Invariants: an RDB file or AOF is read to its end before the first key of it is written, unless
-//! it is an RDB file in a pipe. What cannot be imported is listed, and the rest goes on. An import
-//! can be repeated: it replaces every key.
+//! Invariants: an RDB file or AOF is read completely before its first key is written, unless it is
+//! an RDB file in a pipe. Data that cannot be imported is reported, and the import continues. An
+//! import can be repeated, because it replaces every key.
 
 mod address;
 mod aof;
@@ -47,7 +47,7 @@ use live::Running;
 use stream_order::StreamOrder;
 use writers::Writers;
 
-/// Where keys come from.
+/// The source of the keys.
 enum Source {
     Input(Input),
     Running(Running),
@@ -56,7 +56,7 @@ enum Source {
 pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     let mut progress = Progress::new(false);
     let client = connect::client(&arguments.access)?;
-    // Whoever has no cluster learns it before a long file is read.
+    // Reports an unreachable cluster before a large file is read.
     client.execute(&["PING"])?;
     let mut report = Report::default();
     let (source, only) = match &arguments.from_redis {
@@ -104,7 +104,7 @@ fn connect(address: &Address, arguments: &Import) -> Result<Running, Failure> {
         let reply = connect::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
         if View::from_reply(&reply).is_ok_and(|view| view.cluster == cluster) {
             return Err(Failure::bad_input(format!(
-                "{} is a node of the cluster that --at names, and a cluster cannot be imported into itself",
+                "{} is a node of the target cluster, and a cluster cannot be imported into itself",
                 address.at
             )));
         }
@@ -128,14 +128,14 @@ fn load(client: &Client, source: Bytes, keeps_existing: bool, report: &mut Repor
         }
         Err(error) if writers::ends_all(&error) => return Err(error.into()),
         Err(error) => {
-            report.add(Remark::misfit(format!("function library {name} left out: {}", error.message)))
+            report.add(Remark::misfit(format!("skipped function library {name}: {}", error.message)))
         }
     }
     Ok(())
 }
 
-/// Reads a file of any kind, for the fuzz targets. Whatever is found is the same once it was
-/// exported, and can be turned into commands.
+/// Reads a file of any format, for the fuzz targets. Checks that every item round-trips through the
+/// export format and can be converted to commands.
 pub(crate) fn read_all(bytes: &[u8]) {
     let take: &mut Take<'_> = &mut |found| {
         let mut text = Vec::new();

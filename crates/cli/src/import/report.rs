@@ -1,4 +1,4 @@
-//! What became of the keys of an import: counts, and a list of what could not be taken and why.
+//! The result of an import: counts, and a list of the data that could not be imported.
 
 use super::item::Remark;
 use crate::terminal::exit::{Exit, Failure};
@@ -14,10 +14,10 @@ pub(super) struct Report {
     pub(super) libraries: u64,
     /// Keys whose expiry had passed.
     pub(super) expired: u64,
-    /// Keys and libraries that were there and were left alone.
+    /// Existing keys and libraries that were kept.
     pub(super) kept: u64,
     remarks: Vec<Remark>,
-    /// Those that are not in the list, because it is full.
+    /// The number of issues omitted because the list is full.
     more: u64,
     gravest: Option<Exit>,
 }
@@ -31,7 +31,7 @@ impl Report {
         }
     }
 
-    /// Adds what another part of the program counted.
+    /// Merges the report of another thread.
     pub(super) fn join(&mut self, other: Report) {
         self.taken += other.taken;
         self.libraries += other.libraries;
@@ -42,7 +42,7 @@ impl Report {
         other.remarks.into_iter().for_each(|remark| self.add(remark));
     }
 
-    /// Prints list and counts. `end` is what ended the import before its time, if anything did.
+    /// Prints the issues and counts. `end` is the error that aborted the import, if any.
     pub(super) fn tell(self, progress: &mut Progress, end: Result<(), Failure>) -> Result<Exit, Failure> {
         for remark in &self.remarks {
             progress.say(format_args!("quartet: {}", remark.text));
@@ -58,9 +58,9 @@ impl Report {
         let mut counts = format!("{} imported{}", keys(self.taken), and_libraries(self.libraries));
         let left = self.remarks.iter().filter(|remark| remark.exit != Exit::Done).count() as u64 + self.more;
         for (count, what) in [
-            (self.expired, "had expired"),
-            (self.kept, "there already and left alone"),
-            (left, "not taken, as listed above"),
+            (self.expired, "expired"),
+            (self.kept, "already existed and were kept"),
+            (left, "not imported (listed above)"),
         ] {
             if count > 0 {
                 counts.push_str(&format!(", {count} {what}"));
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_ends_somewhere_and_the_count_goes_on() {
+    fn issues_beyond_the_limit_are_still_counted() {
         let mut report = Report { taken: 1, kept: 2, ..Report::default() };
         for number in 0..MAX_IMPORT_REMARKS as u64 + 5 {
             report.add(Remark { exit: Exit::Refused, text: number.to_string() });
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(report.remarks.len(), MAX_IMPORT_REMARKS);
         assert_eq!(
             report.counts(),
-            "1 key imported, 3 had expired, 2 there already and left alone, 1006 not taken, as listed above"
+            "1 key imported, 3 expired, 2 already existed and were kept, 1006 not imported (listed above)"
         );
         assert_eq!(report.gravest, Some(Exit::Refused));
     }

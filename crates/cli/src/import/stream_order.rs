@@ -13,7 +13,7 @@ use rdb::Counters;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, Write};
 
-/// Takes the parts in their new order.
+/// Receives the reordered parts.
 type Next<'a> = dyn FnMut(Part) -> Result<(), Failure> + 'a;
 
 /// Holds back the current stream. Parts of other keys pass through.
@@ -63,7 +63,7 @@ impl StreamOrder {
         Ok(())
     }
 
-    /// Passes on the stream that is held, if there is one.
+    /// Emits the held stream, if there is one.
     pub(super) fn finish(&mut self, next: &mut Next<'_>) -> Result<(), Failure> {
         let Held { groups, entries, file, last, counters, .. } = std::mem::take(&mut self.held);
         let counters = counters.or_else(|| counters_of_pending(&groups, last));
@@ -98,8 +98,8 @@ impl Held {
     }
 }
 
-/// Earlier exports have no counters. If an ID after the last entry is pending, it must still not be
-/// given out again.
+/// Earlier exports have no counters. If an ID after the last entry is pending, it must still never
+/// be assigned again.
 fn counters_of_pending(parts: &[Part], last_entry: StreamId) -> Option<Part> {
     let all = parts.iter().flat_map(|part| match &part.content {
         Content::Groups(all) => &all[..],

@@ -1,12 +1,12 @@
-//! Writes parts of keys into the cluster, several at once.
+//! Writes parts of keys to the cluster in parallel.
 //!
-//! All parts of a key go through one lane, in their order. A lane is a thread with a short queue.
-//! When the lanes have too much to do, whoever reads the parts waits.
+//! All parts of a key go through one lane, in order. A lane is a thread with a short queue. When
+//! the lanes are full, the reader blocks.
 //!
-//! A string is one write. A collection is deleted and then filled, so for a moment others see it
-//! absent or in part. Its expiry is set after each part, so it never outlives it, wherever an
-//! import is broken off. Small commands, such as the entries of a stream, are sent in batches: a
-//! script runs them, because a script can be numbered and so is applied once.
+//! A string is one write. A collection is deleted and then filled, so other clients briefly see it
+//! missing or incomplete. Its expiry is set after each part, so it still expires if the import is
+//! interrupted. Small commands, such as stream entries, are batched in a script, because a script
+//! can carry a request ID and is then applied once.
 
 use super::commands::{self, Step};
 use super::item::Subject;
@@ -26,8 +26,8 @@ use std::thread::JoinHandle;
 const LANES: u64 = 32;
 /// Parts that wait in one lane.
 const QUEUE: usize = 64;
-/// A batch has at most so many bytes and arguments. The latter keeps each of its commands within
-/// what Lua's `unpack` returns, and a larger command is sent alone.
+/// The maximum bytes and arguments of a batch. The latter keeps each command within the limit of
+/// Lua's `unpack`; a larger command is sent alone.
 const BATCH_BYTES: usize = 1024 * 1024;
 const BATCH_WORDS: usize = 7_000;
 /// Runs the commands in `ARGV`. Each is preceded by the number of its words.
@@ -83,8 +83,8 @@ impl Writers {
         Writers { lanes, threads, shared }
     }
 
-    /// Hands a part over. It waits while too much is under way. The error ends the import: a part
-    /// before this one could not be written, and the next ones could not either.
+    /// Queues a part, and blocks while too much data is in flight. An error aborts the import: an
+    /// earlier part could not be written, and later ones would fail too.
     pub(super) fn write(&self, part: Part) -> Result<(), Failure> {
         let bytes = weight_bytes(&part);
         let mut waiting = self.shared.waiting();
@@ -117,7 +117,7 @@ impl Writers {
     }
 }
 
-/// The reason for the end, for the first who asks.
+/// Returns the error that aborted the import. Only the first caller gets its message.
 fn ended(waiting: &mut Waiting) -> Failure {
     waiting.end.take().unwrap_or(Failure { exit: Exit::Unreachable, sentence: None })
 }
@@ -129,14 +129,14 @@ fn weight_bytes(part: &Part) -> usize {
 struct Lane {
     shared: Arc<Shared>,
     report: Report,
-    /// The key whose further parts are passed over.
+    /// The key whose remaining parts are skipped.
     passed: Option<Bytes>,
 }
 
-/// What became of a part.
+/// The outcome of writing a part.
 enum Written {
     Whole,
-    /// The key was there and is left alone.
+    /// The key exists and was kept.
     Kept,
 }
 
@@ -169,11 +169,11 @@ impl Lane {
             Err(error) if ends_all(&error) => {
                 let mut failure = Failure::from(error);
                 let next = match self.shared.keeps_existing {
-                    false => "make the same import again: it writes every key anew",
-                    true => "a collection may be there in part, so import again without --keep-existing",
+                    false => "run the same import again, which rewrites every key",
+                    true => "a collection may be incomplete, so import again without --keep-existing",
                 };
                 failure.sentence =
-                    failure.sentence.map(|why| format!("{why}; what was written stays; {next}"));
+                    failure.sentence.map(|why| format!("{why}; keys already written remain; {next}"));
                 let mut waiting = self.shared.waiting();
                 if !std::mem::replace(&mut waiting.has_ended, true) {
                     waiting.end = Some(failure);
@@ -189,7 +189,7 @@ impl Lane {
     fn write(&mut self, part: Part, subject: Subject<'_>) -> Result<Written, Error> {
         let Part { database, key, number, expires_at_ms, content, .. } = part;
         if key.len() > MAX_KEY_BYTES {
-            let why = format!("the key has {} bytes, and {MAX_KEY_BYTES} is the most", key.len());
+            let why = format!("the key has {} bytes (the limit is {MAX_KEY_BYTES})", key.len());
             return Err(Error::new(ErrorKind::Refused, why));
         }
         let database = u8::try_from(database).expect("`Databases` has chosen the target");
@@ -236,7 +236,7 @@ struct Target {
 impl Target {
     fn set(&self, value: Bytes, keeps_existing: bool) -> Result<Written, Error> {
         if value.len() > MAX_VALUE_BYTES {
-            let why = format!("the value has {} bytes, and {MAX_VALUE_BYTES} is the most", value.len());
+            let why = format!("the value has {} bytes (the limit is {MAX_VALUE_BYTES})", value.len());
             return Err(Error::new(ErrorKind::Refused, why));
         }
         let mut words = vec![word("SET"), self.key.clone(), value];
@@ -246,7 +246,7 @@ impl Target {
         Ok(if was_written { Written::Whole } else { Written::Kept })
     }
 
-    /// Before the first part of a collection. `false`: the key stays as it is.
+    /// Deletes the key before the first part of a collection. Returns `false` if it must be kept.
     fn make_room(&self, keeps_existing: bool) -> Result<bool, Error> {
         if keeps_existing {
             let is_there = Command::new(vec![word("EXISTS"), self.key.clone()], 1, Access::Read)?;

@@ -1,4 +1,4 @@
-//! The arguments of `run`. They are here and not with the others, because `--each` takes a request.
+//! The arguments of `run`. They are defined here because `--each` takes a request.
 
 use super::line::{self, Line};
 use crate::connect::access::{Access, Safety};
@@ -7,19 +7,19 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(crate) struct Run {
-    /// Files of requests (`-` is stdin), or requests themselves
+    /// Request files (`-` is stdin), or individual requests
     #[arg(value_name = "FILE|LINE", required_unless_present = "each")]
     pub(crate) what: Vec<String>,
-    /// A line that every client sends after its own; may be given again
+    /// Request that every client sends after its own requests; can be repeated
     #[arg(long, value_name = "LINE", value_parser = request)]
     pub(crate) each: Vec<Line>,
-    /// Keep each client to its node, also when that fails
+    /// Pin each client to its node, even if that node fails
     #[arg(long)]
     pub(crate) pin: bool,
-    /// Print one JSON object a request, and the report as a last one
+    /// Print one JSON object per request, followed by the report
     #[arg(long)]
     pub(crate) json: bool,
-    /// Write what the clients saw into this file, for `quartet check`
+    /// Record the history in this file, for `quartet check`
     #[arg(long, value_name = "FILE")]
     pub(crate) record: Option<PathBuf>,
     #[command(flatten)]

@@ -1,12 +1,12 @@
-//! `--record FILE`: writes what the clients saw as a history for `quartet check`
+//! `--record FILE`: writes the clients' operations as a history for `quartet check`
 //! (`docs/reference/history-format.md`).
 //!
-//! A history begins with keys that are absent. So it first has the values that the run's keys held
-//! before, as sets of a client that came before all others.
+//! A history assumes that all keys start absent. So it first records the existing values of the
+//! run's keys, as sets by a client that precedes all others.
 //!
-//! Times are nanoseconds since the Unix epoch. The wall clock gives the beginning of the run, and
-//! the monotonic clock the time from there. Not here: what became of tentative writes, which only
-//! the nodes' logs show.
+//! Times are nanoseconds since the Unix epoch. The wall clock gives the start of the run, and the
+//! monotonic clock the time since then. The outcomes of tentative writes are not recorded; only the
+//! nodes' logs have them.
 
 use super::line::{Action, Line, Request};
 use super::record::{Asked, End, Record};
@@ -28,8 +28,8 @@ pub(super) struct History {
     file: BufWriter<File>,
     /// The wall clock at the beginning of the run.
     begun_ns: u64,
-    /// How many unknown outcomes each client has had. After each of them it goes on under another
-    /// name.
+    /// The number of unknown outcomes of each client. After each one, the client continues under a
+    /// new name.
     unknown: BTreeMap<String, u32>,
 }
 
@@ -70,7 +70,7 @@ impl History {
         Ok((history, begun))
     }
 
-    /// Adds a request and how it ended.
+    /// Adds a request and its outcome.
     pub(super) fn add(&mut self, record: &Record) -> Result<(), Failure> {
         let Some(Asked { request, sent, took, .. }) = &record.asked else { return Ok(()) };
         let lives = self.unknown.entry(record.name.clone()).or_default();
@@ -83,7 +83,7 @@ impl History {
         self.write(&Seen { invoke_ns: invoke, return_ns, ..seen })
     }
 
-    /// Passes the last lines on to the operating system.
+    /// Flushes the remaining lines.
     pub(super) fn end(mut self) -> Result<(), Failure> {
         self.file.flush().map_err(|error| cannot_write(&self.path, &error))
     }
@@ -98,7 +98,7 @@ impl History {
 }
 
 fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::bad_input(format!("cannot write the history {}: {error}", path.display()))
+    Failure::bad_input(format!("cannot write history file {}: {error}", path.display()))
 }
 
 /// The line of a request, without its times.
@@ -114,8 +114,8 @@ fn seen(client: String, request: &Request, end: &End) -> Seen {
     // An eventual operation is in no session.
     seen.session = (request.level > Level::Eventual).then_some(client);
     match end {
-        // Each node that got the write may have taken it as an operation of its own. Only one of
-        // these takes effect, and it need not be the one that was answered.
+        // Each node that received the write may have accepted it as a separate operation. Only one
+        // of them takes effect, and it need not be the acknowledged one.
         End::Answered { was_resent: true, .. } if op != OpName::Get && request.level.is_weak() => {}
         End::Answered { value, was_there, achieved, dots, .. } => {
             seen.status = Status::Ok;

@@ -1,14 +1,14 @@
-//! Reads one line of a batch. `LEVEL, 1, KEY ::: VALUE` sets, `LEVEL, 2, KEY` gets, `LEVEL, 3, KEY`
-//! deletes, and `sleep TIME` waits. Blanks round `,` and `:::` mean nothing, and words may stand
-//! for the numbers.
+//! Parses one line of a request file. `LEVEL, 1, KEY ::: VALUE` sets, `LEVEL, 2, KEY` gets, `LEVEL,
+//! 3, KEY` deletes, and `sleep TIME` waits. Spaces around `,` and `:::` are ignored, and names may
+//! replace the numbers.
 //!
-//! An older program with four consistency levels had these lines. Its files run as they are.
+//! The format comes from an older program with four consistency levels, whose files run unchanged.
 
 use crate::terminal::values::seconds;
 use client::Level;
 use std::time::Duration;
 
-/// The meaning of a line.
+/// A parsed line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Line {
     Request(Request),
@@ -51,12 +51,12 @@ impl Request {
     }
 }
 
-/// Whether a word of the command line may be a line. Else it is the name of a file.
+/// Whether a command-line argument may be a request rather than a file name.
 pub(super) fn is_line(word: &str) -> bool {
     word.contains(',') || sleep(word).is_some()
 }
 
-/// Reads a line. A line of blanks is none.
+/// Parses a line. Returns `None` for a blank line.
 pub(crate) fn parse(line: &str) -> Result<Option<Line>, String> {
     if line.trim().is_empty() {
         return Ok(None);
@@ -67,7 +67,7 @@ pub(crate) fn parse(line: &str) -> Result<Option<Line>, String> {
     let mut fields = line.splitn(3, ',').map(str::trim);
     let (level, op, rest) = (fields.next().unwrap_or_default(), fields.next(), fields.next());
     let level = level_of(level)?;
-    let op = op.ok_or("what to do is missing: write LEVEL, 1, KEY ::: VALUE or LEVEL, 2, KEY")?;
+    let op = op.ok_or("the operation is missing; use LEVEL, 1, KEY ::: VALUE or LEVEL, 2, KEY")?;
     let rest = rest.filter(|rest| !rest.is_empty());
     let (key, value) = match rest.and_then(|rest| rest.split_once(":::")) {
         Some((key, value)) => (key.trim_end(), Some(value.trim_start())),
@@ -79,13 +79,13 @@ pub(crate) fn parse(line: &str) -> Result<Option<Line>, String> {
         ("3" | "delete" | "del", None) => Action::Delete,
         _ if key.is_empty() && is_op(op) => return Err("the key is missing".to_owned()),
         ("1" | "set" | "put", None) => {
-            return Err("the value is missing: write LEVEL, 1, KEY ::: VALUE".to_owned());
+            return Err("the value is missing; use LEVEL, 1, KEY ::: VALUE".to_owned());
         }
-        ("2" | "get", Some(_)) => return Err("a get has no value: write LEVEL, 2, KEY".to_owned()),
+        ("2" | "get", Some(_)) => return Err("a get takes no value; use LEVEL, 2, KEY".to_owned()),
         ("3" | "delete" | "del", Some(_)) => {
-            return Err("a delete has no value: write LEVEL, 3, KEY".to_owned());
+            return Err("a delete takes no value; use LEVEL, 3, KEY".to_owned());
         }
-        _ => return Err(format!("'{op}' is nothing to do: 1 sets, 2 gets, 3 deletes")),
+        _ => return Err(format!("invalid operation '{op}'; use 1 (set), 2 (get) or 3 (delete)")),
     };
     match key {
         "" => Err("the key is missing".to_owned()),
@@ -97,7 +97,7 @@ fn is_op(op: &str) -> bool {
     matches!(op, "1" | "2" | "3" | "set" | "put" | "get" | "delete" | "del")
 }
 
-/// The time behind `sleep`. It may stand in a cell of its own.
+/// The duration after `sleep`, which may be in its own cell.
 fn sleep(line: &str) -> Option<&str> {
     let separators = |letter: char| letter == ',' || letter.is_whitespace();
     let rest = line.trim().strip_prefix("sleep")?;
@@ -110,7 +110,7 @@ fn level_of(field: &str) -> Result<Level, String> {
         "2" | "sequential" => Ok(Level::Sequential),
         "3" | "causal" => Ok(Level::Causal),
         "4" | "eventual" => Ok(Level::Eventual),
-        _ => Err(format!("'{field}' is no level: 1 is linearizable, 2 sequential, 3 causal, 4 eventual")),
+        _ => Err(format!("invalid level '{field}'; use 1 (linearizable), 2 (sequential), 3 (causal) or 4 (eventual)")),
     }
 }
 
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn blanks_round_commas_and_colons_mean_nothing() {
+    fn spaces_around_separators_are_ignored() {
         for line in ["1,1,key:::value", "  1 ,1 ,  key:::  value  ", "\t1,\t1,\tkey\t:::\tvalue\r"] {
             assert_eq!(parse(line), sets(Level::Linearizable, "key", "value"), "{line:?}");
         }
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_values_may_hold_what_stands_behind_their_sign() {
+    fn keys_and_values_may_contain_separators() {
         assert_eq!(parse("1, 1, a, b ::: c, d ::: e"), sets(Level::Linearizable, "a, b", "c, d ::: e"));
         assert_eq!(parse("1, 1, k :::"), sets(Level::Linearizable, "k", ""));
         assert_eq!(
@@ -168,20 +168,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_is_told() {
+    fn malformed_lines_are_reported() {
         for (line, why) in [
-            ("5, 1, k ::: v", "'5' is no level"),
-            ("strong, 1, k ::: v", "'strong' is no level"),
-            (", 1, k", "'' is no level"),
-            ("1", "what to do is missing"),
-            ("1, 4, k", "'4' is nothing to do"),
+            ("5, 1, k ::: v", "invalid level '5'"),
+            ("strong, 1, k ::: v", "invalid level 'strong'"),
+            (", 1, k", "invalid level ''"),
+            ("1", "the operation is missing"),
+            ("1, 4, k", "invalid operation '4'"),
             ("1, 1", "the key is missing"),
             ("1, 2,  ", "the key is missing"),
             ("1, 1, ::: v", "the key is missing"),
             ("1, 1, k", "the value is missing"),
             ("1, 1, k :: v", "the value is missing"),
-            ("1, 2, k ::: v", "a get has no value"),
-            ("1, 3, k ::: v", "a delete has no value"),
+            ("1, 2, k ::: v", "a get takes no value"),
+            ("1, 3, k ::: v", "a delete takes no value"),
         ] {
             let error = parse(line).expect_err(line);
             assert!(error.contains(why), "{line}: {error}");

@@ -1,17 +1,17 @@
-//! `run FILE…`: batches of requests at all four levels. All files run at once, each in a session of
-//! its own.
+//! `run FILE…`: runs files of requests at all four levels. All files run concurrently, each in its
+//! own session.
 //!
-//! * `script` has the clients and their lines, `line` reads a line, and `sheet` reads lines that a
-//!   spreadsheet saved.
+//! * `script` has the clients and their lines, `line` parses a line, and `spreadsheet` normalizes
+//!   lines that a spreadsheet saved.
 //! * `record` has the outcome of a line, `report` the statistics by level, and `history` the file
 //!   for `quartet check`.
 //!
-//! Client *i*, from 0, begins at node *i* mod N in the order of the ids. When that node does not
-//! carry a request out, the client goes on at the next one, unless it is pinned. Each client is a
-//! thread that sends one line after the other. Results are printed as they come.
+//! Client *i*, from 0, starts at node *i* mod N in ID order. If that node fails a request, the
+//! client moves to the next node, unless it is pinned. Each client is a thread that sends its lines
+//! sequentially. Results are printed as they arrive.
 //!
-//! Invariant: a line that is malformed or fails is reported with its file and number, and the lines
-//! after it are sent all the same.
+//! Invariant: a malformed or failed line is reported with its file and number, and the following
+//! lines are still sent.
 
 mod arguments;
 mod history;
@@ -36,7 +36,7 @@ use script::Script;
 use std::sync::mpsc::{self, SyncSender};
 use std::time::{Instant, SystemTime};
 
-/// Results that wait to be printed. When there are more, the clients wait for the reader.
+/// The capacity of the result queue. Clients block when it is full.
 const RESULTS: usize = 1_024;
 
 pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {

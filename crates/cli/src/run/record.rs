@@ -1,4 +1,4 @@
-//! The outcome of one line, as text for a person and as a JSON object for a program.
+//! The outcome of one line, formatted as text or as a JSON object.
 
 use super::line::Request;
 use crate::terminal::time;
@@ -7,7 +7,7 @@ use proto::hlc::Timestamp;
 use serde::Serialize;
 use std::time::Duration;
 
-/// One line of one client, and how it ended.
+/// One line of one client, and its outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Record {
     /// The file as it was named.
@@ -33,12 +33,12 @@ pub(crate) struct Asked {
     pub(crate) took: Duration,
 }
 
-/// How a line ended. `node` is the last node that the client asked; that one may have asked
-/// another.
+/// The outcome of a line. `node` is the last node that the client contacted, which may have
+/// forwarded the request.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum End {
-    /// The node answered. `value` is the value that was read or set, and `None` if a get found no
-    /// key. `was_there` belongs to a delete.
+    /// The node replied. `value` is the value that was read or set, and `None` if a get found no
+    /// key. `existed` is set for a delete.
     Answered {
         node: u64,
         value: Option<String>,
@@ -49,11 +49,11 @@ pub(crate) enum End {
     },
     /// The request failed, with a message.
     Failed { node: u64, kind: ErrorKind, error: String },
-    /// The line makes no sense, and nothing was sent.
+    /// The line is invalid, and nothing was sent.
     Malformed(String),
 }
 
-/// The object of `--json`. `docs/reference/cli.md` promises its fields.
+/// The object of `--json`. `docs/reference/cli.md` documents its fields.
 #[derive(Serialize)]
 struct Object<'a> {
     client: &'a str,
@@ -66,7 +66,7 @@ struct Object<'a> {
     value: Option<&'a str>,
     ok: bool,
     error: Option<String>,
-    /// Versions are text, because they have more digits than many readers of JSON keep.
+    /// Versions are strings, because many JSON parsers would lose digits.
     version: Option<String>,
     as_of: Option<String>,
     ms: Option<f64>,
@@ -86,7 +86,7 @@ impl Record {
         matches!(self.end, End::Answered { .. })
     }
 
-    /// The place of the line, as `name:line`.
+    /// The location of the line, as `name:line`.
     fn place(&self) -> String {
         format!("{}:{}", self.name, self.line)
     }
@@ -122,10 +122,10 @@ impl Record {
             state: achieved.map(|achieved| achieved.state.name()),
             dot: achieved.and_then(|achieved| achieved.dot.as_deref()),
         };
-        serde_json::to_string(&object).expect("texts and numbers are valid JSON")
+        serde_json::to_string(&object).expect("strings and numbers are valid JSON")
     }
 
-    /// Place, level, request, answer, time of the value, request id.
+    /// Location, level, request, result, write time of the value, request ID.
     pub(crate) fn result_line(&self) -> String {
         let Some(asked) = &self.asked else { return format!("{}  {}", self.place(), self.answer()) };
         let request = match asked.request.value() {
@@ -136,8 +136,8 @@ impl Record {
         [&*self.place(), asked.request.level.name(), &request, &self.answer(), &written, &asked.id].join("  ")
     }
 
-    /// When the value was written that was set or read, if that is certain. The version of a
-    /// tentative answer is that of the committed value beneath it.
+    /// The write time of the value that was set or read, if known. The version of a tentative reply
+    /// is that of the underlying committed value.
     fn written(&self) -> Option<String> {
         let (End::Answered { achieved, .. }, Some(asked)) = (&self.end, &self.asked) else { return None };
         match achieved.state {
@@ -147,7 +147,7 @@ impl Record {
         }
     }
 
-    /// Time of sending, request id, place, node, request, time that it took.
+    /// Send time, request ID, location, node, request, latency.
     pub(crate) fn log_line(&self) -> Option<String> {
         let asked = self.asked.as_ref()?;
         let node = match &self.end {
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_has_the_promised_fields_in_their_order_and_no_other() {
+    fn json_has_exactly_the_documented_fields_in_order() {
         assert_eq!(
             read(Some("v")).json(),
             r#"{"client":"a.txt","line":3,"id":"me-0:7","node":2,"level":"causal","op":"get","key":"k","value":"v","ok":true,"error":null,"version":"65536000","as_of":"9","ms":0.25,"name":"a.txt#2","state":"committed","dot":null}"#
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_person_reads_who_level_request_answer_time_and_id() {
+    fn text_shows_client_level_request_result_time_and_id() {
         assert_eq!(
             read(Some("v")).result_line(),
             "a.txt#2:3  causal  get k  \"v\"  1970-01-01 00:00:01.000 UTC  me-0:7"
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tentative_write_is_named_as_the_conflict_log_names_it_and_has_a_time_of_its_own() {
+    fn a_tentative_write_shows_its_dot_and_send_time() {
         let achieved = Achieved {
             version: Timestamp::from_wall_ms(1_000),
             state: State::Tentative,

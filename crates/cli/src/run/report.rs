@@ -1,4 +1,4 @@
-//! Statistics of a run by level: requests, failures, and the times of requests that succeeded.
+//! Statistics of a run by level: requests, failures, and the latency of successful requests.
 
 use super::record::{End, Record, ms};
 use crate::terminal::columns::columns;
@@ -63,13 +63,13 @@ impl Report {
     }
 }
 
-/// The nearest rank in sorted numbers.
+/// The nearest-rank percentile of sorted numbers.
 fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted.get(rank.max(1) - 1).copied()
 }
 
-/// The exit code of the run: that of its gravest failure.
+/// The exit code of the run: that of its most severe failure.
 pub(crate) fn exit(records: &[Record]) -> Exit {
     let graveness = |exit: Exit| match exit {
         Exit::Unknown => 4,
@@ -134,7 +134,7 @@ malformed  1      1         -        -
     }
 
     #[test]
-    fn the_gravest_end_decides_the_exit_code() {
+    fn the_most_severe_failure_sets_the_exit_code() {
         let malformed =
             Record { asked: None, end: End::Malformed(String::new()), ..failed(ErrorKind::Invalid) };
         assert_eq!(exit(&[]), Exit::Done);

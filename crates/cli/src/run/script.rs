@@ -1,5 +1,5 @@
-//! Makes the clients of a run from the words of the command line. Each file is one client, and all
-//! single requests together are one more.
+//! Builds the clients of a run from the command-line arguments. Each file is one client, and all
+//! individual requests together are one more.
 
 use super::arguments::Run;
 use super::line::{self, Line};
@@ -79,40 +79,39 @@ fn name_apart(scripts: &mut [Script]) {
     }
 }
 
-/// Whether a word is a request. If there is a file of that name, it is the file.
+/// Whether an argument is a request. An existing file of that name takes precedence.
 fn is_request(word: &str) -> bool {
     line::is_line(word) && !Path::new(word).exists()
 }
 
-/// Reads the lines of a file, however it was saved.
+/// Parses the lines of a file in any supported encoding.
 fn of_file(name: String, bytes: &[u8]) -> Script {
     let bytes = text::utf8(bytes);
     let lines: Vec<(usize, Option<&str>)> =
         text::lines(&bytes).map(|(number, line)| (number, std::str::from_utf8(line).ok())).collect();
-    // Where files were joined, a byte order mark may stand before any line.
+    // In concatenated files, any line may start with a byte order mark.
     let texts: Vec<&str> =
         lines.iter().map(|(_, line)| line.unwrap_or_default().trim_start_matches('\u{feff}')).collect();
     let typed = spreadsheet::typed(&texts);
     let parsed = lines.iter().zip(typed).filter_map(|((number, line), typed)| {
         let request = match line {
             Some(_) => line::parse(&typed).transpose()?,
-            None => Err("the line is no text: save the file in UTF-8".to_owned()),
+            None => Err("the line is not valid UTF-8; save the file in that encoding".to_owned()),
         };
         Some((*number, request))
     });
     Script::new(name, parsed.collect())
 }
 
-/// Reads the requests of the command line. A word may have several lines, as in
-/// `quartet run "$(cat FILE)"`.
+/// Parses the requests on the command line. An argument may have several lines, as in `quartet run
+/// "$(cat FILE)"`.
 fn of_words(words: &[&str]) -> Script {
     let parsed = words.iter().flat_map(|word| word.split('\n')).enumerate();
     let parsed = parsed.filter_map(|(index, line)| Some((index + 1, line::parse(line).transpose()?)));
     Script::new(COMMAND_LINE.to_owned(), parsed.collect())
 }
 
-/// Reads the lines of a file, for the fuzz targets. A request that is written down again is the
-/// same request.
+/// Parses the lines of a file and checks that each request round-trips, for the fuzz targets.
 pub(super) fn read_all(bytes: &[u8]) {
     for (_, line) in of_file(String::new(), bytes).lines {
         let Ok(Line::Request(request)) = line else { continue };
@@ -144,21 +143,21 @@ mod tests {
     }
 
     #[test]
-    fn clients_of_one_file_are_told_apart() {
+    fn clients_of_the_same_file_get_distinct_names() {
         let mut scripts = ["a", "b", "a"].map(|client| Script::new(client.to_owned(), Vec::new()));
         name_apart(&mut scripts);
         assert_eq!(scripts.map(|script| script.name), ["a#1", "b", "a#2"]);
     }
 
     #[test]
-    fn a_word_of_several_lines_is_several_requests() {
+    fn a_multiline_argument_is_several_requests() {
         let script = of_words(&["1, 1, a ::: b\n\n1, 2, a\r\n", "1, 2, b"]);
         let read: Vec<_> = script.lines.iter().map(|(number, line)| (*number, line.is_ok())).collect();
         assert_eq!(read, [(1, true), (3, true), (5, true)]);
     }
 
     #[test]
-    fn a_word_with_a_comma_is_a_request_unless_it_is_a_file() {
+    fn an_argument_with_a_comma_is_a_request_unless_it_is_a_file() {
         assert!(is_request("1, 2, k"));
         assert!(is_request("sleep 2") && !is_request("requests.txt"));
         let folder = tempfile::tempdir().unwrap();

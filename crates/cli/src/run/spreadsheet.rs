@@ -1,8 +1,8 @@
-//! Reads a request file that a spreadsheet saved. Its cells are separated by semicolons or tabs, or
-//! stand in quotes. Its rows are filled up to the length of the longest, and some are empty.
+//! Normalizes a request file that a spreadsheet saved. Its cells may be quoted, or separated by
+//! semicolons or tabs. Its rows are padded to the length of the longest, and some are empty.
 //!
-//! Each line becomes what a person would type, `LEVEL,OP,REST`, and [`line`](super::line) reads
-//! that. A file without these signs stays exactly as it is.
+//! Each line becomes `LEVEL,OP,REST`, which [`line`](super::line) parses. A file without these
+//! features stays unchanged.
 
 use crate::terminal::text::cells;
 use std::borrow::Cow;
@@ -10,15 +10,15 @@ use std::borrow::Cow;
 /// The cells before the key: level and operation.
 const FIRST: usize = 2;
 
-/// The same lines, as a person would type them.
+/// Converts the lines to the plain format.
 pub(super) fn typed(lines: &[&str]) -> Vec<String> {
-    // Excel writes a first line that names the separator. It is no row.
+    // Excel may write a first line that declares the separator. It is not a row.
     let names_separator =
         |line: &str| line.strip_prefix("sep=").is_some_and(|rest| rest.chars().count() == 1);
     let lines: Vec<&str> = lines.iter().map(|&line| if names_separator(line) { "" } else { line }).collect();
     let split: Vec<(char, Option<Vec<Cow<'_, str>>>)> =
         lines.iter().map(|line| (separator(line), cells(line, separator(line)))).collect();
-    // If the quotes stand otherwise in one line, they are part of the text in all lines.
+    // If any line has other quoting, quotes are part of the text in all lines.
     let is_sheet = split.iter().all(|(_, cells)| cells.is_some());
     let rows: Vec<&[Cow<'_, str>]> = split.iter().filter_map(|(_, cells)| cells.as_deref()).collect();
     let is_padded = is_sheet && is_padded(&rows);
@@ -38,19 +38,19 @@ pub(super) fn typed(lines: &[&str]) -> Vec<String> {
     typed.collect()
 }
 
-/// The separator behind the first cell.
+/// The separator after the first cell.
 fn separator(line: &str) -> char {
     let line = line.trim_start();
     let Some(at) = line.find([',', ';', '\t']) else { return ',' };
     match line.as_bytes()[at] {
         b';' => ';',
-        // A tab may also stand before a comma, like any blank.
+        // A tab before a comma is only white space.
         b'\t' if !line[at..].trim_start().starts_with(',') => '\t',
         _ => ',',
     }
 }
 
-/// Whether the rows were filled up: one is empty, or several are all longer than they need be.
+/// Whether the rows are padded: one is empty, or several are all longer than necessary.
 fn is_padded(rows: &[&[Cow<'_, str>]]) -> bool {
     let is_empty = |row: &&&[Cow<'_, str>]| row.iter().all(|cell| cell.trim().is_empty());
     if rows.iter().any(|row| row.len() > 1 && is_empty(&row)) {
@@ -93,19 +93,19 @@ mod tests {
         assert_eq!(
             typed(&["1,1,k ::: a,b", "1,2,k,"]),
             ["1,1,k ::: a,b", "1,2,k"],
-            "filled up, no empty row"
+            "padded, without an empty row"
         );
         assert_eq!(typed(&["sep=;", "1;1;k ::: a;", "1;2;k;"]), ["", "1,1,k ::: a", "1,2,k"]);
     }
 
     #[test]
-    fn what_was_typed_stays_as_it_is() {
+    fn plain_lines_are_unchanged() {
         for line in
             ["1, 2, k,", "1, 1, \"k\" ::: \"v\"", "\t1,\t1,\tkey\t:::\tvalue", "1, 1, a\tb ::: c;d", "odd"]
         {
             assert_eq!(parse(&typed(&[line])[0]), parse(line), "{line:?}");
         }
-        // Quotes round a key are part of the key in each of these lines.
+        // Quotes around a key are part of the key in each of these lines.
         let lines = ["1,1,\"k\" ::: \"v\"", "1,2,\"k\""];
         assert_eq!(typed(&lines), lines);
     }

@@ -1,8 +1,9 @@
-//! Makes tables for people, with columns that fit their cells.
+//! Formats tables with aligned columns.
 
 use proto::printable::escape;
 
-/// A table whose columns are as wide as their widest cell, two blanks apart. Cells are escaped.
+/// Formats a table whose columns are as wide as their widest cell, two spaces apart. Cells are
+/// escaped.
 pub(crate) fn columns(heads: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut table = vec![heads.iter().map(|&head| head.to_owned()).collect()];
     table.extend(rows.iter().map(|row| row.iter().map(|cell| escape(cell).into_owned()).collect()));

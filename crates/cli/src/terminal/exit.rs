@@ -1,4 +1,5 @@
-//! Exit codes and failures. `docs/reference/cli.md` and `--help` promise the codes, and scripts rest on them.
+//! Exit codes and failures. Scripts rely on the codes, which `docs/reference/cli.md` and `--help`
+//! document.
 
 use client::ErrorKind;
 use std::process::ExitCode;
@@ -6,38 +7,37 @@ use std::process::ExitCode;
 /// The table at the end of `--help`.
 pub(crate) const TABLE: &str = "\
 Exit codes:
-  0  done
-  1  the key is absent
-  2  bad usage or bad input; or a node cannot start: the sentence says what
-     to mend
-  3  refused: a condition did not hold, the value has another type, memory or
+  0  success
+  1  key not found
+  2  invalid usage or input, or a node cannot start
+  3  rejected: a condition failed, the value has the wrong type, or memory or
      disk is full
-  4  outcome unknown: the write may have been applied, or may yet be; read
-     before you repeat it
-  5  no node can be reached, no quorum answers, or no replica is as new as the
-     session or --max-staleness asks
-  6  the history breaks its consistency level
-  7  the history could not be judged";
+  4  outcome unknown: the write may have been applied, or may still be; read
+     before retrying
+  5  unavailable: no node or quorum is reachable, or no replica is recent
+     enough for the session or --max-staleness
+  6  the history violates its consistency level
+  7  the check of the history was inconclusive";
 
 /// The exit code of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
-    /// Done.
+    /// Success.
     Done = 0,
-    /// The key is absent.
+    /// The key does not exist.
     Absent = 1,
-    /// Bad usage, bad input, or a node that cannot start or go on.
+    /// Invalid usage or input, or a node cannot start or continue.
     BadInput = 2,
-    /// The data refused: a condition, a type, the limit of memory or disk.
+    /// The request was rejected: a failed condition, a wrong type, or a memory or disk limit.
     Refused = 3,
-    /// The write may have been applied, or may yet be.
+    /// The write may have been applied, or may still be.
     Unknown = 4,
-    /// No node answers, no quorum does, or no replica is new enough. Nothing was applied, and a
-    /// later try may succeed.
+    /// No node or quorum is reachable, or no replica is recent enough. Nothing was applied, and a
+    /// retry may succeed.
     Unreachable = 5,
-    /// The history breaks its consistency level.
+    /// The history violates its consistency level.
     Violation = 6,
-    /// The history could not be judged.
+    /// The check of the history was inconclusive.
     Undecided = 7,
 }
 
@@ -60,7 +60,7 @@ impl From<ErrorKind> for Exit {
     }
 }
 
-/// Why a command did not succeed: its exit code, and the message, unless it is printed already.
+/// A failed command: its exit code, and a message unless that was already printed.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) exit: Exit,

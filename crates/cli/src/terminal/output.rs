@@ -1,7 +1,7 @@
 //! Prints data to stdout and messages to stderr.
 //!
-//! Text for people is escaped here, wherever it goes, so callers need not know which parts of it
-//! come from users. Data for programs is escaped only when stdout is a terminal.
+//! Human-readable text is always escaped here, so callers need not track which parts are user
+//! input. Machine-readable data is escaped only when stdout is a terminal.
 
 use crate::terminal::exit::Failure;
 use proto::printable::{self, escape, is_control};
@@ -9,23 +9,23 @@ use std::fmt::{self, Write as _};
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::process;
 
-/// Prints one line to stderr, for a person. It is no failure if nobody reads it.
+/// Prints one message line to stderr. Write errors are ignored.
 pub(crate) fn say(line: fmt::Arguments<'_>) {
     let _gone = writeln!(io::stderr(), "{}", printable::message(&line.to_string()));
 }
 
-/// Prints one line for a person to stdout. A line feed in it is escaped too.
+/// Prints one human-readable line to stdout. Line feeds in it are escaped too.
 pub(crate) fn print(line: fmt::Arguments<'_>) -> Result<(), Failure> {
     print_bytes(format!("{}\n", escape(&line.to_string())).as_bytes())
 }
 
-/// Prints several lines for a person. The caller has escaped the line feeds in user text.
+/// Prints several human-readable lines. The caller must escape line feeds in user input.
 pub(crate) fn print_lines(text: fmt::Arguments<'_>) -> Result<(), Failure> {
     let lines: String = text.to_string().split('\n').map(|line| escape(line).into_owned() + "\n").collect();
     print_bytes(lines.as_bytes())
 }
 
-/// Prints one line for a program, such as a path.
+/// Prints one machine-readable line, such as a path.
 pub(crate) fn print_data(line: fmt::Arguments<'_>) -> Result<(), Failure> {
     if io::stdout().is_terminal() { print(line) } else { print_bytes(format!("{line}\n").as_bytes()) }
 }
@@ -52,13 +52,13 @@ pub(crate) fn print_json_lines(lines: &[u8]) -> Result<(), Failure> {
     print_bytes(shown.as_bytes())
 }
 
-/// Prints bytes as they are, on a terminal too. The caller has made them safe.
+/// Prints raw bytes, even to a terminal. The caller must make them safe.
 pub(crate) fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     written(out.write_all(bytes).and_then(|()| out.flush()))
 }
 
-/// Whether stdout shows colours: on a terminal, unless the person wants none (no-color.org).
+/// Whether to use colours: stdout is a terminal and the user has not opted out (no-color.org).
 pub(crate) fn has_colours() -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     io::stdout().is_terminal()
@@ -66,7 +66,7 @@ pub(crate) fn has_colours() -> bool {
         && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }
 
-/// Ends the process with success if the reader has closed its end: it has what it wanted.
+/// Exits with success if the reader has closed the pipe, as `head` does.
 fn written(result: io::Result<()>) -> Result<(), Failure> {
     match result {
         Ok(()) => Ok(()),

@@ -1,5 +1,5 @@
-//! Shows on a terminal how far a long command is: one line on stderr, which is written over and
-//! over and wiped out before anything else is said. Nobody but a person sees it.
+//! Shows the progress of a long command as one line on stderr, if that is a terminal. The line is
+//! overwritten in place, and cleared before any other message.
 
 use crate::terminal::output;
 use proto::printable::escape;
@@ -8,10 +8,10 @@ use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Goes to the beginning of the line and empties it.
+/// Moves the cursor to the start of the line and clears it.
 const WIPE: &str = "\r\u{1b}[K";
 
-/// The line. It is gone when this is dropped.
+/// The progress line. Dropping it clears the line.
 #[derive(Debug)]
 pub(crate) struct Progress {
     is_wanted: bool,
@@ -20,7 +20,8 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// For a command that writes no data, or whose data goes elsewhere than to the terminal.
+    /// `writes_data`: the command writes data to stdout, so the line is hidden if that is a
+    /// terminal.
     pub(crate) fn new(writes_data: bool) -> Progress {
         let is_wanted = io::stderr().is_terminal() && !(writes_data && io::stdout().is_terminal());
         Progress { is_wanted, next: Instant::now() + INTERVAL, is_shown: false }
@@ -35,7 +36,7 @@ impl Progress {
         }
     }
 
-    /// Prints a line that stays.
+    /// Prints a permanent message.
     pub(crate) fn say(&mut self, line: fmt::Arguments<'_>) {
         self.wipe();
         output::say(line);

@@ -1,9 +1,8 @@
-//! Reads text as Windows, spreadsheets and editors save it: with a byte order mark or without, in
-//! UTF-8 or UTF-16, with LF, CR LF or CR at the ends of lines, in quoted cells.
+//! Decodes text as Windows, spreadsheets and editors save it: UTF-8 or UTF-16, with or without a
+//! byte order mark, with LF, CR LF or CR line endings, and with quoted cells.
 //!
-//! Every file that a person may have written comes through here: request files, secrets, settings,
-//! histories. Old code pages look alike. So a line in one of them is refused, with its number, and
-//! not guessed.
+//! All user-written files are read through this module: request files, secrets, settings and
+//! histories. Legacy code pages cannot be told apart, so a line in one is rejected with its number.
 
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, Read};
@@ -26,19 +25,19 @@ pub(crate) fn read_bytes(file: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// All lines, each with an LF behind it; or the number of the first line that is no text.
+/// Returns all lines, each terminated by LF, or an error that names the first invalid line.
 pub(crate) fn text(bytes: &[u8]) -> Result<String, String> {
     let mut text = String::with_capacity(bytes.len());
     for (number, line) in lines(&utf8(bytes)) {
         let line = std::str::from_utf8(line)
-            .map_err(|_| format!("line {number} is not written in UTF-8; save the file in that encoding"))?;
+            .map_err(|_| format!("line {number} is not valid UTF-8; save the file in that encoding"))?;
         text.push_str(line);
         text.push('\n');
     }
     Ok(text)
 }
 
-/// The bytes in UTF-8 and without a mark. Bytes that are no text do not become text.
+/// Converts to UTF-8 and removes the byte order mark. Invalid input stays invalid.
 pub(crate) fn utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     let little = |pair: &[u8]| u16::from_le_bytes([pair[0], pair[1]]);
     let big = |pair: &[u8]| u16::from_be_bytes([pair[0], pair[1]]);
@@ -51,8 +50,8 @@ pub(crate) fn utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
-/// Whether text that begins with these bytes is in UTF-16. A mark shows it, or a NUL: in UTF-16
-/// each letter of ASCII has one, and no other text has any.
+/// Whether text that starts with these bytes is UTF-16. A byte order mark or a NUL indicates it:
+/// every ASCII character has a NUL in UTF-16, and other text has none.
 pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
     matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=255, 0, ..] | [0, 1..=255, ..])
 }
@@ -63,7 +62,7 @@ fn from_utf16(bytes: &[u8], unit: impl Fn(&[u8]) -> u16) -> Vec<u8> {
     for letter in char::decode_utf16(pairs.chunks(2).map(unit)) {
         match letter {
             Ok(letter) => text.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes()),
-            // UTF-8 has no such byte, so the line stays no text.
+            // This byte is invalid in UTF-8, so the line stays invalid.
             Err(_) => text.push(0xff),
         }
     }
@@ -73,8 +72,8 @@ fn from_utf16(bytes: &[u8], unit: impl Fn(&[u8]) -> u16) -> Vec<u8> {
     text
 }
 
-/// Lines without their ends, numbered from 1. A CR alone ends a line only if no line ends in LF;
-/// else it belongs to a value.
+/// Returns the lines without their endings, numbered from 1. A lone CR ends a line only if the text
+/// has no LF; otherwise it is part of a value.
 pub(crate) fn lines(text: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     let end = if text.contains(&b'\n') { b'\n' } else { b'\r' };
     let text = text.strip_suffix(&[end]).unwrap_or(text);
@@ -82,8 +81,8 @@ pub(crate) fn lines(text: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     lines.enumerate().map(|(index, line)| (index + 1, line.strip_suffix(b"\r").unwrap_or(line)))
 }
 
-/// The cells of a line that a spreadsheet wrote. A cell may stand in quotes, and quotes inside it
-/// are doubled. `None` if the quotes stand otherwise: then they are part of the text.
+/// Splits a spreadsheet row into cells. A cell may be quoted, with doubled quotes inside it.
+/// Returns `None` for any other use of quotes, which are then part of the text.
 pub(crate) fn cells(line: &str, separator: char) -> Option<Vec<Cow<'_, str>>> {
     let mut cells = Vec::new();
     let mut rest = line;
@@ -103,7 +102,7 @@ pub(crate) fn cells(line: &str, separator: char) -> Option<Vec<Cow<'_, str>>> {
     }
 }
 
-/// The rest of a cell behind its first quote, and the text behind its last one.
+/// Parses a cell after its opening quote. Returns the cell and the text after its closing quote.
 fn quoted(mut inside: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut cell = String::new();
     loop {
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn however_it_was_saved_it_is_the_same_text() {
+    fn all_encodings_and_line_endings_give_the_same_text() {
         let marked = |mark: &[u8], text: Vec<u8>| [mark, &text].concat();
         let crlf = WRITTEN.replace('\n', "\r\n");
         let saved = [
@@ -150,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_named_by_its_line() {
+    fn invalid_text_is_reported_with_its_line_number() {
         for bytes in [&b"a\nzw\xf6lf\n"[..], b"\xff\xfea\0\n\0\0\xd8", b"\xff\xfea\0\n\0b"] {
             assert!(text(bytes).unwrap_err().starts_with("line 2 "), "{bytes:?}");
         }
@@ -158,12 +157,12 @@ mod tests {
     }
 
     #[test]
-    fn a_cr_within_a_line_that_ends_in_lf_belongs_to_it() {
+    fn a_lone_cr_is_kept_in_a_file_with_lf() {
         assert_eq!(text(b"a\rb\r\nc").as_deref(), Ok("a\rb\nc\n"));
     }
 
     #[test]
-    fn cells_lose_their_quotes_only_where_these_are_a_spreadsheets() {
+    fn only_spreadsheet_quotes_are_removed() {
         let shown = |line, separator| cells(line, separator).map(|cells| cells.join("|"));
         assert_eq!(shown("1,\"a, \"\"b\"\"\",,c\"d", ','), Some("1|a, \"b\"||c\"d".to_owned()));
         assert_eq!(shown("1;2\t3", '\t'), Some("1;2|3".to_owned()));

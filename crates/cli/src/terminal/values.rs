@@ -1,11 +1,11 @@
-//! Reads the values of arguments that are neither text nor plain numbers.
+//! Parses option values: durations, sizes and level ports.
 
 use proto::level::Ladder;
 use proto::limits::MAX_DEADLINE_MS;
 use proto::span::DurationFormat;
 use std::time::Duration;
 
-/// A span in any unit, or a bare number of seconds.
+/// A duration in any unit, or a bare number of seconds.
 const SECONDS: DurationFormat = DurationFormat {
     bare_ms: Some(1_000),
     units: &["ms", "s", "m", "min", "h", "d"],
@@ -16,29 +16,29 @@ const SECONDS: DurationFormat = DurationFormat {
 /// Reads `sequential=7011`, or `linearizable;50ms, sequential=7011`.
 pub(crate) fn level_port(text: &str) -> Result<(Ladder, u16), String> {
     let (ladder, port) =
-        text.rsplit_once('=').ok_or("write a level, an equals sign and a port, as in sequential=7011")?;
-    let port = port.trim().parse().map_err(|_| format!("{port:?} is no port; write one from 1 to 65535"))?;
+        text.rsplit_once('=').ok_or("expected LEVEL=PORT, such as sequential=7011")?;
+    let port = port.trim().parse().map_err(|_| format!("invalid port {port:?}; expected 1 to 65535"))?;
     Ladder::parse(ladder.as_bytes()).map(|ladder| (ladder, port)).map_err(|bad| bad.0)
 }
 
-/// Reads how long a command or a read may wait. A bare number counts milliseconds.
+/// Parses a timeout. A bare number is milliseconds.
 pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
     let spans = DurationFormat { bare_ms: Some(1), max_ms: MAX_DEADLINE_MS, ..SECONDS };
     spans
         .read(text)
         .map(Duration::from_millis)
-        .ok_or_else(|| format!("write a time such as 500ms or 2s, at most {}s", MAX_DEADLINE_MS / 1_000))
+        .ok_or_else(|| format!("expected a duration such as 500ms or 2s, at most {}s", MAX_DEADLINE_MS / 1_000))
 }
 
-/// Reads how long a key lives or a client pauses. A bare number counts seconds.
+/// Parses a TTL or another long duration. A bare number is seconds.
 pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
     SECONDS
         .read(text)
         .map(Duration::from_millis)
-        .ok_or_else(|| "write a time such as 500ms, 10s, 5m, 2h or 7d".to_owned())
+        .ok_or_else(|| "expected a duration such as 500ms, 10s, 5m, 2h or 7d".to_owned())
 }
 
-/// Reads a delay, which may be zero. A bare number counts seconds.
+/// Parses a delay, which may be zero. A bare number is seconds.
 pub(crate) fn delay(text: &str) -> Result<Duration, String> {
     if matches!(text.trim(), "0" | "0s" | "0ms") {
         return Ok(Duration::ZERO);
@@ -46,12 +46,12 @@ pub(crate) fn delay(text: &str) -> Result<Duration, String> {
     DurationFormat { max_ms: MAX_DEADLINE_MS, ..SECONDS }
         .read(text)
         .map(Duration::from_millis)
-        .ok_or_else(|| format!("write a time such as 500ms or 5s, at most {}s", MAX_DEADLINE_MS / 1_000))
+        .ok_or_else(|| format!("expected a duration such as 500ms or 5s, at most {}s", MAX_DEADLINE_MS / 1_000))
 }
 
 /// Reads a size such as `512m`, `2Gi` or `1.5 GB`. Every unit is a power of 1,024.
 pub(crate) fn bytes(text: &str) -> Result<u64, String> {
-    let invalid = || "write a size such as 512m, 2Gi or 1.5GB".to_owned();
+    let invalid = || "expected a size such as 512m, 2Gi or 1.5GB".to_owned();
     let lower = text.trim().to_ascii_lowercase();
     let (number, unit) = lower.split_at(lower.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(lower.len()));
     let shift = match unit.strip_suffix('b').unwrap_or(unit) {
@@ -120,11 +120,11 @@ mod tests {
     }
 
     #[test]
-    fn a_port_may_stand_for_a_level() {
+    fn parses_level_ports() {
         let (ladder, port) = level_port("linearizable;50ms, sequential=7011").unwrap();
         assert_eq!((&*ladder.to_string(), port), ("linearizable;50ms, sequential", 7011));
         assert!(level_port("sequential").unwrap_err().contains("sequential=7011"));
         assert!(level_port("strong=7011").unwrap_err().contains("unknown consistency level"));
-        assert!(level_port("sequential=x").unwrap_err().contains("no port"));
+        assert!(level_port("sequential=x").unwrap_err().contains("invalid port"));
     }
 }

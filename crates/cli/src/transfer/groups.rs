@@ -1,9 +1,9 @@
-//! What a stream has beside its entries: consumer groups and counters.
+//! The consumer groups and counters of a stream.
 //!
-//! A group travels as its name and a flat list. The list begins with the last ID delivered to the
-//! group and the number of entries that it has read, which may be empty. Then come its consumers:
-//! the name, how many entries are pending, and for each of them the ID, when it was delivered (in
-//! milliseconds since 1970), and how often.
+//! A group is transferred as its name and a flat list. The list begins with the last ID delivered
+//! to the group and the number of entries that it has read, which may be empty. Its consumers
+//! follow: the name, the number of pending entries, and for each entry the ID, the delivery time
+//! (in milliseconds since 1970) and the delivery count.
 
 use super::{Content, Unread, field, now_ms, words};
 use crate::terminal::exit::Failure;
@@ -13,7 +13,7 @@ use proto::stream_id::StreamId;
 use rdb::{Consumer, Counters, Pending};
 use std::collections::BTreeMap;
 
-/// Pending entries that are asked for at once.
+/// The number of pending entries per request.
 const PAGE: usize = 1_000;
 
 /// The name of a group, and its flat list.
@@ -56,7 +56,7 @@ pub(crate) fn parse((name, flat): &Group) -> Option<rdb::Group> {
     Some(rdb::Group { name: name.clone(), last, read, consumers })
 }
 
-/// The end of a stream, as a server reports it.
+/// The groups and counters of a stream, as a server reports them.
 #[derive(Debug, Default)]
 pub(crate) struct State {
     /// The groups, if there are any, and the counters. Empty if the stream has been deleted.
@@ -142,7 +142,7 @@ fn count(map: &Reply, name: &str) -> Option<u64> {
 }
 
 fn malformed() -> Unread {
-    Unread::Rejected("the reply to XINFO or XPENDING has an unknown form".to_owned())
+    Unread::Rejected("unexpected reply to XINFO or XPENDING".to_owned())
 }
 
 #[cfg(test)]
@@ -156,6 +156,6 @@ mod tests {
         let pending = Pending { id: StreamId { ms: 1, number: 1 }, delivered_ms: 70, deliveries: 2 };
         assert_eq!(group.consumers[0].pending, [pending]);
         assert_eq!(flat(group), ("g".into(), list.clone()));
-        assert_eq!(parse(&("g".into(), list[..6].to_vec())), None, "an entry is cut off");
+        assert_eq!(parse(&("g".into(), list[..6].to_vec())), None, "an entry is truncated");
     }
 }

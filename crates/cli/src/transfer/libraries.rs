@@ -1,4 +1,4 @@
-//! Function libraries. Each travels as its source code, and belongs to no database.
+//! Function libraries. Each is transferred as its source code, and belongs to no database.
 
 use super::field;
 use client::{Bytes, Reply};
@@ -13,7 +13,7 @@ pub(crate) fn sources(reply: Reply) -> Result<Vec<Bytes>, String> {
         Reply::Array(libraries) => libraries.iter().map(|library| field(library, "library_code")).collect(),
         _ => None,
     };
-    sources.ok_or_else(|| "the reply to FUNCTION LIST has an unknown form".to_owned())
+    sources.ok_or_else(|| "unexpected reply to FUNCTION LIST".to_owned())
 }
 
 /// The name in a library's first line, `#!lua name=NAME`. It is empty if there is none.

@@ -5,17 +5,17 @@
 //! {"key_base64":"/w==","type":"list","expires_at_ms":1790000000000,"part":2,"value":["a","b"]}
 //! ```
 //!
-//! The value of a stream is an object too: `{"5-0":["name","ann"]}`. So are its groups of
-//! consumers, in a line of their own of the type `groups` (`super::groups` has the lists). A line
-//! of the type `counters` ends a stream. A line of the type `expiries` says when fields of the hash
-//! before it expire. A line of the type `library` has no key: its value is a function library.
-//! `db` is left out for database 0. `"more":true` marks each line of a key but its last.
+//! The value of a stream is an object too: `{"5-0":["name","ann"]}`. So are its consumer groups, in
+//! a separate line of type `groups` (`super::groups` describes the lists). A line of type
+//! `counters` ends a stream. A line of type `expiries` has the field expiries of the preceding
+//! hash. A line of type `library` has no key: its value is a function library. `db` is omitted for
+//! database 0. `"more":true` marks each line of a key but its last.
 //!
-//! Text is text. If the key is no UTF-8, it stands as base64 in a field of another name, and so
-//! does the value: then all its keys and texts are base64. So no text can be taken for bytes.
+//! A key that is not UTF-8 is written as base64 in `key_base64`. Likewise for `value_base64`, in
+//! which all keys and strings are base64. So text is never mistaken for encoded bytes.
 //!
-//! Scores are JSON numbers with all digits that they need, so a reader gets the same double. An
-//! infinite one is text, because JSON has no number for it.
+//! Scores are JSON numbers with enough digits to round-trip. An infinite score is a string, because
+//! JSON has no number for it.
 
 use super::{Content, Kind, Part, groups};
 use base64::Engine;
@@ -36,7 +36,7 @@ const LIBRARY: &str = "library";
 /// The fields of a stream's counters, named as in `XINFO STREAM`.
 const COUNTERS: [&str; 3] = ["last-generated-id", "entries-added", "max-deleted-entry-id"];
 
-/// What a line has.
+/// The content of a line.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Line {
     Part(Part),
@@ -59,7 +59,7 @@ pub(crate) fn write(part: &Part, out: &mut Vec<u8>) {
 /// Appends a part as a line. `more`: another line of the same key follows.
 pub(crate) fn write_marked(part: &Part, more: bool, out: &mut Vec<u8>) {
     serde_json::to_writer(&mut *out, &Written { part, more })
-        .expect("memory takes all, and every name is text");
+        .expect("writing to memory cannot fail, and all keys are strings");
     out.push(b'\n');
 }
 
@@ -131,7 +131,7 @@ impl Serialize for Shown<'_> {
                 let more = more.iter().flat_map(|(added, deleted)| [added.to_string(), deleted.to_string()]);
                 serializer.collect_map(COUNTERS.into_iter().zip([last.to_string()].into_iter().chain(more)))
             }
-            // An id is text in any case.
+            // An ID is always text.
             Content::Stream(entries) => serializer.collect_map(entries.iter().map(|(id, pieces)| {
                 (String::from_utf8_lossy(id), pieces.iter().map(shown).collect::<Vec<_>>())
             })),
@@ -161,7 +161,7 @@ fn shown(bytes: &Bytes, is_text: bool) -> Cow<'_, str> {
     }
 }
 
-/// Reads a line without its end. The error says what to correct.
+/// Parses a line without its ending. The error describes what to correct.
 pub(crate) fn read(line: &[u8]) -> Result<Line, String> {
     read_marked(line).map(|(line, _)| line)
 }
@@ -170,43 +170,43 @@ pub(crate) fn read(line: &[u8]) -> Result<Line, String> {
 pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
     let read: Read = serde_json::from_slice(line).map_err(|error| {
         let told = error.to_string();
-        // What is read is one line, so only the column has a meaning.
+        // The input is one line, so only the column is meaningful.
         let what = told.split(" at line ").next().unwrap_or_default();
-        format!("this is no line of an export: {what}, at column {}", error.column())
+        format!("invalid export line: {what}, at column {}", error.column())
     })?;
     let (value, is_text) = match (read.value, read.value_base64) {
         (Some(value), None) => (value, true),
         (None, Some(value)) => (value, false),
-        _ => return Err("write the value as value or, in base64, as value_base64".to_owned()),
+        _ => return Err("expected exactly one of value and value_base64".to_owned()),
     };
     let key = match (read.key, read.key_base64, &value) {
         (None, None, Value::Text(source)) if read.kind == LIBRARY => {
             return Ok((Line::Library(bytes(source.clone(), is_text)?), false));
         }
         _ if read.kind == LIBRARY => {
-            return Err("write a library without a key, and with its source code as the value".to_owned());
+            return Err("a library must have no key, and its source code as the value".to_owned());
         }
         (Some(key), None, _) => bytes(key, true)?,
         (None, Some(key), _) => bytes(key, false)?,
-        _ => return Err("write the key as key or, in base64, as key_base64".to_owned()),
+        _ => return Err("expected exactly one of key and key_base64".to_owned()),
     };
     let kind = Kind::named(&read.kind).ok_or_else(|| {
         let types = "string, list, set, hash, zset, stream, groups, counters, expiries or library";
-        format!("{:?} is no type; write {types}", read.kind)
+        format!("unknown type {:?}; expected {types}", read.kind)
     })?;
     let number = read.part.unwrap_or(1);
     if number == 0 || number > 1 && kind == Kind::String {
-        return Err("part counts the lines of one list, set, hash or zset, from 1".to_owned());
+        return Err("part numbers start from 1, and a string has only one part".to_owned());
     }
     if number == 1 && kind == Kind::Expiries {
-        return Err("expiries are a further part of a hash; write them behind it, with part".to_owned());
+        return Err("expiries must follow their hash, with a part number above 1".to_owned());
     }
     if read.expires_at_ms.is_some_and(|at| i64::try_from(at).is_err()) {
-        return Err("expires_at_ms counts milliseconds since 1970, and this is too late".to_owned());
+        return Err("expires_at_ms is out of range; expected milliseconds since 1970".to_owned());
     }
     let content = content(kind, value, is_text)?;
     if content.len() == 0 {
-        return Err(format!("no key holds an empty {}; leave the line out", kind.name()));
+        return Err(format!("an empty {} cannot be stored; remove the line", kind.name()));
     }
     let (database, expires_at_ms) = (read.db.unwrap_or(0), read.expires_at_ms);
     Ok((Line::Part(Part { database, key, number, expires_at_ms, content, line: None }), read.more))
@@ -241,7 +241,7 @@ enum Value {
 enum Scalar {
     Text(String),
     Number(f64),
-    /// The names and values of a stream's entry, in turns.
+    /// The alternating field names and values of a stream entry.
     Elements(Vec<String>),
 }
 
@@ -257,7 +257,7 @@ impl<'de> Visitor<'de> for AnyValue {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("text, an array of texts, or an object")
+        f.write_str("a string, an array of strings, or an object")
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Value, E> {
@@ -292,7 +292,7 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
             let pair = |(field, value)| match value {
                 Scalar::Text(value) => Ok((bytes(field)?, bytes(value)?)),
                 Scalar::Number(_) | Scalar::Elements(_) => {
-                    Err(format!("put quotes round the value of the field {field:?}"))
+                    Err(format!("the value of field {field:?} must be a string"))
                 }
             };
             Content::Hash(pairs.into_iter().map(pair).collect::<Result<_, _>>()?)
@@ -304,7 +304,7 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
                     Scalar::Number(score) => Score::new(*score),
                     Scalar::Elements(_) => None,
                 };
-                let score = score.ok_or_else(|| format!("the score of {member:?} is no number"))?;
+                let score = score.ok_or_else(|| format!("the score of {member:?} is not a number"))?;
                 Ok((bytes(member)?, score))
             };
             Content::SortedSet(pairs.into_iter().map(pair).collect::<Result<_, String>>()?)
@@ -319,7 +319,7 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
                     Ok((Bytes::from(id), all(pieces)?))
                 }
                 _ => {
-                    Err(format!("write an entry of a stream as \"5-0\":[\"name\",\"value\"], not as {id:?}"))
+                    Err(format!("invalid stream entry {id:?}; expected \"5-0\":[\"name\",\"value\"]"))
                 }
             };
             Content::Stream(pairs.into_iter().map(entry).collect::<Result<_, _>>()?)
@@ -330,30 +330,30 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
                     let group = (bytes(name)?, all(flat)?);
                     match groups::parse(&group) {
                         Some(_) => Ok(group),
-                        None => Err("the list of a group has no such form".to_owned()),
+                        None => Err("malformed consumer group list".to_owned()),
                     }
                 }
-                _ => Err("write a group as an array of texts".to_owned()),
+                _ => Err("a consumer group must be an array of strings".to_owned()),
             };
             Content::Groups(pairs.into_iter().map(group).collect::<Result<_, _>>()?)
         }
         (Kind::Counters, Value::Pairs(pairs)) => Content::Counters(counters(&pairs).ok_or_else(|| {
             let [last, added, deleted] = COUNTERS;
-            format!("write counters as texts: {last}, and either both {added} and {deleted} or neither")
+            format!("counters must be strings: {last}, and either both {added} and {deleted} or neither")
         })?),
         (Kind::Expiries, Value::Pairs(pairs)) => {
             let pair = |(field, time)| match time {
                 Scalar::Number(at_ms @ 0.0..) => Ok((bytes(field)?, at_ms as u64)),
-                _ => Err(format!("write the expiry of {field:?} as milliseconds since 1970")),
+                _ => Err(format!("the expiry of {field:?} must be in milliseconds since 1970")),
             };
             Content::Expiries(pairs.into_iter().map(pair).collect::<Result<_, _>>()?)
         }
-        (Kind::String, _) => return Err("write the value of a string as text".to_owned()),
+        (Kind::String, _) => return Err("the value of a string key must be a string".to_owned()),
         (Kind::List | Kind::Set, _) => {
-            return Err(format!("write the value of a {} as an array of texts", kind.name()));
+            return Err(format!("the value of a {} must be an array of strings", kind.name()));
         }
         (Kind::Hash | Kind::SortedSet | Kind::Stream | Kind::Groups | Kind::Counters | Kind::Expiries, _) => {
-            return Err(format!("write the value of a {} as an object", kind.name()));
+            return Err(format!("the value of a {} must be an object", kind.name()));
         }
     })
 }
@@ -375,7 +375,7 @@ fn bytes(text: String, is_text: bool) -> Result<Bytes, String> {
     if is_text {
         return Ok(Bytes::from(text));
     }
-    STANDARD.decode(&text).map(Bytes::from).map_err(|error| format!("this is no base64: {error}"))
+    STANDARD.decode(&text).map(Bytes::from).map_err(|error| format!("invalid base64: {error}"))
 }
 
 #[cfg(test)]
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn every_type_has_a_form_that_is_imported_again() {
+    fn every_type_round_trips() {
         is_written_as(
             &Part { expires_at_ms: Some(7), ..part("grüße".as_bytes(), Content::String("a\n\"\0".into())) },
             r#"{"key":"grüße","type":"string","expires_at_ms":7,"value":"a\n\"\u0000"}"#,
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn databases_counters_and_libraries_have_a_form() {
+    fn databases_counters_and_libraries_round_trip() {
         let id = |ms| StreamId { ms, number: 1 };
         let counters = |more| Content::Counters(Counters { last: id(9), more });
         is_written_as(
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_imported_from_base64_under_another_name() {
+    fn binary_data_round_trips_as_base64() {
         is_written_as(
             &part(b"\xff", Content::String("text".into())),
             r#"{"key_base64":"/w==","type":"string","expires_at_ms":null,"value":"text"}"#,
@@ -457,10 +457,10 @@ mod tests {
     }
 
     #[test]
-    fn scores_are_imported_to_the_last_digit() {
+    fn scores_round_trip_exactly() {
         let mut numbers =
             vec![0.1 + 0.2, 1e300, 5e-324, f64::MAX, f64::MIN_POSITIVE, 9_007_199_254_740_992.0, -1.1];
-        // Doubles of every size; a quick reader of JSON gets about one in ten of them wrong.
+        // Doubles of every magnitude; a fast JSON parser gets about one in ten of them wrong.
         numbers.extend(
             (0..2_000u64).map(|round| {
                 f64::from_bits(round.wrapping_mul(0x9e37_79b9_7f4a_7c15) & 0x7fdf_ffff_ffff_ffff)
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_a_person_wrote_is_imported_too() {
+    fn accepts_spaces_and_any_field_order() {
         let line = r#"{ "type": "zset", "value": {"a": 1, "b": "2.5", "c": "-inf"}, "key": "z" }"#;
         let scored = [("a", 1.0), ("b", 2.5), ("c", f64::NEG_INFINITY)];
         let scored = scored.map(|(member, score)| (Bytes::from(member), Score::new(score).unwrap()));
@@ -484,28 +484,28 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_and_not_imported() {
+    fn invalid_lines_are_rejected_with_a_reason() {
         for (line, why) in [
-            ("SET k v", "no line of an export"),
+            ("SET k v", "invalid export line"),
             (r#"{"key":"k","type":"string","value":"v""#, "at column 38"),
             (r#"{"key":"k","type":"string","value":"v","ttl":5}"#, "unknown field `ttl`"),
             (r#"{"key":"k","value":"v"}"#, "missing field `type`"),
-            (r#"{"type":"string","value":"v"}"#, "write the key as key"),
-            (r#"{"key":"k","type":"string"}"#, "write the value as value"),
-            (r#"{"key":"k","type":"json","value":"v"}"#, "\"json\" is no type"),
-            (r#"{"key":"k","type":"stream","value":{"5":["a"]}}"#, "write an entry"),
-            (r#"{"key":"k","type":"string","value":["v"]}"#, "string as text"),
-            (r#"{"key":"k","type":"set","value":{"v":"w"}}"#, "as an array"),
-            (r#"{"key":"k","type":"hash","value":"v"}"#, "as an object"),
-            (r#"{"key":"k","type":"hash","value":{"f":5}}"#, "put quotes"),
-            (r#"{"key":"k","type":"zset","value":{"m":"high"}}"#, "the score of \"m\" is no number"),
-            (r#"{"key":"k","type":"counters","value":{"entries-added":"1"}}"#, "write counters"),
-            (r#"{"key":"k","type":"library","value":"v"}"#, "without a key"),
+            (r#"{"type":"string","value":"v"}"#, "one of key and key_base64"),
+            (r#"{"key":"k","type":"string"}"#, "one of value and value_base64"),
+            (r#"{"key":"k","type":"json","value":"v"}"#, "unknown type \"json\""),
+            (r#"{"key":"k","type":"stream","value":{"5":["a"]}}"#, "invalid stream entry"),
+            (r#"{"key":"k","type":"string","value":["v"]}"#, "string key must be a string"),
+            (r#"{"key":"k","type":"set","value":{"v":"w"}}"#, "must be an array"),
+            (r#"{"key":"k","type":"hash","value":"v"}"#, "must be an object"),
+            (r#"{"key":"k","type":"hash","value":{"f":5}}"#, "field \"f\" must be a string"),
+            (r#"{"key":"k","type":"zset","value":{"m":"high"}}"#, "the score of \"m\" is not a number"),
+            (r#"{"key":"k","type":"counters","value":{"entries-added":"1"}}"#, "counters must be strings"),
+            (r#"{"key":"k","type":"library","value":"v"}"#, "must have no key"),
             (r#"{"key":"k","type":"list","value":[]}"#, "empty list"),
             (r#"{"key":"k","type":"list","part":0,"value":["a"]}"#, "from 1"),
-            (r#"{"key":"k","type":"string","value_base64":"?"}"#, "no base64"),
-            (r#"{"key":"k","type":"string","value":"v","expires_at_ms":9999999999999999999}"#, "too late"),
-            (r#"{"key":"k","type":"string","value":"v","expires_at_ms":-5}"#, "no line of an export"),
+            (r#"{"key":"k","type":"string","value_base64":"?"}"#, "invalid base64"),
+            (r#"{"key":"k","type":"string","value":"v","expires_at_ms":9999999999999999999}"#, "out of range"),
+            (r#"{"key":"k","type":"string","value":"v","expires_at_ms":-5}"#, "invalid export line"),
         ] {
             let error = read(line.as_bytes()).expect_err(line);
             assert!(error.contains(why), "{line}: {error}");

@@ -1,11 +1,11 @@
-//! Keys on their way between stores: what `export` writes and `import` takes.
+//! The representation of keys that `export` and `import` share.
 //!
-//! * `line` has the JSON form of a part. `pages` reads a key part by part from any server that
-//!   speaks the Redis protocol. `groups` has the consumer groups and counters of a stream, and
-//!   `libraries` the function libraries. `progress` shows a person how far it is.
+//! * `line` has the JSON form of a part. `pages` reads a key part by part from any server that uses
+//!   the Redis protocol. `groups` has the consumer groups and counters of a stream, and `libraries`
+//!   the function libraries.
 //!
-//! A large collection travels in several parts, so nobody ever has all of it in memory. The first
-//! part replaces what its key held, and the others add to it.
+//! A large collection is transferred in several parts, so it is never in memory as a whole. The
+//! first part replaces the key's value, and the others add to it.
 
 pub(crate) mod groups;
 pub(crate) mod libraries;
@@ -20,7 +20,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::SystemTime;
 
-/// Letters of a key that a message shows.
+/// The maximum number of bytes of a key that a message shows.
 const SHOWN_BYTES: usize = 100;
 
 /// A key, or a part of one.
@@ -37,7 +37,7 @@ pub(crate) struct Part {
     pub(crate) line: Option<u64>,
 }
 
-/// Why something about a key could not be read from a server.
+/// Why a key could not be read from a server.
 #[derive(Debug)]
 pub(crate) enum Unread {
     /// Nothing more can be read.
@@ -61,11 +61,11 @@ pub(crate) enum Kind {
     Hash,
     SortedSet,
     Stream,
-    /// No type of its own: the groups of consumers of a stream, after its entries.
+    /// A pseudo-type: the consumer groups of a stream, after its entries.
     Groups,
-    /// No type of its own: the last ID and the counters of a stream, as the last part of its key.
+    /// A pseudo-type: the last ID and the counters of a stream, as its last part.
     Counters,
-    /// No type of its own: when fields of a hash expire, behind the part that has them.
+    /// A pseudo-type: the field expiries of a hash, after the part with those fields.
     Expiries,
 }
 
@@ -82,7 +82,7 @@ impl Kind {
         Kind::Expiries,
     ];
 
-    /// The name that `TYPE` answers, and that lines have.
+    /// The name that `TYPE` returns and that export lines use.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::String => "string",
@@ -125,7 +125,7 @@ pub(crate) enum Content {
     Set(Vec<Bytes>),
     Hash(Vec<(Bytes, Bytes)>),
     SortedSet(Vec<(Bytes, Score)>),
-    /// Ids, each with names and values in turns.
+    /// IDs, each with alternating field names and values.
     Stream(Vec<(Bytes, Vec<Bytes>)>),
     /// The names of groups, each with its list.
     Groups(Vec<groups::Group>),
@@ -135,9 +135,9 @@ pub(crate) enum Content {
 }
 
 impl Content {
-    /// The content from a flat list, in which fields and values, or members and scores, take turns.
-    /// An entry of a stream is its id, the number of its names and values, and those. `None` if a
-    /// half of a pair is missing, or if a score is none.
+    /// Builds content from a flat list of alternating fields and values, or members and scores. A
+    /// stream entry is its ID, the number of its names and values, and those. Returns `None` if a
+    /// pair is incomplete or a score is invalid.
     pub(crate) fn of_flat(kind: Kind, flat: Vec<Bytes>) -> Option<Content> {
         if kind.has_pairs() && !flat.len().is_multiple_of(2) {
             return None;
@@ -212,7 +212,7 @@ impl Content {
     }
 }
 
-/// A field of a reply that is a map, or a list of names and values in turns.
+/// A field of a reply that is a map, or a list of alternating names and values.
 pub(crate) fn field(map: &Reply, name: &str) -> Option<Bytes> {
     let is_name = |reply: &Reply| match reply {
         Reply::Bulk(bytes) => &bytes[..] == name.as_bytes(),
@@ -237,7 +237,7 @@ pub(crate) fn words(words: &[&[u8]]) -> Vec<Bytes> {
     words.iter().map(|word| Bytes::copy_from_slice(word)).collect()
 }
 
-/// Whether a server's error says that it is too old for the command.
+/// Whether a server's error means that it is too old for the command.
 pub(crate) fn is_unknown_command(error: &str) -> bool {
     error.starts_with("ERR unknown command")
 }
@@ -248,7 +248,7 @@ pub(crate) fn now_ms() -> u64 {
     u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A key in quotes, for messages. Of a long one it shows the beginning.
+/// Quotes a key for a message, truncating a long one.
 pub(crate) fn quoted(key: &[u8]) -> String {
     let shown = key.get(..SHOWN_BYTES).unwrap_or(key);
     let more = if shown.len() < key.len() { "…" } else { "" };
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flat_list_is_imported_as_pairs_only_where_none_is_half() {
+    fn a_flat_list_with_an_incomplete_pair_is_rejected() {
         let score = |number| Score::new(number).unwrap();
         assert_eq!(
             Content::of_flat(Kind::SortedSet, bytes("a 1.5 b -inf")),
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_an_import_shows_the_beginning_of_a_long_key() {
+    fn long_keys_are_truncated_in_messages() {
         assert_eq!(quoted(b"gr\xc3\xbc\xc3\x9fe:\xff\n"), "\"grüße:\\xFF\\n\"");
         assert_eq!(quoted(&[b'k'; 70_000]).len(), SHOWN_BYTES + 2 + "…".len());
     }

@@ -1,8 +1,10 @@
-//! Reads one key part by part, from any server that speaks the Redis protocol: the questions, and
-//! what their answers mean. The caller sends them, so it chooses connection, level and pipelining.
+//! Reads one key part by part from any server that uses the Redis protocol. This module builds the
+//! requests and parses the replies. The caller sends them, so it chooses the connection, level and
+//! pipelining.
 //!
-//! A collection that changes meanwhile is no snapshot. What is in a set, hash or sorted set
-//! throughout comes at least once. Of a list, elements may come twice or not at all.
+//! A collection that changes during the read is not a snapshot. An element that stays in a set,
+//! hash or sorted set throughout is returned at least once. List elements may be duplicated or
+//! missed.
 
 use super::{Content, Kind, Unread, is_unknown_command};
 use crate::terminal::exit::Failure;
@@ -12,7 +14,7 @@ use proto::stream_id::StreamId;
 /// Elements of the first part.
 const FIRST_ELEMENTS: usize = 256;
 const MOST_ELEMENTS: usize = 4_096;
-/// The size of a part that the number of elements aims at.
+/// The target size of a part, from which the number of elements is derived.
 const PART_BYTES: usize = 1024 * 1024;
 
 /// A key that is being read.
@@ -21,7 +23,7 @@ pub(crate) struct Pages {
     key: Bytes,
     kind: Kind,
     place: Place,
-    /// How many elements the next question asks for.
+    /// The number of elements in the next request.
     elements: usize,
 }
 
@@ -33,7 +35,7 @@ enum Place {
     Index(usize),
     /// The cursor of a scan.
     Cursor(Bytes),
-    /// The first id of a stream that is still to come.
+    /// The next stream ID to read.
     Entry(StreamId),
     End,
 }
@@ -50,7 +52,7 @@ impl Pages {
         Pages { key, kind, place, elements: FIRST_ELEMENTS }
     }
 
-    /// The words of the next question; `None` at the end of the key.
+    /// The next request; `None` at the end of the key.
     pub(crate) fn question(&self) -> Option<Vec<Bytes>> {
         let word = |text: &'static str| Bytes::from_static(text.as_bytes());
         let number = |number: usize| Bytes::from(number.to_string());
@@ -76,12 +78,12 @@ impl Pages {
         })
     }
 
-    /// Takes the answer to the question. `None`: it brought nothing, because the key is gone, a
-    /// scan found nothing there, or the question has to be a smaller one.
+    /// Processes the reply to the last request. Returns `None` if it had no content: the key is
+    /// gone, a scan page was empty, or the request must be retried with fewer elements.
     ///
-    /// The error is the server's, or says that the reply has another form than this program knows.
+    /// The error is the server's, or reports an unexpected reply.
     pub(crate) fn answered(&mut self, reply: Reply) -> Result<Option<Content>, String> {
-        let strange = || format!("the answer has a form that this program does not know ({:?})", self.kind);
+        let strange = || format!("unexpected reply for a key of type {:?}", self.kind);
         let flat = match (&mut self.place, reply) {
             (Place::Index(_) | Place::Entry(_), Reply::Error(text))
                 if text.contains(TOO_LARGE) && self.elements > 1 =>
@@ -139,8 +141,8 @@ impl Pages {
     }
 }
 
-/// When the fields of a part of a hash expire. `None` if none does, or if the server knows of no
-/// such thing.
+/// Reads the field expiries of a part of a hash. Returns `None` if no field expires, or if the
+/// server does not support field expiry.
 pub(crate) fn expiries(
     key: &Bytes,
     part: &Content,
@@ -156,14 +158,14 @@ pub(crate) fn expiries(
     };
     let expiring = fields().zip(times).filter_map(|(field, time)| match time {
         Reply::Int(at_ms @ 0..) => Some((field, at_ms.unsigned_abs())),
-        // It has gone since it was read, and must not stay for ever.
+        // The field has been removed since it was read, and must not become permanent.
         Reply::Int(-2) => Some((field, 0)),
         _ => None,
     });
     Ok(Some(Content::Expiries(expiring.collect())).filter(|content| content.len() > 0))
 }
 
-/// A node refuses an answer beyond its limit in these words.
+/// Part of a node's error for a reply that exceeds its size limit.
 const TOO_LARGE: &str = "the answer would be larger than";
 
 /// An entry of a stream: `[id, [name, value, …]]`.
@@ -177,7 +179,7 @@ fn bytes_of(reply: Reply) -> Option<Bytes> {
     match reply {
         Reply::Bulk(bytes) => Some(bytes),
         Reply::Int(number) => Some(Bytes::from(number.to_string())),
-        // Scores, from servers that answer with RESP3's own type.
+        // Scores, from servers that reply with RESP3 doubles.
         Reply::Double(number) => Some(Bytes::from(format!("{number:?}"))),
         _ => None,
     }
@@ -197,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_import_scans_until_the_cursor_is_zero_also_over_empty_pages() {
+    fn scans_until_the_cursor_is_zero_even_over_empty_pages() {
         let mut pages = Pages::of("h".into(), Kind::Hash);
         assert_eq!(said(&pages), "HSCAN h 0 COUNT 256");
         let page =
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_imported_in_ranges_that_fit_its_elements() {
+    fn list_ranges_adapt_to_the_element_size() {
         let mut pages = Pages::of("l".into(), Kind::List);
         assert_eq!(said(&pages), "LRANGE l 0 255");
         let refusal = Reply::error(format!("ERR {TOO_LARGE} 67108864 bytes; ask for a part"));
@@ -222,7 +224,7 @@ mod tests {
         assert!(pages.answered(texts(&["a"])).unwrap().is_some());
         assert_eq!(said(&pages), "LRANGE l 33 4128");
         assert!(pages.answered(texts(&["b"])).unwrap().is_some());
-        assert_eq!(pages.question(), None, "there were fewer than were asked for");
+        assert_eq!(pages.question(), None, "the last page was short");
     }
 
     #[test]
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_gone_brings_an_import_nothing_and_another_type_is_an_error() {
+    fn a_deleted_key_has_no_content_and_a_wrong_type_is_an_error() {
         let mut pages = Pages::of("k".into(), Kind::String);
         assert_eq!(
             pages.answered(Reply::wrong_type()),

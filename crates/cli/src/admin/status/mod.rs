@@ -1,8 +1,8 @@
-//! `status`: shows the cluster as one node sees it, for a person or as the node's own JSON.
+//! `status`: shows the cluster as one node sees it, as a table or as the node's JSON.
 //!
-//! Term, committed, applied and lag belong to the replicas of the node that answers, and in a
-//! partition each side sees the cluster in its own way. So the command asks the nodes of `--at` and
-//! no other, with `--watch` too.
+//! Term, commit index, applied index and lag are those of the responding node's replicas, and each
+//! side of a partition has its own view. So the command queries only the nodes in `--at`, also with
+//! `--watch`.
 
 mod table;
 
@@ -48,7 +48,7 @@ pub(crate) fn run(arguments: &Status) -> Result<Exit, Failure> {
     loop {
         match look() {
             Ok(shown) => print(shown)?,
-            // The person also wants to see when the trouble ends.
+            // Keep polling, so that the user sees when the node recovers.
             Err(failure) => output::say(format_args!("{}", failure.sentence.unwrap_or_default())),
         }
         std::thread::sleep(WATCH_INTERVAL);

@@ -1,21 +1,21 @@
-//! The status of a node as lines for a person, in columns that fit a terminal. Nodes and links come
-//! first. Shards follow if the person asks for them, or if they have no leader.
+//! Formats a node's status as tables that fit a terminal. Nodes and links are shown first. Shards
+//! follow with `--shards`, or if they have no leader.
 
 use crate::terminal::columns::columns;
 use crate::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
 use proto::printable::escape;
 
-/// The most shards without a leader that are shown unless `--shards` is given.
+/// The maximum number of leaderless shards shown without `--shards`.
 const SHOWN_SHARDS: usize = 8;
-/// A node that has been silent for longer on the direct link is shown so.
+/// A link is shown as silent after this many milliseconds without traffic.
 const HEARD_MS: u64 = 1_000;
 
-/// The tone of a line. A terminal shows it as a colour.
+/// The severity of a line, which a terminal shows as a colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tone {
     Plain,
     Heading,
-    /// Something is wrong, and the cluster goes on.
+    /// The cluster is degraded but serving.
     Wary,
     /// Something does not work.
     Bad,
@@ -35,11 +35,11 @@ pub(super) fn shown(lines: &[Line], colours: bool) -> String {
     painted.collect::<Vec<_>>().join("\n")
 }
 
-/// The lines of a status. `all` adds every shard, and the nodes' addresses for their peers.
+/// The lines of a status. `all` adds every shard, and the nodes' peer addresses.
 pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
     let mut lines = about_the_node(view);
     lines.push((Tone::Plain, String::new()));
-    let mut heads = vec!["NODE", "STATE", "RESP", "HTTP", "LEADS", "HEARS"];
+    let mut heads = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS"];
     if all {
         heads.insert(4, "PEER");
     }
@@ -58,36 +58,36 @@ pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
 fn about_the_node(view: &View) -> Vec<Line> {
     let mut lines = vec![(Tone::Plain, format!("cluster  {}", view.cluster))];
     let (tone, ready) = if view.ready { (Tone::Plain, "serving") } else { (Tone::Bad, "not serving") };
-    lines.push((tone, format!("asked    node {} (version {}), {ready}", view.node, view.version)));
+    lines.push((tone, format!("source   node {} (version {}), {ready}", view.node, view.version)));
     let limit =
         view.memory_limit_bytes.map_or("no limit".to_owned(), |limit| format!("limit {}", size(limit)));
     let (data, log) = (size(view.data_bytes), size(view.log.disk_bytes));
     lines.push((
         Tone::Plain,
-        format!("holds    {data} of data ({limit}), {log} of log, {} syncs", view.log.syncs),
+        format!("storage  {data} of data ({limit}), {log} of WAL, {} fsyncs", view.log.syncs),
     ));
     if view.undecided > 0 {
         let text =
-            format!("waits    {} tentative writes for the log, {} of them hints", view.undecided, view.hints);
+            format!("pending  {} unresolved tentative writes, including {} hints", view.undecided, view.hints);
         lines.push((Tone::Plain, text));
     }
     let trouble = match view.disk.as_str() {
-        "low" => Some("nearly full: writes that grow the data are refused"),
-        "out" => Some("full: nothing is written, reads go on"),
-        "stalled" => Some("does not answer, or did not a moment ago: this node leads nothing meanwhile"),
+        "low" => Some("nearly full: writes that grow the data are rejected"),
+        "out" => Some("full: writes are rejected, reads continue"),
+        "stalled" => Some("stalled now or recently: this node leads no shards until it recovers"),
         _ => None,
     };
     if let Some(trouble) = trouble {
-        let free = view.disk_free_bytes.map_or(String::new(), |bytes| format!(", {} are free", size(bytes)));
+        let free = view.disk_free_bytes.map_or(String::new(), |bytes| format!(", {} free", size(bytes)));
         lines.push((Tone::Bad, format!("disk     {trouble}{free}")));
     }
     if view.clock == "disputed" {
-        let text = "clocks   differ, and no majority agrees: time goes on as it was; set them";
+        let text = "clocks   no majority agrees, so cluster time ignores them; synchronize the clocks";
         lines.push((Tone::Wary, text.to_owned()));
     }
     if view.rebuilding > 0 {
         let text = format!(
-            "rebuilds {} replicas from the other nodes; they take no part until then",
+            "rebuild  {} replicas are being rebuilt from other nodes, and do not participate yet",
             view.rebuilding
         );
         lines.push((Tone::Wary, text));
@@ -95,7 +95,7 @@ fn about_the_node(view: &View) -> Vec<Line> {
     lines.extend(copies(view));
     lines.extend(view.transfers.iter().filter(|transfer| transfer.outgoing).map(sends));
     if view.moves_paused {
-        lines.push((Tone::Wary, "moves    are paused; `quartet plan --resume` lets them go on".to_owned()));
+        lines.push((Tone::Wary, "moves    paused; resume them with `quartet plan --resume`".to_owned()));
     }
     let FaultsView { cuts, delays, .. } = &view.faults;
     if !cuts.is_empty() || !delays.is_empty() {
@@ -104,31 +104,31 @@ fn about_the_node(view: &View) -> Vec<Line> {
     lines
 }
 
-/// A snapshot on its way to another node, with how long that will take.
+/// Describes an outgoing snapshot transfer and its remaining time.
 fn sends(transfer: &TransferView) -> Line {
     let TransferView { group, peer, bytes, of_bytes, running_ms, .. } = transfer;
-    let what = group.checked_sub(1).map_or("the directory".to_owned(), |shard| format!("shard {shard}"));
+    let what = group.checked_sub(1).map_or("the metadata group".to_owned(), |shard| format!("shard {shard}"));
     let amount = match of_bytes {
         Some(all) if *bytes > 0 => {
             let left_s = all.saturating_sub(*bytes) * running_ms / bytes / 1_000;
             format!("{} of about {}, {left_s} s left", size(*bytes), size(*all))
         }
         Some(all) => format!("about {}", size(*all)),
-        None => "it is being offered".to_owned(),
+        None => "starting".to_owned(),
     };
-    (Tone::Plain, format!("sends    {what} to node {peer}: {amount}"))
+    (Tone::Plain, format!("snapshot {what} to node {peer}: {amount}"))
 }
 
-/// Whether the loss of one node would stop a shard although there are others.
+/// Warns if shards have a single voter although the cluster has several nodes.
 fn copies(view: &View) -> Option<Line> {
     let votes = |shard: &&ShardView| shard.replicas.len().saturating_sub(shard.followers.len());
     let alone = view.shards.iter().filter(|shard| votes(shard) == 1).count();
     let text = match view.nodes.len() {
         _ if alone == 0 => return None,
         0 | 1 => return None,
-        2 => "copies   one of each shard counts, and one follows; with a third node any one may fail"
+        2 => "replicas one voter and one learner per shard; add a third node to tolerate a failure"
             .to_owned(),
-        _ => format!("copies   {alone} shards still depend on one node; the others are filled"),
+        _ => format!("replicas {alone} shards still have a single voter; their other replicas are catching up"),
     };
     Some((Tone::Wary, text))
 }
@@ -144,14 +144,14 @@ fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
     }
     if leaderless > 0 {
         let text =
-            format!("{leaderless} of {} shards have no leader that this node knows", view.shards.len());
+            format!("{leaderless} of {} shards have no known leader on this node", view.shards.len());
         lines.push((Tone::Bad, text));
     }
     let chosen: Vec<&ShardView> = match all {
         true => view.shards.iter().collect(),
         false => view.shards.iter().filter(|shard| !is_led(shard)).take(SHOWN_SHARDS).collect(),
     };
-    let heads = ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "DECIDED", "APPLIED", "LAG", "KEYS"];
+    let heads = ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "COMMITTED", "APPLIED", "LAG", "KEYS"];
     let rows = chosen.iter().map(|shard| shard_row(shard)).collect();
     let tones = chosen.iter().map(|shard| if is_led(shard) { Tone::Plain } else { Tone::Bad });
     lines.extend(table(&heads, rows, tones));
@@ -160,13 +160,13 @@ fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
     }
 }
 
-/// A table with a tone for each row.
+/// A table with a severity for each row.
 fn table(heads: &[&str], rows: Vec<Vec<String>>, tones: impl Iterator<Item = Tone>) -> Vec<Line> {
     let text = columns(heads, rows);
     std::iter::once(Tone::Heading).chain(tones).zip(text.lines().map(str::to_owned)).collect()
 }
 
-/// Faults of links as people write them: `1–2 cut, 1→3 cut, 2–3 10 ms`.
+/// Formats link faults: `1–2 cut, 1→3 cut, 2–3 10 ms`.
 pub(crate) fn faults(cuts: &[Cut], delays: &[Delay]) -> String {
     if cuts.is_empty() && delays.is_empty() {
         return "none".to_owned();
@@ -185,9 +185,9 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     let is_heard = node.heard_ms_ago.is_some_and(|ms| ms < HEARD_MS);
     let state = match (node.heard_ms_ago, node.via) {
         (Some(ms), _) if node.state != "up" => format!("{} for {}", node.state, span(ms)),
-        // For a moment after a node has gone, the others take it to be behind another one.
+        // Right after a node fails, the others briefly report it as relayed.
         (_, Some(via)) if is_heard => format!("{} via node {via}", node.state),
-        (Some(ms), _) if !is_heard => format!("{}, not heard for {}", node.state, span(ms)),
+        (Some(ms), _) if !is_heard => format!("{}, no traffic for {}", node.state, span(ms)),
         _ => node.state.clone(),
     };
     let state = match node.clock_ahead_ms {
@@ -197,7 +197,7 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     };
     let state = match node.leaving.as_str() {
         "drains" if node.replicas == 0 => format!("{state}, drained"),
-        "drains" => format!("{state}, drains: {} replicas left", node.replicas),
+        "drains" => format!("{state}, draining: {} replicas left", node.replicas),
         "removed" => format!("{state}, removed: {} replicas left", node.replicas),
         _ => state,
     };
@@ -209,8 +209,8 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     row
 }
 
-/// The nodes that this node receives from, and since when it does not. A node that is itself silent
-/// has no such list.
+/// Lists the nodes that this node receives from, and how long the other links have been silent. An
+/// unreachable node has no such list.
 fn hears(view: &View, node: &NodeView) -> String {
     if node.state != "up" && node.state != "stopping" {
         return "-".to_owned();
@@ -218,8 +218,8 @@ fn hears(view: &View, node: &NodeView) -> String {
     let others = view.nodes.iter().filter(|other| other.id != node.id);
     let each = others.map(|other| match node.hears.iter().find(|(id, _)| *id == other.id) {
         Some(&(id, ms)) if ms < HEARD_MS => format!("{id}"),
-        Some(&(id, ms)) => format!("not {id} for {}", span(ms)),
-        None => format!("not {}", other.id),
+        Some(&(id, ms)) => format!("{id} (silent for {})", span(ms)),
+        None => format!("{} (silent)", other.id),
     });
     each.collect::<Vec<_>>().join(", ")
 }
@@ -269,7 +269,7 @@ mod tests {
     use client::Reply;
 
     #[test]
-    fn faults_are_told_by_pairs() {
+    fn faults_are_listed_by_node_pair() {
         let all = [(1, 2), (1, 3), (2, 1), (3, 2)].map(|(from, to)| Cut { from, to });
         let slow = [Delay { nodes: [1, 3], ms: 10 }];
         assert_eq!(faults(&all, &[]), "1–2 cut, 1→3 cut, 3→2 cut");
@@ -297,40 +297,40 @@ mod tests {
     }
 
     #[test]
-    fn a_person_sees_the_nodes_and_nothing_stale_and_shards_when_asked() {
+    fn shows_nodes_without_stale_links_and_shards_on_request() {
         let text = |all| shown(&render(&view(0), all), false);
         let expected = "\
 cluster  00ff
-asked    node 1 (version 0.1.0), serving
-holds    2.0 KiB of data (no limit), 4.0 MiB of log, 7 syncs
+source   node 1 (version 0.1.0), serving
+storage  2.0 KiB of data (no limit), 4.0 MiB of WAL, 7 fsyncs
 
-NODE  STATE           RESP  HTTP  LEADS  HEARS
-1     up              a:1   a:2   1      not 2 for 5 s
-2     silent for 5 s  b:1   b:2   0      -
+NODE  STATE           RESP  HTTP  LEADING  LINKS
+1     up              a:1   a:2   1        2 (silent for 5 s)
+2     silent for 5 s  b:1   b:2   0        -
 
 1 shards, each with a leader; --shards shows them";
         assert_eq!(text(false), expected);
         let expected = "
-NODE  STATE           RESP  HTTP  PEER  LEADS  HEARS
-1     up              a:1   a:2   a:3   1      not 2 for 5 s
-2     silent for 5 s  b:1   b:2   b:3   0      -
+NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS
+1     up              a:1   a:2   a:3   1        2 (silent for 5 s)
+2     silent for 5 s  b:1   b:2   b:3   0        -
 
-SHARD  SLOTS    LEADER  REPLICAS  TERM  DECIDED  APPLIED  LAG  KEYS
-0      0-16383  1       1,2       3     9        9        0    4";
+SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS
+0      0-16383  1       1,2       3     9          9        0    4";
         assert!(text(true).ends_with(expected), "{}", text(true));
     }
 
     #[test]
-    fn shards_in_trouble_are_shown_unasked_and_not_all_of_them() {
+    fn leaderless_shards_are_shown_by_default_up_to_a_limit() {
         let view = view(30);
         let lines = render(&view, false);
         assert!(
-            lines.contains(&(Tone::Bad, "30 of 31 shards have no leader that this node knows".to_owned()))
+            lines.contains(&(Tone::Bad, "30 of 31 shards have no known leader on this node".to_owned()))
         );
         let rows = lines.iter().filter(|(tone, text)| *tone == Tone::Bad && text.contains("none")).count();
         assert_eq!((rows, lines.last().unwrap().1.as_str()), (8, "… and 22 more; --shards shows all"));
         assert!(lines.len() < 24, "it fits a terminal");
-        assert_eq!(view.trouble(1).unwrap(), "node 1 knows no leader of shard 1");
+        assert_eq!(view.trouble(1).unwrap(), "node 1 has no leader for shard 1");
         assert_eq!(view.leads(), [(1, 1), (2, 0)]);
     }
 

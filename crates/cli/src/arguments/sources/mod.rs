@@ -4,8 +4,8 @@
 //! `--peer-port` is `QUARTET_PEER_PORT`. Each value is checked here by its option's own parser, so
 //! that an error can name the file and line, or the variable.
 //!
-//! Not here: the syntax of the file (`config_file`), and secrets, which have files and variables of
-//! their own (`secret`).
+//! `config_file` has the syntax of the file. Secrets have their own files and variables
+//! (`connect::secret`).
 
 #[cfg(test)]
 mod tests;
@@ -33,12 +33,12 @@ pub(super) struct Given {
     pub(super) sources: Sources,
 }
 
-/// Where the options came from that were not on the command line.
+/// The sources of the options that were not on the command line.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sources {
     /// The name of each option, and its file and line or its variable.
     places: Vec<(String, String)>,
-    /// About variables that were ignored.
+    /// Warnings about ignored variables.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -96,7 +96,7 @@ pub(super) fn all(
         }
     }
     for option in options.iter().filter(|option| !option.is_in(&said)) {
-        let name = format!("QUARTET_{}", option.name.to_uppercase().replace('-', "_"));
+        let name = environment_variable(&option.name);
         let value =
             variable(&name).filter(|value| !value.is_empty() && sources.place(&option.name).is_none());
         let Some(value) = value else { continue };
@@ -114,6 +114,10 @@ pub(super) fn all(
     Ok(Given { words: said, sources })
 }
 
+/// The environment variable for an option of `start`, which is named without its leading dashes.
+pub fn environment_variable(option: &str) -> String {
+    format!("QUARTET_{}", option.to_uppercase().replace('-', "_"))
+}
 fn config_path(said: &[OsString]) -> Option<OsString> {
     let at = said.iter().position(|word| word == CONFIG);
     let joined = || said.iter().find_map(|word| word.to_str()?.strip_prefix("--config=").map(OsString::from));
@@ -146,7 +150,7 @@ struct StartOption {
 impl StartOption {
     fn all() -> Vec<StartOption> {
         let command = Arguments::command();
-        let start = command.find_subcommand(START).expect("there is that command");
+        let start = command.find_subcommand(START).expect("the start command exists");
         let visible = start.get_arguments().filter(|arg| !arg.is_hide_set());
         let named = visible
             .filter_map(|arg| Some(StartOption { name: arg.get_long()?.to_owned(), arg: arg.clone() }));
@@ -196,7 +200,7 @@ impl StartOption {
         Ok(vec![if is_path { expand_home(value, home)? } else { value }])
     }
 
-    /// The words of a command line that give this option a value.
+    /// The command-line arguments that set this option to `value`.
     fn words(&self, value: &str) -> Result<Vec<OsString>, String> {
         let name = &self.name;
         let invalid = |why: String| match redact_url(value) {
@@ -208,7 +212,7 @@ impl StartOption {
             return match value.to_ascii_lowercase().as_str() {
                 "true" | "yes" | "on" | "1" => Ok(vec![format!("--{name}").into()]),
                 "false" | "no" | "off" | "0" => Ok(Vec::new()),
-                _ => Err(invalid("write true or false".to_owned())),
+                _ => Err(invalid("expected true or false".to_owned())),
             };
         }
         if name == JOIN {
@@ -220,7 +224,7 @@ impl StartOption {
             let words: Vec<OsString> = items.map(word).collect::<Result<_, _>>()?;
             // An unset template variable must not turn a member into a cluster of its own.
             return if words.is_empty() {
-                Err(invalid("name at least one address".to_owned()))
+                Err(invalid("specify at least one address".to_owned()))
             } else {
                 Ok(words)
             };

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use url::Url;
 
-/// When the mock claims that every object was written.
+/// The modification time that the mock reports for every object.
 pub(crate) const MODIFIED_MS: u64 = 1_795_893_918_007;
 const MODIFIED: &str = "2026-11-28T19:25:18.007Z";
 /// Listings are short, so that they need several pages.
@@ -31,7 +31,7 @@ pub(crate) struct Request {
 pub(crate) enum Fault {
     /// Responds with this status, these header lines and this S3 error code.
     Error(u16, String, &'static str),
-    /// Carries the request out, and closes the connection without a response.
+    /// Executes the request, and closes the connection without a response.
     LostResponse,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct State {
     pub(crate) objects: BTreeMap<String, Vec<u8>>,
     pub(crate) uploads: BTreeMap<String, BTreeMap<u16, Vec<u8>>>,
     pub(crate) requests: Vec<Request>,
-    /// How long the client wanted to wait before each retry.
+    /// The client's pause before each retry.
     pub(crate) pauses: Vec<Duration>,
     hook: Option<Hook>,
 }

@@ -26,7 +26,7 @@ use transport::{Error, Transport, element, header, xml};
 
 /// Larger files are uploaded in parts of this size, one of which is in memory.
 const PART_BYTES: u64 = 16 * 1024 * 1024;
-/// The most parts that S3 accepts for one object.
+/// The maximum number of parts that S3 accepts for one object.
 const MAX_PARTS: u64 = 10_000;
 /// The characters of a key that must be escaped in a header.
 const UNSAFE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
@@ -152,7 +152,7 @@ impl Store {
 
     /// Uploads an object or a part with `Content-MD5`, and returns its ETag. Some stores ignore
     /// that header, so only an ETag that equals the MD5 confirms the upload. With SSE-KMS the ETag
-    /// is no MD5, and the header is trusted.
+    /// is not an MD5, and the header is trusted.
     fn send_checked<'a>(
         &self,
         mut action: impl S3Action<'a>,

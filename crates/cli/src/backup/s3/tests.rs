@@ -10,7 +10,7 @@ fn store(bucket: &str, settings: &[(&str, &str)]) -> Result<Store, Failure> {
     Store::new(bucket, |name| all.iter().find(|(known, _)| *known == name).map(|(_, v)| (*v).to_owned()))
 }
 
-/// A server that responds with this error so many times, and works afterwards.
+/// A server that returns this error `times` times, and works afterwards.
 fn failing(mut times: usize, status: u16, headers: &str, code: &'static str) -> Mock {
     let (mock, headers) = (Mock::start(), headers.to_owned());
     mock.inject(move |_| {
@@ -31,7 +31,7 @@ fn completes(request: &Request) -> bool {
 }
 
 #[test]
-fn the_environment_says_where_the_store_is() {
+fn the_environment_selects_the_endpoint() {
     let base = |bucket: &str, settings: &[_]| store(bucket, settings).unwrap().bucket.base_url().to_string();
     let own = ("AWS_ENDPOINT_URL", "http://127.0.0.1:9000");
     assert_eq!(base("shop", &[own]), "http://127.0.0.1:9000/shop/");
@@ -41,13 +41,13 @@ fn the_environment_says_where_the_store_is() {
 }
 
 #[test]
-fn without_credentials_nobody_is_asked() {
+fn missing_credentials_fail_before_any_request() {
     let refused = Store::new("shop", |_| None).err().and_then(|failure| failure.sentence);
     assert!(refused.is_some_and(|text| text.contains("AWS_ACCESS_KEY_ID")));
 }
 
 #[test]
-fn the_name_space_of_an_answer_does_not_matter() {
+fn the_xml_namespace_of_a_response_is_ignored() {
     for space in ["", " xmlns=\"http://doc.s3.amazonaws.com/2006-03-01/\""] {
         let text = format!(
             "<?xml version=\"1.0\"?><ListBucketResult{space}><Contents><Key>a</Key><Size>3</Size></Contents>\
@@ -73,7 +73,7 @@ fn transient_errors_are_retried_with_growing_pauses() {
 }
 
 #[test]
-fn throttling_waits_as_long_as_the_store_asks_and_gives_up_after_two_minutes() {
+fn throttling_honours_retry_after_and_gives_up_after_two_minutes() {
     let mock = failing(usize::MAX, 503, "Retry-After: 30\r\n", "SlowDown");
     let failure = mock.store(4).put("k", b"v").unwrap_err();
     assert_eq!(failure.exit, Exit::Unreachable);
@@ -117,7 +117,7 @@ fn an_upload_follows_a_temporary_redirect_and_no_redirect_loop() {
 }
 
 #[test]
-fn a_body_that_is_damaged_on_the_way_is_sent_again() {
+fn a_body_damaged_in_transit_is_resent() {
     for content in [&b"one"[..], b"several parts"] {
         let (mock, mut is_first) = (Mock::start(), true);
         mock.inject(move |request| {
@@ -132,7 +132,7 @@ fn a_body_that_is_damaged_on_the_way_is_sent_again() {
 }
 
 #[test]
-fn a_lost_response_to_the_completion_is_no_failure() {
+fn a_lost_completion_response_is_not_a_failure() {
     let (mock, mut is_first) = (Mock::start(), true);
     mock.inject(move |request| {
         (completes(request) && std::mem::take(&mut is_first)).then_some(Fault::LostResponse)

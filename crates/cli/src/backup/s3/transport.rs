@@ -26,13 +26,13 @@ const FIRST_CONTACT_ATTEMPTS: u32 = 5;
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(20);
 const MAX_REDIRECTS: usize = 5;
-/// How long a connection may take, and how long the store may send nothing.
+/// The connect timeout, and the timeout of each read or write.
 const CONNECT: Duration = Duration::from_secs(10);
 const SILENCE: Duration = Duration::from_secs(60);
 /// How long a signature is valid.
 const SIGNED: Duration = Duration::from_secs(3600);
-/// Error codes that are transient whatever the HTTP status. The last two mean that the body was
-/// damaged on the way.
+/// Error codes that are transient regardless of the HTTP status. The last two mean that the body
+/// was damaged in transit.
 const TRANSIENT_CODES: [&str; 10] = [
     "InternalError",
     "OperationAborted",
@@ -238,7 +238,7 @@ impl From<Error> for Failure {
                 Exit::Unreachable,
                 format!("the object store is unavailable: {why}; check AWS_ENDPOINT_URL, or try again later"),
             ),
-            Error::NotFound => Failure::new(Exit::Refused, "the object store answered 404 Not Found"),
+            Error::NotFound => Failure::new(Exit::Refused, "the object store returned 404 Not Found"),
             Error::Permanent(why) => {
                 Failure::new(Exit::Refused, format!("the object store request failed: {why}"))
             }

@@ -67,7 +67,7 @@ pub(in crate::import) fn files(path: &Path) -> Result<Listed, Failure> {
         return match &manifests(path)?[..] {
             [manifest] if !manifest.is_dir() => files(manifest),
             _ => Err(Failure::bad_input(format!(
-                "{} is a directory without exactly one AOF manifest; name the file to import",
+                "{} is a directory without exactly one AOF manifest; specify the file to import",
                 name(path)
             ))),
         };

@@ -1,9 +1,9 @@
 //! Reads the files of an append-only file (AOF): an optional RDB preamble, and then commands.
 //!
-//! `replay` applies them to a copy of the data in memory, and only the result is imported.
+//! `replay` applies them to an in-memory copy of the data, and only the result is imported.
 //! `manifest` lists the files of a multi-part AOF.
 //!
-//! As in Redis, a last command or transaction that is cut off is not applied. It is listed.
+//! As in Redis, a truncated last command or transaction is not applied. It is reported.
 
 pub(super) mod manifest;
 mod replay;
@@ -24,10 +24,10 @@ use proto::limits::MAX_INLINE_BYTES;
 use proto::resp::{ProtocolError, RequestDecoder};
 use std::io::{BufRead, Cursor, Read};
 
-/// Bytes that are read at once.
+/// The read size.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// A command, after the byte of its file at which it begins.
+/// A command, with its offset in the file.
 type Logged = (u64, Vec<Bytes>);
 
 /// Whether these bytes begin with a command, or with the annotation of a time.
@@ -35,7 +35,7 @@ pub(super) fn is_commands(start: &[u8]) -> bool {
     matches!(start, [b'*'] | [b'*', b'0'..=b'9', ..]) || start.starts_with(b"#TS:")
 }
 
-/// Replays one file. Only remarks are passed on.
+/// Replays one file. Only issues are passed to `sink`.
 pub(super) fn read(
     name: &str,
     mut from: impl BufRead,
@@ -100,7 +100,7 @@ fn damaged(at: u64, why: &str) -> Failure {
     Failure::bad_input(format!("the AOF is damaged at byte {at}: {why}; check it with redis-check-aof"))
 }
 
-/// What comes next in a file.
+/// The next element of a file.
 enum Next {
     Command(Vec<Bytes>),
     /// A command beyond the limits was skipped.
@@ -113,7 +113,7 @@ enum Next {
 struct Commands<R> {
     from: R,
     buffer: BytesMut,
-    /// The place in the file at which the buffer ends.
+    /// The file offset of the end of the buffer.
     end: u64,
 }
 
@@ -127,14 +127,14 @@ impl<R: Read> Commands<R> {
         Ok(count > 0)
     }
 
-    /// What comes next, and at which byte it begins.
+    /// Returns the next element and its offset.
     fn next(&mut self) -> Result<(u64, Next), Failure> {
         loop {
             let at = self.end - self.buffer.len() as u64;
             let (annotation_end, at_the_end) = match self.buffer.first() {
                 Some(b'*') => return Ok((at, self.command(at)?)),
                 Some(b'#') => (self.buffer.iter().position(|byte| *byte == b'\n'), Next::CutOff),
-                Some(_) => return Err(damaged(at, "no command begins there")),
+                Some(_) => return Err(damaged(at, "expected a command")),
                 None => (None, Next::End),
             };
             match annotation_end {

@@ -1,8 +1,8 @@
-//! Applies the commands of an AOF to a copy of its data in memory, with a node's state machine.
+//! Applies the commands of an AOF to an in-memory copy of its data, with a node's state machine.
 //!
-//! Sent to the cluster, the same commands would do harm: FLUSHALL would delete other data, INCR
-//! would count twice in a second import, and a key whose expiry a later command extends would be
-//! gone by then. Here time stands still, so nothing expires, as when Redis loads an AOF.
+//! Sending the same commands to the cluster would be harmful: FLUSHALL would delete other data,
+//! INCR would count twice in a second import, and a key whose expiry a later command extends would
+//! already be gone. Here time is frozen, so nothing expires, as when Redis loads an AOF.
 
 use super::{rewrite, values};
 use crate::terminal::exit::{Exit, Failure};
@@ -38,7 +38,7 @@ fn number(word: &[u8]) -> Result<u64, String> {
 }
 
 impl Replay {
-    /// Stores the keys and libraries that `read` finds, and passes on its remarks.
+    /// Stores the keys and libraries that `read` produces, and forwards its issues.
     pub(super) fn load<T>(
         &mut self,
         take: &mut Take<'_>,
@@ -72,7 +72,7 @@ impl Replay {
         }
     }
 
-    /// Applies a command other than SELECT, MULTI and EXEC. The error says why it was not applied.
+    /// Applies a command other than SELECT, MULTI and EXEC, or returns why it was not applied.
     pub(super) fn run(
         &mut self,
         database: u64,
@@ -93,7 +93,7 @@ impl Replay {
                 self.copy((database, key), (number(to)?, key))?;
                 self.state(database)?.remove(key, FROZEN);
             }
-            // An AOF has only commands that took effect, so REPLACE and its like need no check.
+            // An AOF has only commands that took effect, so options such as REPLACE need no check.
             (b"copy", [from, to, options @ ..]) => {
                 let target = options.windows(2).find(|pair| is(&pair[0], "db"));
                 self.copy((database, from), (target.map_or(Ok(database), |pair| number(&pair[1]))?, to))?;
@@ -134,7 +134,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Applies a command that a node has.
+    /// Applies a command that Quartet supports.
     fn write(&mut self, database: u64, command: &[Bytes]) -> Result<(), String> {
         let text = |reply| match reply {
             Reply::Error(text) => client::core::without_arguments(&text).to_owned(),
@@ -158,7 +158,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Passes on all libraries and keys.
+    /// Emits all libraries and keys.
     pub(in crate::import) fn finish(self, take: &mut Take<'_>) -> Result<(), Failure> {
         self.libraries.into_values().try_for_each(|source| take(Found::Library(source)))?;
         for (database, state) in self.databases {
@@ -170,7 +170,8 @@ impl Replay {
     }
 }
 
-/// XCLAIM does not accept a delivery time in the future, and here every time is one.
+/// XCLAIM does not accept a delivery time in the future, and with frozen time every real time is in
+/// the future.
 fn correct_delivery_time(state: &mut ShardState, write: &StreamWrite) {
     let StreamWrite::Claim { key, group, consumer, ids, options: ClaimOptions { delivered, .. }, .. } = write
     else {

@@ -15,7 +15,7 @@ macro_rules! stored {
     };
 }
 
-/// The sorted lines of an export of everything that was found, and the remarks.
+/// The sorted export lines of all items, and the issues.
 type Outcome = (Vec<String>, Vec<(Exit, String)>);
 
 fn read(input: Input) -> Result<Outcome, Failure> {
@@ -96,7 +96,7 @@ fn nothing_expires_during_the_replay() {
 }
 
 #[test]
-fn what_is_not_applied_is_listed() {
+fn unapplied_commands_are_reported() {
     let (lines, remarks) =
         piped(&aof("SET a 1; FLUSHALL; JSON.SET doc $ 1; EVAL x 0; SET k v; INCR k")).unwrap();
     assert_eq!(lines, [string("k", "null", "v")]);
@@ -108,7 +108,7 @@ fn what_is_not_applied_is_listed() {
 }
 
 #[test]
-fn an_end_that_is_cut_off_is_listed_and_damage_imports_nothing() {
+fn truncation_is_reported_and_corruption_imports_nothing() {
     let first = [&b"#TS:1700000000\r\n"[..], &aof("SET k 1")].concat();
     let all = [first.clone(), aof("MULTI; SET k 2; EXEC")].concat();
     for end in first.len() + 1..all.len() {
@@ -122,7 +122,7 @@ fn an_end_that_is_cut_off_is_listed_and_damage_imports_nothing() {
 }
 
 #[test]
-fn bytes_after_an_rdb_file_are_listed_unless_they_are_the_mark_of_a_transfer() {
+fn trailing_bytes_after_an_rdb_file_are_reported_except_for_a_transfer_mark() {
     for (trailer, remarks) in [(aof("SET k v"), 1), (vec![0; 9], 1), (vec![b'a'; 40], 0)] {
         assert_eq!(piped(&[stored!("older.rdb"), &trailer].concat()).unwrap().1.len(), remarks);
     }

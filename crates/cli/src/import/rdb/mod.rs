@@ -1,7 +1,7 @@
 //! Reads RDB files of Redis and Valkey.
 //!
-//! The crate `rdb` reads the values, and `gather` makes parts of their elements. Here are the keys,
-//! their databases and expiries, function libraries, and the checksum.
+//! The crate `rdb` decodes the values, and `collector` splits their elements into parts. This
+//! module handles keys, databases, expiries, function libraries and the checksum.
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +14,7 @@ use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use rdb::{Dialect, Input, SUPPORTED, Text, foreign};
 use std::io::BufRead;
 
-/// The bytes that a file begins with: a name and the version.
+/// The length of the header: a name and the version.
 pub(crate) const HEAD_BYTES: usize = 9;
 
 /// Whether a file that begins with these bytes is an RDB file.
@@ -38,16 +38,16 @@ pub(crate) fn is_preamble(start: &[u8]) -> bool {
     false
 }
 
-/// The opcode of a name and a value about the file.
+/// The opcode of an auxiliary field.
 const AUXILIARY: u8 = 0xfa;
 
-/// Reads a file up to its checksum, and passes on its function libraries and the keys of one
-/// database, or of all. Returns how many bytes it has read.
+/// Reads a file up to its checksum, and emits its function libraries and the keys of one or all
+/// databases. Returns the number of bytes read.
 pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_>) -> Result<u64, Failure> {
     let mut input = Input::new(from);
     let head: [u8; HEAD_BYTES] = input.array()?;
     if !is_rdb(&head) {
-        return Err(Failure::bad_input("this is no RDB file: it does not begin with REDIS and a version"));
+        return Err(Failure::bad_input("not an RDB file: it does not begin with REDIS and a version"));
     }
     let is_valkey = head.starts_with(b"VALKEY");
     let digits = head.iter().filter(|byte| byte.is_ascii_digit());
@@ -64,15 +64,15 @@ pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_
     let computed = reader.input.checksum();
     if version >= 5 {
         let written = u64::from_le_bytes(reader.input.array()?);
-        // Redis writes 0 where the checksum is switched off.
+        // Redis writes 0 if checksums are disabled.
         if written != 0 && written != computed {
-            return Err(reader.input.damaged("its checksum does not fit; copy the file again").into());
+            return Err(reader.input.damaged("checksum mismatch; copy the file again").into());
         }
     }
     Ok(reader.input.position())
 }
 
-/// Reads the payload of a `DUMP`, and passes it on as the value of this key.
+/// Reads a `DUMP` payload, and emits it as the value of this key.
 pub(super) fn read_payload(payload: &[u8], owner: Owner, take: &mut Take<'_>) -> Result<(), Failure> {
     let (dialect, value) = rdb::open_payload(payload)
         .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
@@ -98,7 +98,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
         let mut expires_at_ms = None;
         loop {
             match self.input.byte()? {
-                // The end.
+                // End of file.
                 0xff => return Ok(()),
                 0xfe => self.current = self.input.number()?,
                 0xfd => {
@@ -109,26 +109,26 @@ impl<R: BufRead> Reader<'_, '_, R> {
                     let ms = i64::from_le_bytes(self.input.array()?);
                     expires_at_ms = Some(u64::try_from(ms).unwrap_or(0));
                 }
-                // How large the tables will be.
+                // Hash table size hints.
                 0xfb => self.numbers(2)?,
                 AUXILIARY => {
                     self.input.skip_string()?;
                     self.input.skip_string()?;
                 }
-                // How often and when the next key was used.
+                // LFU frequency and LRU idle time of the next key.
                 0xf9 => self.input.skip(1)?,
                 0xf8 => self.numbers(1)?,
-                // What a module keeps beside its keys.
+                // Auxiliary module data.
                 0xf7 => {
                     let module = foreign::module_type(self.input.number()?);
                     self.numbers(2)?;
                     foreign::skip_module(&mut self.input)?;
-                    self.misfit(format!("data of the module {module} left out: Quartet has no modules"))?;
+                    self.misfit(format!("skipped data of module {module}: Quartet does not support modules"))?;
                 }
                 0xf5 => match self.input.string(MAX_VALUE_BYTES)? {
                     Text::Whole(source) => (self.take)(Found::Library(source))?,
                     Text::TooLong(length) => self.misfit(format!(
-                        "a function library of {length} bytes left out: {MAX_VALUE_BYTES} is the most"
+                        "skipped a function library of {length} bytes (the limit is {MAX_VALUE_BYTES})"
                     ))?,
                 },
                 // A slot and the size of its tables.
@@ -169,7 +169,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
             _ if self.wanted.is_some_and(|wanted| wanted != database) => None,
             Text::Whole(key) => Some(Owner { database, key, expires_at_ms }),
             Text::TooLong(length) => {
-                self.misfit(format!("a key of {length} bytes left out: {MAX_KEY_BYTES} is the most"))?;
+                self.misfit(format!("skipped a key of {length} bytes (the limit is {MAX_KEY_BYTES})"))?;
                 None
             }
         };
@@ -198,7 +198,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
             }
             None => {
                 let why = format!(
-                    "a value has the type {byte}, which this program does not know; import from the running server instead, with --from-redis"
+                    "unknown value type {byte}; import from the running server instead, with --from-redis"
                 );
                 return Err(self.input.damaged(&why).into());
             }
@@ -216,7 +216,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
             Text::Whole(value) => owner.part(1, Content::String(value)),
             Text::TooLong(length) => owner
                 .subject()
-                .left(&format!("left out: its value has {length} bytes, and {MAX_VALUE_BYTES} is the most")),
+                .left(&format!("skipped: its value has {length} bytes (the limit is {MAX_VALUE_BYTES})")),
         })
     }
 

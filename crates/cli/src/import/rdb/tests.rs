@@ -1,8 +1,8 @@
-//! Every encoding, from files. `redis-7.0.rdb` was written by Redis 7.0.15, with settings under
-//! which each type comes both packed and not. `older.rdb` has the encodings of earlier versions; it
-//! was put together by hand, and Redis 7.0.15 reads the same from it as these tests. So were
-//! `valkey-8.rdb` and `redis-7.4.rdb`, with what Redis 7.0 does not write yet. `generate.py` writes
-//! the files of Redis 8.8 and Valkey 9.1.
+//! Tests every encoding against stored files. `redis-7.0.rdb` was written by Redis 7.0.15, with
+//! settings that store each type both packed and unpacked. `older.rdb` has the encodings of earlier
+//! versions; it was assembled byte by byte, and Redis 7.0.15 reads the same data from it as these
+//! tests. `valkey-8.rdb` and `redis-7.4.rdb` were also assembled, with encodings newer than Redis
+//! 7.0. `generate.py` writes the files of Redis 8.8 and Valkey 9.1.
 
 use super::*;
 use crate::transfer::{Content, Part, libraries, line};
@@ -20,7 +20,7 @@ const VALKEY_9_1: &[u8] = include_bytes!("../../../tests/stored/rdb/valkey-9.1.r
 /// The first of January 2100.
 const LATE_MS: u64 = 4_102_444_800_000;
 
-/// What a file has: the parts of each key, and the remarks.
+/// The contents of a file: the parts of each key, the libraries, and the issues.
 struct Read {
     keys: BTreeMap<String, Vec<Part>>,
     libraries: Vec<Bytes>,
@@ -122,14 +122,14 @@ fn expiries_belong_to_their_key_alone() {
     let file = read_all(REDIS_7_0, None);
     let expiry = |key: &str| file.keys[key][0].expires_at_ms;
     assert_eq!((expiry("string:expires"), expiry("list:packed")), (Some(LATE_MS), Some(LATE_MS)));
-    assert!(expiry("string:gone").is_some_and(|at| at < LATE_MS), "whoever takes it judges that");
+    assert!(expiry("string:gone").is_some_and(|at| at < LATE_MS), "the reader does not drop expired keys");
     assert_eq!(file.keys.values().filter(|parts| parts[0].expires_at_ms.is_some()).count(), 3);
     // In seconds, as before Redis 2.6.
     assert_eq!(read_all(OLDER, None).keys["list:linked"][0].expires_at_ms, Some(2_147_483_000_000));
 }
 
 #[test]
-fn what_has_no_place_is_named_and_what_follows_is_read() {
+fn unsupported_data_is_reported_and_reading_continues() {
     let file = read_all(REDIS_7_0, None);
     assert_eq!((file.remarks.len(), file.libraries.len()), (0, 1), "{:?}", file.remarks);
     assert_eq!((file.keys["third"][0].database, file.keys["string:text"][0].database), (3, 0));
@@ -144,7 +144,7 @@ fn what_has_no_place_is_named_and_what_follows_is_read() {
     valkey.has("string:after", json!("last"));
     assert!(matches!(valkey.keys["stream:one"][0].content, Content::Groups(_)), "it has no entries");
     let remarks = valkey.remarks.join("\n");
-    assert!(remarks.contains("\"module:json\": left out: Quartet has no type ReJSON-RL"), "{remarks}");
+    assert!(remarks.contains("\"module:json\": skipped: Quartet does not support type ReJSON-RL"), "{remarks}");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn opcodes_and_types_have_the_meaning_of_their_dialect() {
     for (file, remark) in [
         (read(&[b"REDIS0013", metadata]), "\"k\": imported without the metadata"),
         (read(&[b"VALKEY080", slots]), "slots 5 to 7 were migrating"),
-        (read(&[b"REDIS0012", module]), "data of the module"),
+        (read(&[b"REDIS0012", module]), "skipped data of module"),
     ] {
         file.has("k", json!("v"));
         assert!(file.end.is_ok() && file.remarks[0].starts_with(remark), "{:?}", file.remarks);
@@ -214,7 +214,7 @@ fn the_encodings_of_earlier_versions_are_read() {
 }
 
 #[test]
-fn fields_that_expire_by_themselves_come_with_their_expiries() {
+fn hash_fields_keep_their_expiries() {
     let file = read_all(REDIS_7_4, None);
     file.end.as_ref().expect("a sound file");
     for key in ["hash:table", "hash:packed"] {
@@ -226,34 +226,34 @@ fn fields_that_expire_by_themselves_come_with_their_expiries() {
 }
 
 #[test]
-fn damage_is_found_wherever_it_is() {
+fn corruption_is_detected_at_any_offset() {
     let told = |bytes: &[u8]| read_all(bytes, None).end.unwrap_err().sentence.unwrap();
     for end in 0..OLDER.len() {
         assert!(read_all(&OLDER[..end], None).end.is_err(), "cut at {end}");
     }
     assert!(told(&REDIS_7_0[..2000]).contains("is truncated"));
-    // A letter of a value.
+    // One byte of a value.
     let at = OLDER.windows(4).position(|four| four == b"last").unwrap();
     let mut changed = OLDER.to_vec();
     changed[at] ^= 1;
     assert!(told(&changed).contains("checksum"));
     let end = changed.len() - 8;
     changed[end..].fill(0);
-    assert!(read_all(&changed, None).end.is_ok(), "the checksum is switched off");
+    assert!(read_all(&changed, None).end.is_ok(), "the checksum is disabled");
     assert!(told(b"REDIS0016\xff").contains("--from-redis"));
     let hash_template = told(b"REDIS0015\x1d\x01k");
     assert!(hash_template.contains("type 29") && hash_template.contains("--from-redis"), "{hash_template}");
     assert!(told(b"VALKEY081\xff").contains("--from-redis"));
-    assert!(told(b"{\"key\":\"k\"").contains("no RDB file"));
+    assert!(told(b"{\"key\":\"k\"").contains("not an RDB file"));
 }
 
 #[test]
-fn a_large_collection_comes_in_parts_and_too_long_elements_are_counted() {
+fn a_large_collection_is_split_and_oversized_elements_are_counted() {
     // A list of plain strings, as Redis wrote it before version 3.2.
     let mut file = b"REDIS0004\x01\x01l\x80".to_vec();
     file.extend(10_001u32.to_be_bytes());
     (0..10_000).for_each(|_| file.extend(b"\x02ab"));
-    // One of nine mebibytes, which is passed over.
+    // One element of 9 MiB, which is skipped.
     file.push(0x80);
     file.extend((9u32 << 20).to_be_bytes());
     file.extend(vec![b'x'; 9 << 20]);
@@ -263,5 +263,5 @@ fn a_large_collection_comes_in_parts_and_too_long_elements_are_counted() {
     let parts = &read.keys["l"];
     assert_eq!(parts.iter().map(|part| part.number).collect::<Vec<_>>(), [1, 2]);
     assert_eq!(parts.iter().map(|part| part.content.len()).sum::<usize>(), 10_000);
-    assert!(read.remarks[0].contains("1 of its elements left out"), "{:?}", read.remarks);
+    assert!(read.remarks[0].contains("skipped 1 elements"), "{:?}", read.remarks);
 }
