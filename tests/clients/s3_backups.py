@@ -97,10 +97,10 @@ def test_a_bucket_keeps_backups_and_a_cluster_begins_with_one(cluster):
         third, said = backup("--keep", "1")
         same(backups(), [third, "other"])
         # A key that another test has left may expire in between.
-        unchanged = re.search(r"(\d+) of 32 shards are as in the backup before", said)
+        unchanged = re.search(r"(\d+) of 32 shards unchanged since the previous backup", said)
         holds(unchanged and int(unchanged[1]) > 16, said)
         code, whole, said = quartet(environment, "backup", PLACE, "--verify")
-        holds(code == 0 and whole.startswith(f"{PLACE}/{third} is whole"), whole + said)
+        holds(code == 0 and whole.startswith(f"{PLACE}/{third} is intact"), whole + said)
 
         code, _, said = quartet(environment, "restore", f"{PLACE}/{third}", "--data", f"{data}/node")
         holds(code == 0, said)

@@ -39,7 +39,7 @@ pub(crate) fn run(arguments: &Check) -> Result<Exit, Failure> {
     Ok(match report.class() {
         Class::Legal => Exit::Done,
         Class::Violation => Exit::Violation,
-        Class::Undecided | Class::CheckersDisagree => Exit::Undecided,
+        Class::Undecided | Class::CheckersDisagree => Exit::Inconclusive,
     })
 }
 

@@ -10,10 +10,10 @@
 use crate::connect::access::Access;
 use crate::arguments::Export;
 use crate::terminal::exit::{Exit, Failure};
-use crate::data::keys::{at_once, beginning_with, each_page};
+use crate::data::keys::{for_each_key, prefix_pattern, each_page};
 use crate::transfer::pages::{Pages, expiries};
 use crate::terminal::progress::{self, Progress};
-use crate::transfer::{Kind, Part, Unread, groups, libraries, line, quoted};
+use crate::transfer::{Kind, Part, ReadError, groups, libraries, line, quoted};
 use crate::connect::view::View;
 use crate::terminal::output; use crate::connect;
 use client::blocking::Client;
@@ -30,14 +30,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Attempts to read a key that keeps changing. The last attempt accepts any version.
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 /// Output is buffered up to this size.
 const WRITE_BYTES: usize = 64 * 1024;
 
 pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     let mut progress = Progress::new(true);
     if let Err(error) = restrict_new_file() {
-        progress.say(format_args!("quartet: cannot make the file readable by its owner only: {error}"));
+        progress.eprint(format_args!("quartet: cannot make the file readable by its owner only: {error}"));
     }
     let client = connect::client(&arguments.access)?;
     let protocol = protocol(&arguments.access)?;
@@ -51,10 +51,10 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     let is_everything = prefixes.is_empty() && arguments.db.is_none();
     let patterns: Vec<Option<Vec<u8>>> = match &prefixes[..] {
         [] => vec![None],
-        _ => apart(prefixes).into_iter().map(|prefix| Some(beginning_with(prefix))).collect(),
+        _ => disjoint(prefixes).into_iter().map(|prefix| Some(prefix_pattern(prefix))).collect(),
     };
     let sources = if is_everything && has_databases { library_sources(&client)? } else { Vec::new() };
-    let mut out = Out::default();
+    let mut out = OutputBuffer::default();
     sources.iter().for_each(|source| line::write_library(source, &mut out.0));
     let (out, fields_expire) = (Mutex::new(out), protocol >= Versions::FIELD_EXPIRY);
     let mut count = 0;
@@ -62,8 +62,8 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
         let exporter = Exporter { client: client.in_database(database), database, fields_expire, out: &out };
         patterns.iter().try_for_each(|pattern| {
             each_page(&exporter.client, pattern.as_deref(), |keys| {
-                for was_there in at_once(keys, |key| exporter.export(key)) {
-                    count += u64::from(was_there?);
+                for existed in for_each_key(keys, |key| exporter.export(key)) {
+                    count += u64::from(existed?);
                 }
                 progress.show(format_args!("{} exported", progress::keys(count)));
                 Ok(())
@@ -74,7 +74,7 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     out.into_inner().unwrap_or_else(PoisonError::into_inner).flush()?;
     done?;
     let libraries = progress::and_libraries(sources.len() as u64);
-    progress.say(format_args!("{} exported{libraries}", progress::keys(count)));
+    progress.eprint(format_args!("{} exported{libraries}", progress::keys(count)));
     Ok(Exit::Done)
 }
 
@@ -92,7 +92,7 @@ fn restrict_new_file() -> io::Result<()> {
 
 /// The protocol version of the cluster.
 fn protocol(access: &Access) -> Result<u8, Failure> {
-    let status = connect::ask(access, &[b"QUARTET", b"STATUS"], connect::Kind::Question)?;
+    let status = connect::send(access, &[b"QUARTET", b"STATUS"], connect::Retry::UntilDeadline)?;
     Ok(View::from_reply(&status).map_err(Failure::bad_input)?.protocol)
 }
 
@@ -102,16 +102,16 @@ fn library_sources(client: &Client) -> Result<Vec<Bytes>, Failure> {
 }
 
 /// Removes prefixes that start with another prefix, so that no key is exported twice.
-fn apart(mut prefixes: Vec<&[u8]>) -> Vec<&[u8]> {
+fn disjoint(mut prefixes: Vec<&[u8]>) -> Vec<&[u8]> {
     prefixes.sort_unstable();
-    let mut apart: Vec<&[u8]> = Vec::new();
+    let mut disjoint: Vec<&[u8]> = Vec::new();
     for prefix in prefixes {
         // After sorting, all extensions of a prefix directly follow it.
-        if !apart.last().is_some_and(|last| prefix.starts_with(last)) {
-            apart.push(prefix);
+        if !disjoint.last().is_some_and(|last| prefix.starts_with(last)) {
+            disjoint.push(prefix);
         }
     }
-    apart
+    disjoint
 }
 
 /// Exports keys of one database.
@@ -119,14 +119,14 @@ struct Exporter<'a> {
     client: Client,
     database: u8,
     fields_expire: bool,
-    out: &'a Mutex<Out>,
+    out: &'a Mutex<OutputBuffer>,
 }
 
 /// Complete lines buffered for stdout.
 #[derive(Default)]
-struct Out(Vec<u8>);
+struct OutputBuffer(Vec<u8>);
 
-impl Out {
+impl OutputBuffer {
     fn add(&mut self, part: &Part, more: bool) -> Result<(), Failure> {
         line::write_marked(part, more, &mut self.0);
         if self.0.len() >= WRITE_BYTES { self.flush() } else { Ok(()) }
@@ -140,8 +140,8 @@ impl Out {
 /// The lines of one key. Each part is held until it is known whether another follows. Without
 /// [`KeyLines::end`], the last line written announces more, so `import` detects the truncation.
 struct KeyLines<'a> {
-    out: &'a Mutex<Out>,
-    locked: Option<MutexGuard<'a, Out>>,
+    out: &'a Mutex<OutputBuffer>,
+    locked: Option<MutexGuard<'a, OutputBuffer>>,
     held: Option<Part>,
 }
 
@@ -167,9 +167,9 @@ impl Exporter<'_> {
     /// Exports a key. Returns `false` if it was deleted after the scan.
     fn export(&self, key: &[u8]) -> Result<bool, Failure> {
         let key = Bytes::copy_from_slice(key);
-        for tries_left in (0..TRIES).rev() {
-            let (kind, _) = self.ask(words("TYPE", &key))?;
-            let (expiry, version) = self.ask(words("PEXPIRETIME", &key))?;
+        for tries_left in (0..MAX_ATTEMPTS).rev() {
+            let (kind, _) = self.send(words("TYPE", &key))?;
+            let (expiry, version) = self.send(words("PEXPIRETIME", &key))?;
             let kind = match &kind {
                 Reply::Simple(name) => Kind::named(name),
                 Reply::Status(name) => Kind::named(name),
@@ -179,18 +179,18 @@ impl Exporter<'_> {
             let expires_at_ms = u64::try_from(expiry).ok();
             let mut lines = KeyLines { out: self.out, locked: None, held: None };
             match self.export_value(&key, kind, expires_at_ms, version, tries_left == 0, &mut lines) {
-                Ok(Found::Whole) => return lines.end().map(|()| true),
-                Ok(Found::Gone) => return Ok(false),
-                Ok(Found::Changed) => lines.end()?,
-                Err(Unread::Rejected(why)) if why.starts_with(WRONG_TYPE) => lines.end()?,
-                Err(Unread::Rejected(why)) => {
+                Ok(Outcome::Complete) => return lines.end().map(|()| true),
+                Ok(Outcome::Deleted) => return Ok(false),
+                Ok(Outcome::Changed) => lines.end()?,
+                Err(ReadError::Rejected(why)) if why.starts_with(WRONG_TYPE) => lines.end()?,
+                Err(ReadError::Rejected(why)) => {
                     return Err(Failure::bad_input(format!("{}: {why}", quoted(&key))));
                 }
-                Err(Unread::Failed(failure)) => return Err(failure),
+                Err(ReadError::Failed(failure)) => return Err(failure),
             }
         }
         let why = format!("cannot export {}: its type keeps changing; run the export again", quoted(&key));
-        Err(Failure::new(Exit::Refused, why))
+        Err(Failure::new(Exit::Rejected, why))
     }
 
     /// Writes the parts of a key's value, if it still has this version when the first one is read.
@@ -200,25 +200,25 @@ impl Exporter<'_> {
         kind: Kind,
         expires_at_ms: Option<u64>,
         version: Timestamp,
-        takes_any: bool,
+        accepts_any_version: bool,
         lines: &mut KeyLines<'_>,
-    ) -> Result<Found, Unread> {
+    ) -> Result<Outcome, ReadError> {
         let mut pages = Pages::of(key.clone(), kind);
         let database = u64::from(self.database);
         let mut number = 0;
-        while let Some(question) = pages.question() {
-            let (reply, found) = self.ask(question)?;
+        while let Some(request) = pages.request() {
+            let (reply, found) = self.send(request)?;
             let has_changed = match &reply {
                 Reply::Error(text) => text.starts_with(WRONG_TYPE),
-                _ => number == 0 && found != version && !takes_any,
+                _ => number == 0 && found != version && !accepts_any_version,
             };
             if has_changed {
                 // On import, the first line of the next attempt replaces the lines already written.
-                return Ok(Found::Changed);
+                return Ok(Outcome::Changed);
             }
-            let Some(content) = pages.answered(reply).map_err(Unread::Rejected)? else { continue };
+            let Some(content) = pages.process_reply(reply).map_err(ReadError::Rejected)? else { continue };
             let expiries = match self.fields_expire {
-                true => expiries(key, &content, |question| self.ask(question).map(|(reply, _)| reply))?,
+                true => expiries(key, &content, |request| self.send(request).map(|(reply, _)| reply))?,
                 false => None,
             };
             for content in [content].into_iter().chain(expiries) {
@@ -228,19 +228,19 @@ impl Exporter<'_> {
             }
         }
         if kind == Kind::Stream {
-            let state = groups::read(key, &mut |question| self.ask(question).map(|(reply, _)| reply))?;
+            let state = groups::read(key, &mut |request| self.send(request).map(|(reply, _)| reply))?;
             for content in state.contents {
                 number += 1;
                 let part = Part { database, key: key.clone(), number, expires_at_ms, content, line: None };
                 lines.add(part)?;
             }
         }
-        Ok(if number > 0 { Found::Whole } else { Found::Gone })
+        Ok(if number > 0 { Outcome::Complete } else { Outcome::Deleted })
     }
 
     /// Returns the reply and the key's version. Errors after which the key can be read another way
     /// are returned as replies.
-    fn ask(&self, words: Vec<Bytes>) -> Result<(Reply, Timestamp), Failure> {
+    fn send(&self, words: Vec<Bytes>) -> Result<(Reply, Timestamp), Failure> {
         match self.client.perform(Command::from_words(words)?) {
             Ok(answer) => Ok((answer.reply, answer.achieved.map(|met| met.version).unwrap_or_default())),
             Err(error)
@@ -263,9 +263,9 @@ const NO_GROUP: &str = "NOGROUP";
 const TOO_LARGE: &str = "ERR the answer would be larger than";
 
 /// The outcome of reading a key.
-enum Found {
-    Whole,
-    Gone,
+enum Outcome {
+    Complete,
+    Deleted,
     /// The key was written during the read.
     Changed,
 }
@@ -281,7 +281,7 @@ mod tests {
     #[test]
     fn overlapping_prefixes_export_no_key_twice() {
         let prefixes: Vec<&[u8]> = vec![b"user:1", b"b", b"user:", b"a", b"b", b"user:1:x"];
-        assert_eq!(apart(prefixes), [&b"a"[..], b"b", b"user:"]);
-        assert_eq!(apart(vec![b"a", b""]), [b""]);
+        assert_eq!(disjoint(prefixes), [&b"a"[..], b"b", b"user:"]);
+        assert_eq!(disjoint(vec![b"a", b""]), [b""]);
     }
 }

@@ -85,8 +85,8 @@ pub fn run() -> ExitCode {
     match done {
         Ok(exit) => exit.code(),
         Err(failure) => {
-            if let Some(sentence) = &failure.sentence {
-                output::say(format_args!("quartet: {sentence}"));
+            if let Some(message) = &failure.message {
+                output::eprint(format_args!("quartet: {message}"));
             }
             failure.exit.code()
         }

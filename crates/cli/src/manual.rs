@@ -20,9 +20,9 @@ pub(crate) fn completions(arguments: &Completions) -> Result<Exit, Failure> {
 
 pub(crate) fn man(arguments: &Man) -> Result<Exit, Failure> {
     let pages = pages();
-    if let Some(folder) = &arguments.to {
-        write(folder, &pages).map_err(|error| {
-            Failure::bad_input(format!("cannot write man pages to {}: {error}", folder.display()))
+    if let Some(dir) = &arguments.to {
+        write(dir, &pages).map_err(|error| {
+            Failure::bad_input(format!("cannot write man pages to {}: {error}", dir.display()))
         })?;
         return Ok(Exit::Done);
     }
@@ -38,9 +38,9 @@ pub(crate) fn man(arguments: &Man) -> Result<Exit, Failure> {
     }
 }
 
-fn write(folder: &Path, pages: &[Page]) -> std::io::Result<()> {
-    std::fs::create_dir_all(folder)?;
-    pages.iter().try_for_each(|page| std::fs::write(folder.join(&page.file), &page.text))
+fn write(dir: &Path, pages: &[Page]) -> std::io::Result<()> {
+    std::fs::create_dir_all(dir)?;
+    pages.iter().try_for_each(|page| std::fs::write(dir.join(&page.file), &page.text))
 }
 
 /// A man page of section 1.

@@ -15,27 +15,27 @@ pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
         dev::exit_with_parent(parent)?;
     }
     observe::logging::to_stderr();
-    secret::warn_of_empty(arguments.requirepass_file.as_deref(), REQUIREPASS);
-    secret::warn_of_empty(arguments.cluster_secret_file.as_deref(), CLUSTER_SECRET);
+    secret::warn_if_empty(arguments.requirepass_file.as_deref(), REQUIREPASS);
+    secret::warn_if_empty(arguments.cluster_secret_file.as_deref(), CLUSTER_SECRET);
     for warning in &arguments.sources.warnings {
-        output::say(format_args!("quartet: {warning}"));
+        output::eprint(format_args!("quartet: {warning}"));
     }
     let config = config(arguments)?;
     config.check().map_err(|error| Failure::bad_input(arguments.sources.locate(&error.to_string())))?;
     match server::run(config) {
         Ok(()) => Ok(Exit::Done),
-        Err(refusal) if refusal.starts_again() => Err(again(&refusal)),
-        Err(refusal) => Err(Failure::bad_input(refusal.to_string())),
+        Err(reason) if reason.starts_again() => Err(restart(&reason)),
+        Err(error) => Err(Failure::bad_input(error.to_string())),
     }
 }
 
 /// Re-executes this process with the same arguments. Returns only on failure.
-fn again(refusal: &server::ServerError) -> Failure {
-    let begun = std::env::current_exe().map(|program| {
+fn restart(reason: &server::ServerError) -> Failure {
+    let result = std::env::current_exe().map(|program| {
         Command::new(program).args(std::env::args_os().skip(1)).exec()
     });
-    let (Ok(error) | Err(error)) = begun;
-    Failure::bad_input(format!("{refusal}; start the node again ({error})"))
+    let (Ok(error) | Err(error)) = result;
+    Failure::bad_input(format!("{reason}; start the node again ({error})"))
 }
 
 fn config(arguments: &Start) -> Result<Config, Failure> {

@@ -8,7 +8,7 @@ use crate::connect::access::Access;
 use crate::arguments::Doctor;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Kind, Member};
+use crate::connect::{self, Retry, Member};
 use crate::connect::reply::{json_of, text_of};
 use crate::connect::view::View;
 use client::Reply;
@@ -16,9 +16,9 @@ use server::doctor::{CATCH_UP, Report, Survey};
 use std::time::Duration;
 
 /// How long one node may take to send its status.
-const ATTEMPT: Duration = Duration::from_secs(2);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node may take for its checks. It may have to finish an earlier run first.
-const CHECKS: Duration = Duration::from_secs(10);
+const CHECKS_TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS: &[&[u8]] = &[b"QUARTET", b"STATUS"];
 
 pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
@@ -36,13 +36,13 @@ pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
     } else {
         report.findings.iter().try_for_each(|finding| output::print(format_args!("{finding}")))?;
     }
-    Ok(if report.findings.is_empty() { Exit::Done } else { Exit::Refused })
+    Ok(if report.findings.is_empty() { Exit::Done } else { Exit::Rejected })
 }
 
 fn report_of_node(access: &Access) -> Option<Report> {
-    let patient = Access { deadline: CHECKS, ..access.clone() };
+    let extended = Access { deadline: CHECKS_TIMEOUT, ..access.clone() };
     // Sent only once: a retryable request would be repeated after a second.
-    let reply = connect::ask(&patient, &[b"QUARTET", b"DOCTOR"], Kind::Order).ok()?;
+    let reply = connect::send(&extended, &[b"QUARTET", b"DOCTOR"], Retry::Never).ok()?;
     serde_json::from_str(json_of(&reply).ok()?).ok()
 }
 
@@ -58,13 +58,13 @@ fn own_report(access: &Access) -> Result<Report, Failure> {
 }
 
 fn survey(access: &Access) -> Result<Survey, Failure> {
-    let reply = connect::ask(access, STATUS, Kind::Question)?;
+    let reply = connect::send(access, STATUS, Retry::UntilDeadline)?;
     let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
     let mut survey =
         json_of(&reply).and_then(|json| Survey::new(json.as_bytes())).map_err(Failure::bad_input)?;
     let mut members =
         view.nodes.iter().map(|node| Member::new(access, &view, node)).collect::<Result<Vec<_>, _>>()?;
-    let (others, limit) = (survey.others(), ATTEMPT.min(access.deadline));
+    let (others, limit) = (survey.others(), ATTEMPT_TIMEOUT.min(access.deadline));
     let replies = connect::in_parallel(&mut members, |member| {
         others.contains(&member.id).then(|| (member.id, member.call(STATUS, limit)))
     });

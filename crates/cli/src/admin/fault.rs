@@ -7,7 +7,7 @@
 use crate::arguments::{Fault, FaultAction};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::connect::reply::json_of;
 use crate::admin::status;
 use crate::connect::view::{Cut, Delay};
@@ -38,7 +38,7 @@ struct NodeReport {
 pub(crate) fn run(arguments: &Fault) -> Result<Exit, Failure> {
     let words = words(arguments);
     let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
-    let reply = connect::ask(&arguments.access, &words, Kind::Order)?;
+    let reply = connect::send(&arguments.access, &words, Retry::Never)?;
     if let Reply::Error(text) = &reply {
         return Err(failure(text));
     }
@@ -73,11 +73,11 @@ fn words(arguments: &Fault) -> Vec<String> {
 }
 
 fn failure(text: &str) -> Failure {
-    let (word, sentence) = text.split_once(' ').unwrap_or(("ERR", text));
+    let (word, message) = text.split_once(' ').unwrap_or(("ERR", text));
     match word {
-        "ERR" => Failure::bad_input(sentence),
-        "UNKNOWN" => Failure::new(Exit::Unknown, sentence),
-        "TRYAGAIN" | "LOADING" | "CLUSTERDOWN" => Failure::new(Exit::Unreachable, sentence),
+        "ERR" => Failure::bad_input(message),
+        "UNKNOWN" => Failure::new(Exit::Unknown, message),
+        "TRYAGAIN" | "LOADING" | "CLUSTERDOWN" => Failure::new(Exit::Unreachable, message),
         _ => Failure::bad_input(text),
     }
 }
@@ -91,16 +91,16 @@ fn lines(report: &Report, is_pause: bool) -> Vec<String> {
     lines.push(format!("faults   {}", status::faults(&report.cuts, &report.delays)));
     for node in &report.nodes {
         let slow = node.delays.as_deref().unwrap_or_default();
-        let knows = node.cuts.as_ref().map(|known| status::faults(known, slow));
-        let said = match &*node.answer {
+        let reported = node.cuts.as_ref().map(|cuts| status::faults(cuts, slow));
+        let text = match &*node.answer {
             "ok" if report.done.is_some() => continue,
-            "ok" => knows.unwrap_or_default(),
+            "ok" => reported.unwrap_or_default(),
             "down" => "down".to_owned(),
             "silent" => "no reply: paused, stopped or unreachable".to_owned(),
             "not allowed" => "fault injection is disabled: started without --allow-faults".to_owned(),
             other => other.to_owned(),
         };
-        lines.push(format!("node {:<3} {said}", node.node));
+        lines.push(format!("node {:<3} {text}", node.node));
     }
     lines
 }

@@ -3,7 +3,7 @@
 use crate::arguments::Where;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::connect::reply::json_of;
 use client::Reply;
 use serde::Deserialize;
@@ -11,7 +11,7 @@ use std::os::unix::ffi::OsStrExt;
 
 /// The reply to `QUARTET WHERE key`.
 #[derive(Debug, Deserialize)]
-struct Place {
+struct KeyLocation {
     slot: u16,
     shard: u32,
     leader: Option<u64>,
@@ -20,7 +20,7 @@ struct Place {
 
 pub(crate) fn run(arguments: &Where) -> Result<Exit, Failure> {
     let words: [&[u8]; 3] = [b"QUARTET", b"WHERE", arguments.key.as_bytes()];
-    let reply = connect::ask(&arguments.access, &words, Kind::Question)?;
+    let reply = connect::send(&arguments.access, &words, Retry::UntilDeadline)?;
     if let Reply::Error(text) = &reply {
         return Err(Failure::bad_input(text.as_str()));
     }
@@ -28,16 +28,16 @@ pub(crate) fn run(arguments: &Where) -> Result<Exit, Failure> {
     if arguments.json {
         return output::print_json(text).map(|()| Exit::Done);
     }
-    let place: Place = serde_json::from_str(text).map_err(|error| {
+    let location: KeyLocation = serde_json::from_str(text).map_err(|error| {
         Failure::bad_input(format!("cannot parse the node's reply: {error}"))
     })?;
-    output::print(format_args!("slot      {}", place.slot))?;
-    output::print(format_args!("shard     {}", place.shard))?;
-    match place.leader {
+    output::print(format_args!("slot      {}", location.slot))?;
+    output::print(format_args!("shard     {}", location.shard))?;
+    match location.leader {
         Some(leader) => output::print(format_args!("leader    node {leader}"))?,
         None => output::print(format_args!("leader    unknown"))?,
     }
-    let replicas: Vec<String> = place.replicas.iter().map(u64::to_string).collect();
+    let replicas: Vec<String> = location.replicas.iter().map(u64::to_string).collect();
     output::print(format_args!("replicas  nodes {}", replicas.join(", ")))?;
     Ok(Exit::Done)
 }

@@ -4,11 +4,11 @@
 //! the request and reports progress.
 
 use crate::connect::access::Access;
-use crate::arguments::{Checks, Drain, Leave, Plan};
+use crate::arguments::{SafetyChecks, Drain, Leave, Plan};
 use crate::terminal::exit::{Exit, Failure};
-use crate::admin::request::{self, Moves, Order, PAUSE, Step};
+use crate::admin::request::{self, Moves, AdminRequest, POLL_INTERVAL, Progress};
 use crate::terminal::output;
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::connect::view::{NodeView, View};
 use metadata::Address;
 use proto::versions::Versions;
@@ -21,25 +21,25 @@ pub(crate) fn drain(arguments: &Drain) -> Result<Exit, Failure> {
         return drain_node(access, node, *checks, *no_wait);
     }
     let limit = no_wait.then_some(access.deadline);
-    Order::new(&["MEMBER", "KEEP", &node.to_string()]).repeat(access, limit, || {
+    AdminRequest::new(&["MEMBER", "KEEP", &node.to_string()]).repeat(access, limit, || {
         let is_marked = member(&view(access)?, node).is_some_and(|member| member.leaving != "no");
-        Ok(if is_marked { Step::Unconfirmed } else { Step::Over })
+        Ok(if is_marked { Progress::Unconfirmed } else { Progress::Done })
     })
 }
 
-fn drain_node(access: &Access, node: u64, checks: Checks, no_wait: bool) -> Result<Exit, Failure> {
-    let mut order = Order::new(&["MEMBER", "DRAIN", &node.to_string()]);
-    if !order.check(access, checks)? && !checks.allow_unsafe {
+fn drain_node(access: &Access, node: u64, checks: SafetyChecks, no_wait: bool) -> Result<Exit, Failure> {
+    let mut change = AdminRequest::new(&["MEMBER", "DRAIN", &node.to_string()]);
+    if !change.check(access, checks)? && !checks.allow_unsafe {
         check_at_old_node(&view(access)?, node)?;
     }
     if checks.dry_run {
         return Ok(Exit::Done);
     }
-    order.repeat(access, no_wait.then_some(access.deadline), || {
+    change.repeat(access, no_wait.then_some(access.deadline), || {
         Ok(match member(&view(access)?, node) {
-            Some(member) if member.leaving == "no" => Step::Unconfirmed,
-            Some(member) if member.replicas > 0 && !no_wait => Step::Waits(left(member)),
-            _ => Step::Over,
+            Some(member) if member.leaving == "no" => Progress::Unconfirmed,
+            Some(member) if member.replicas > 0 && !no_wait => Progress::Pending(left(member)),
+            _ => Progress::Done,
         })
     })
 }
@@ -49,43 +49,43 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
     let before = view(access)?;
     let node = find(&before.nodes, node, !force)?;
     let id = node.to_string();
-    let order = if *force {
-        let mut order = Order::new(&["MEMBER", "REMOVE", &id, "FORCE"]);
-        order.check(access, *checks)?;
-        order
+    let change = if *force {
+        let mut change = AdminRequest::new(&["MEMBER", "REMOVE", &id, "FORCE"]);
+        change.check(access, *checks)?;
+        change
     } else {
         check_reachable(access, &before, node)?;
         drain_node(access, node, *checks, false)?;
-        Order::new(&["MEMBER", "REMOVE", &id])
+        AdminRequest::new(&["MEMBER", "REMOVE", &id])
     };
     if checks.dry_run {
         return Ok(Exit::Done);
     }
     if !force {
-        check_still_answers(&view(access)?, node)?;
+        check_still_reachable(&view(access)?, node)?;
         if before.protocol < Versions::LEAVES_ITSELF {
             hand_over(access, node)?;
         }
     }
     // A node exits when it is removed, so another member must confirm that.
-    let is_asked_itself = before.node == node;
+    let is_contact_node = before.node == node;
     let mut at = connect::addresses(access)?;
     let others =
-        before.nodes.iter().filter(|other| is_asked_itself && other.id != node && other.state == "up");
+        before.nodes.iter().filter(|other| is_contact_node && other.id != node && other.state == "up");
     at.extend(others.map(|other| other.resp.clone()));
     let access = &Access { at, ..access.clone() };
-    let removed = order.repeat(access, None, || {
+    let removed = change.repeat(access, None, || {
         let now = view(access)?;
         if now.cluster != before.cluster {
             return Err(Failure::new(Exit::Unreachable, "the reply came from a node of another cluster; check --at"));
         }
         if !force {
-            check_still_answers(&now, node)?;
+            check_still_reachable(&now, node)?;
         }
-        Ok(member(&now, node).map_or(Step::Over, |member| Step::Waits(left(member))))
+        Ok(member(&now, node).map_or(Progress::Done, |member| Progress::Pending(left(member))))
     });
     removed.map_err(|failure| match failure.exit {
-        Exit::Unreachable if is_asked_itself => Failure::new(
+        Exit::Unreachable if is_contact_node => Failure::new(
             Exit::Unknown,
             format!(
                 "node {node} stopped responding and has probably left, but no other member is reachable to confirm this; run `quartet status` against another node"
@@ -103,7 +103,7 @@ fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Fa
         host.eq_ignore_ascii_case(name.trim_matches(['[', ']']))
             || label.is_some_and(|label| label.eq_ignore_ascii_case(name))
     };
-    let is_meant = |node: &&NodeView| match name.parse::<u64>() {
+    let is_match = |node: &&NodeView| match name.parse::<u64>() {
         Ok(id) => node.id == id,
         Err(_) => [&node.resp, &node.http, &node.peer].into_iter().any(|address| {
             address.eq_ignore_ascii_case(name)
@@ -113,7 +113,7 @@ fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Fa
     let is_replaced = |node: &NodeView| {
         node.state != "up" && nodes.iter().any(|other| other.state == "up" && other.peer == node.peer)
     };
-    let mut found: Vec<&NodeView> = nodes.iter().filter(is_meant).collect();
+    let mut found: Vec<&NodeView> = nodes.iter().filter(is_match).collect();
     if prefers_running && found.iter().any(|node| !is_replaced(node)) {
         found.retain(|node| !is_replaced(node));
     }
@@ -128,7 +128,7 @@ fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Fa
     }
 }
 
-fn is_silent(member: &NodeView) -> bool {
+fn is_unreachable(member: &NodeView) -> bool {
     !matches!(member.state.as_str(), "up" | "stopping")
 }
 
@@ -136,8 +136,8 @@ fn is_silent(member: &NodeView) -> bool {
 /// nodes need some time to detect that it has stopped.
 fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failure> {
     let Some(member) = member(view, node) else { return Ok(()) };
-    let failed = |cause: Option<&client::Error>| no_answer(node, cause, "Nothing was changed");
-    if is_silent(member) {
+    let failed = |cause: Option<&client::Error>| unreachable_member(node, cause, "Nothing was changed");
+    if is_unreachable(member) {
         return Err(failed(None));
     }
     // Without the relay, a running node may be unreachable from this machine.
@@ -151,16 +151,16 @@ fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failur
 }
 
 /// Fails if a member has stopped responding since its drain began.
-fn check_still_answers(view: &View, node: u64) -> Result<(), Failure> {
-    if member(view, node).is_some_and(is_silent) { Err(silent_after_drain(node, None)) } else { Ok(()) }
+fn check_still_reachable(view: &View, node: u64) -> Result<(), Failure> {
+    if member(view, node).is_some_and(is_unreachable) { Err(unreachable_after_drain(node, None)) } else { Ok(()) }
 }
 
-fn silent_after_drain(node: u64, cause: Option<&client::Error>) -> Failure {
+fn unreachable_after_drain(node: u64, cause: Option<&client::Error>) -> Failure {
     let state = format!("The node stays drained; to keep it, run `quartet drain --undo {node}`");
-    no_answer(node, cause, &state)
+    unreachable_member(node, cause, &state)
 }
 
-fn no_answer(node: u64, cause: Option<&client::Error>, state: &str) -> Failure {
+fn unreachable_member(node: u64, cause: Option<&client::Error>, state: &str) -> Failure {
     let cause = cause.map(|error| format!(" ({})", error.message)).unwrap_or_default();
     Failure::new(
         Exit::Unreachable,
@@ -175,14 +175,14 @@ fn no_answer(node: u64, cause: Option<&client::Error>, state: &str) -> Failure {
 fn hand_over(access: &Access, node: u64) -> Result<(), Failure> {
     loop {
         let all = view(access)?;
-        check_still_answers(&all, node)?;
+        check_still_reachable(&all, node)?;
         let Some(member) = member(&all, node) else { return Ok(()) };
         let own = connect::Member::new(access, &all, member)?.view(access.deadline);
-        let own = own.map_err(|error| silent_after_drain(node, Some(&error)))?;
-        if own.undecided == 0 && own.shards.iter().all(|shard| shard.local.is_none()) {
+        let own = own.map_err(|error| unreachable_after_drain(node, Some(&error)))?;
+        if own.unresolved == 0 && own.shards.iter().all(|shard| shard.local.is_none()) {
             return Ok(());
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -190,8 +190,8 @@ pub(crate) fn plan(arguments: &Plan) -> Result<Exit, Failure> {
     let access = &arguments.access;
     if arguments.pause || arguments.resume {
         let word = if arguments.pause { "PAUSE" } else { "RESUME" };
-        return Order::new(&["PLAN", word]).repeat(access, None, || {
-            Ok(if view(access)?.moves_paused == arguments.pause { Step::Over } else { Step::Unconfirmed })
+        return AdminRequest::new(&["PLAN", word]).repeat(access, None, || {
+            Ok(if view(access)?.moves_paused == arguments.pause { Progress::Done } else { Progress::Unconfirmed })
         });
     }
     for line in planned(&request::moves(access)?) {
@@ -203,7 +203,7 @@ pub(crate) fn plan(arguments: &Plan) -> Result<Exit, Failure> {
 fn planned(moves: &Moves) -> Vec<String> {
     let mut lines = Vec::new();
     for (label, sentences) in [("now", &moves.now), ("next", &moves.next), ("blocked", &moves.blocked)] {
-        lines.extend(sentences.iter().map(|sentence| format!("{label}: {sentence}")));
+        lines.extend(sentences.iter().map(|message| format!("{label}: {message}")));
     }
     if moves.paused {
         lines.push("paused: no new move starts until `quartet plan --resume`".to_owned());
@@ -230,11 +230,11 @@ fn check_at_old_node(view: &View, node: u64) -> Result<(), Failure> {
         return Ok(());
     }
     let Some(silent) = others().find(|other| other.state != "up") else {
-        output::say(format_args!("warning: shards will have fewer than {replicas} replicas"));
+        output::eprint(format_args!("warning: shards will have fewer than {replicas} replicas"));
         return Ok(());
     };
     Err(Failure::new(
-        Exit::Refused,
+        Exit::Rejected,
         format!(
             "node {id} is unreachable, and draining node {node} would leave shards with fewer replicas; start node {id}, add a node, or remove node {id} first (`quartet remove {id} --force`)",
             id = silent.id
@@ -243,7 +243,7 @@ fn check_at_old_node(view: &View, node: u64) -> Result<(), Failure> {
 }
 
 fn view(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
+    View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?)
         .map_err(Failure::bad_input)
 }
 
@@ -270,7 +270,7 @@ mod tests {
             node(5, "quartet-21.quartet.svc", 7001, "silent"),
             node(6, "[fd00::6]", 7001, "up"),
         ];
-        find(&nodes, name, prefers_running).map_err(|failure| failure.sentence.unwrap_or_default())
+        find(&nodes, name, prefers_running).map_err(|failure| failure.message.unwrap_or_default())
     }
 
     #[test]
@@ -293,9 +293,9 @@ mod tests {
 
     #[test]
     fn a_failure_after_the_drain_explains_how_to_undo_it() {
-        let failure = silent_after_drain(3, None);
+        let failure = unreachable_after_drain(3, None);
         assert_eq!(failure.exit, Exit::Unreachable);
-        assert!(failure.sentence.unwrap().contains("`quartet drain --undo 3`"));
+        assert!(failure.message.unwrap().contains("`quartet drain --undo 3`"));
     }
 
     #[test]

@@ -7,13 +7,13 @@ use crate::terminal::output;
 pub(crate) fn run(arguments: &Rebuild) -> Result<Exit, Failure> {
     let done =
         server::rebuild::empty(&arguments.data).map_err(|error| Failure::bad_input(error.to_string()))?;
-    output::say(format_args!(
+    output::eprint(format_args!(
         "node {}: moved {} files to {}; delete them once the node is rebuilt",
         done.node,
         done.files,
         done.aside.display()
     ));
-    output::say(format_args!(
+    output::eprint(format_args!(
         "start the node as usual; it does not participate until its replicas are rebuilt from snapshots, which requires a majority of each shard's other replicas (`quartet status` shows the progress)"
     ));
     Ok(Exit::Done)

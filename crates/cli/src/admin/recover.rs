@@ -18,27 +18,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How long one node may take to reply.
-const ATTEMPT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(200);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Nodes detect an unreachable peer within this time.
-const NOTICED: Duration = Duration::from_secs(5);
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval at which a request without visible effect is resent.
-const ASK_AGAIN: Duration = Duration::from_secs(3);
+const RESEND_INTERVAL: Duration = Duration::from_secs(3);
 /// The overall timeout. A node that recovers a group restarts, and reloads all its data.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
-    let Recover { what, force, access } = arguments;
-    let wanted = Wanted::read(what)?;
-    let (cluster, mut members) = Cluster::ask(access)?;
-    let (plan, everything) = (cluster.plan(&wanted), cluster.plan(&Wanted::ALL));
-    cluster.check(&wanted, &plan, &everything)?;
+    let Recover { groups, force, access } = arguments;
+    let targets = Targets::read(groups)?;
+    let (cluster, mut members) = Cluster::query(access)?;
+    let (plan, everything) = (cluster.plan(&targets), cluster.plan(&Targets::ALL));
+    cluster.check(&targets, &plan, &everything)?;
     let rest = everything.rest_after(&plan);
     for line in plan.lines(&cluster, rest.is_some()) {
         output::print(format_args!("{line}"))?;
     }
     if !plan.is_empty() && *force {
-        carry_out(&plan, &cluster, &mut members)?;
+        execute(&plan, &cluster, &mut members)?;
         let recovered = match rest.is_none() && everything.waiting == 0 {
             true => "all groups have a leader again",
             false => &format!("recovered {}", plan.names()),
@@ -55,7 +55,7 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
     }
     if !plan.is_empty() && !force {
         return Err(Failure::new(
-            Exit::Refused,
+            Exit::Rejected,
             "nothing was changed; if these nodes are permanently lost, run the command again with --force",
         ));
     }
@@ -64,18 +64,18 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
 
 /// The groups to recover.
 #[derive(Debug, PartialEq, Eq)]
-struct Wanted {
+struct Targets {
     metadata: bool,
     /// `None` for all.
     shards: Option<BTreeSet<u32>>,
 }
 
-impl Wanted {
-    const ALL: Wanted = Wanted { metadata: true, shards: None };
+impl Targets {
+    const ALL: Targets = Targets { metadata: true, shards: None };
 
-    fn read(words: &[String]) -> Result<Wanted, Failure> {
+    fn read(words: &[String]) -> Result<Targets, Failure> {
         if words.is_empty() {
-            return Ok(Wanted::ALL);
+            return Ok(Targets::ALL);
         }
         let (mut metadata, mut shards) = (false, BTreeSet::new());
         for word in words {
@@ -93,7 +93,7 @@ impl Wanted {
         if !metadata && shards.is_empty() {
             return Err(Failure::bad_input("specify the shard numbers, as listed by `quartet status --shards`"));
         }
-        Ok(Wanted { metadata, shards: Some(shards) })
+        Ok(Targets { metadata, shards: Some(shards) })
     }
 
     fn has(&self, shard: u32) -> bool {
@@ -105,9 +105,9 @@ impl Wanted {
 struct Cluster {
     views: BTreeMap<u64, View>,
     /// Members that neither this command nor any member can reach.
-    silent: BTreeSet<u64>,
+    unreachable: BTreeSet<u64>,
     /// Members that the cluster can reach but this command cannot, each with the error.
-    unasked: BTreeMap<u64, String>,
+    unqueried: BTreeMap<u64, String>,
 }
 
 /// The groups that lost their quorum, and the nodes from which they continue.
@@ -127,8 +127,8 @@ struct Plan {
 impl Cluster {
     /// Queries all members, and returns those that replied. Right after a failure the other nodes
     /// still report the failed node as up, so this waits until they detect it.
-    fn ask(access: &Access) -> Result<(Cluster, Vec<Member>), Failure> {
-        let end = Instant::now() + NOTICED;
+    fn query(access: &Access) -> Result<(Cluster, Vec<Member>), Failure> {
+        let end = Instant::now() + DETECTION_TIMEOUT;
         loop {
             let first = connect::status(access)?;
             let members = first.nodes.iter().map(|node| Member::new(access, &first, node));
@@ -136,39 +136,39 @@ impl Cluster {
             let cluster =
                 Cluster::of(connect::in_parallel(&mut members, |member| match member.id == first.node {
                     true => (member.id, Ok(first.clone())),
-                    false => (member.id, member.view(ATTEMPT).map_err(|error| error.message)),
+                    false => (member.id, member.view(ATTEMPT_TIMEOUT).map_err(|error| error.message)),
                 }));
             if cluster.views.is_empty() {
                 let why = format!("node {} is no longer a member; pass another node with --at", first.node);
                 return Err(Failure::bad_input(why));
             }
-            if cluster.unasked.is_empty() || Instant::now() >= end {
+            if cluster.unqueried.is_empty() || Instant::now() >= end {
                 members.retain(|member| cluster.views.contains_key(&member.id));
                 return Ok((cluster, members));
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Classifies the members by their replies.
-    fn of(answers: Vec<(u64, Result<View, String>)>) -> Cluster {
+    fn of(replies: Vec<(u64, Result<View, String>)>) -> Cluster {
         let (mut views, mut failed) = (BTreeMap::new(), BTreeMap::new());
-        for (node, answer) in answers {
-            match answer {
+        for (node, reply) in replies {
+            match reply {
                 Ok(view) => drop(views.insert(node, view)),
                 Err(why) => drop(failed.insert(node, why)),
             }
         }
         let is_reached = |node: u64| views.values().any(|view: &View| view.reaches(node));
-        let silent = failed.keys().copied().filter(|node| !is_reached(*node)).collect();
+        let unreachable = failed.keys().copied().filter(|node| !is_reached(*node)).collect();
         failed.retain(|node, _| is_reached(*node));
-        Cluster { views, silent, unasked: failed }
+        Cluster { views, unreachable, unqueried: failed }
     }
 
     /// Rejects a plan that cannot work, or that could lose more data than necessary.
-    fn check(&self, wanted: &Wanted, plan: &Plan, everything: &Plan) -> Result<(), Failure> {
+    fn check(&self, targets: &Targets, plan: &Plan, everything: &Plan) -> Result<(), Failure> {
         let count = self.views.values().map(|view| view.shards.len()).max().unwrap_or_default();
-        if let Some(shard) = wanted.shards.iter().flatten().find(|shard| **shard as usize >= count) {
+        if let Some(shard) = targets.shards.iter().flatten().find(|shard| **shard as usize >= count) {
             return Err(Failure::bad_input(format!(
                 "shard {shard} does not exist; `quartet status --shards` lists the shards"
             )));
@@ -176,7 +176,7 @@ impl Cluster {
         if plan.is_empty() {
             return Ok(());
         }
-        if let Some((node, why)) = self.unasked.first_key_value() {
+        if let Some((node, why)) = self.unqueried.first_key_value() {
             return Err(Failure::new(
                 Exit::Unreachable,
                 format!(
@@ -186,7 +186,7 @@ impl Cluster {
         }
         if everything.metadata && !plan.metadata {
             return Err(Failure::new(
-                Exit::Refused,
+                Exit::Rejected,
                 "nothing was changed: the metadata group has also lost its quorum, and no shard can be recovered without it; add `directory` to the command",
             ));
         }
@@ -194,38 +194,38 @@ impl Cluster {
     }
 
     /// Returns the unreachable voters of a group, if the remaining voters are not a quorum.
-    fn lost_majority(&self, replicas: &[u64], followers: &[u64]) -> Option<Vec<u64>> {
-        let voters = || replicas.iter().copied().filter(|node| !followers.contains(node));
-        let lost: Vec<u64> = voters().filter(|node| self.silent.contains(node)).collect();
+    fn lost_voters(&self, replicas: &[u64], learners: &[u64]) -> Option<Vec<u64>> {
+        let voters = || replicas.iter().copied().filter(|node| !learners.contains(node));
+        let lost: Vec<u64> = voters().filter(|node| self.unreachable.contains(node)).collect();
         (2 * lost.len() >= voters().count()).then_some(lost)
     }
 
     fn is_metadata_lost(&self) -> bool {
         let mut views = self.views.values();
         match self.views.values().find_map(|view| view.metadata_placement.as_ref()) {
-            Some(placement) => self.lost_majority(&placement.replicas, &placement.followers).is_some(),
+            Some(placement) => self.lost_voters(&placement.replicas, &placement.learners).is_some(),
             // Older nodes do not list its replicas.
             None => {
                 let has_leader = views.any(|view| {
                     view.metadata
                         .as_ref()
                         .and_then(|here| here.leader)
-                        .is_some_and(|leader| !self.silent.contains(&leader))
+                        .is_some_and(|leader| !self.unreachable.contains(&leader))
                 });
-                !has_leader && !self.silent.is_empty()
+                !has_leader && !self.unreachable.is_empty()
             }
         }
     }
 
-    fn plan(&self, wanted: &Wanted) -> Plan {
+    fn plan(&self, targets: &Targets) -> Plan {
         let mut plan = Plan::default();
-        if wanted.metadata && self.is_metadata_lost() {
+        if targets.metadata && self.is_metadata_lost() {
             plan.metadata = true;
-            plan.lost.clone_from(&self.silent);
+            plan.lost.clone_from(&self.unreachable);
         }
         let first = self.views.values().next().expect("at least one node replied");
-        for shard in first.shards.iter().filter(|shard| wanted.has(shard.shard)) {
-            let Some(lost) = self.lost_majority(&shard.replicas, &shard.followers) else {
+        for shard in first.shards.iter().filter(|shard| targets.has(shard.shard)) {
+            let Some(lost) = self.lost_voters(&shard.replicas, &shard.learners) else {
                 let all = self.views.values().flat_map(|view| &view.shards);
                 let is_led = all.filter(|other| other.shard == shard.shard).any(|s| s.leader.is_some());
                 plan.waiting += usize::from(!is_led);
@@ -345,15 +345,15 @@ fn ranges(numbers: &[u32]) -> String {
 }
 
 /// `members` are the responding members, in ID order.
-fn carry_out(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(), Failure> {
-    let anybody = Plan::metadata_node(cluster);
+fn execute(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(), Failure> {
+    let fallback_node = Plan::metadata_node(cluster);
     if plan.metadata {
-        until(plan, &mut members[..1], |view| {
-            let leads = view.metadata.as_ref().is_some_and(|here| here.leader == Some(anybody));
+        repeat_until_done(plan, &mut members[..1], |view| {
+            let leads = view.metadata.as_ref().is_some_and(|here| here.leader == Some(fallback_node));
             (!leads).then(|| ("DIRECTORY", plan.lost.iter().copied().collect())).into_iter().collect()
         })?;
     } else {
-        until(plan, members, |view| {
+        repeat_until_done(plan, members, |view| {
             plan.lost
                 .iter()
                 .filter(|node| is_member(view, **node))
@@ -361,16 +361,16 @@ fn carry_out(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(
                 .collect()
         })?;
     }
-    until(plan, members, |view| {
-        let is_open = |shard: &&ShardView| {
-            let is_there =
+    repeat_until_done(plan, members, |view| {
+        let is_pending = |shard: &&ShardView| {
+            let is_recovered =
                 shard.leader.is_some() && !shard.replicas.iter().any(|node| plan.lost.contains(node));
-            plan.shards.contains_key(&shard.shard) && !is_there
+            plan.shards.contains_key(&shard.shard) && !is_recovered
         };
-        let order = |shard: &ShardView| {
-            ("SHARD", vec![u64::from(shard.shard), plan.shards[&shard.shard].unwrap_or(anybody)])
+        let request = |shard: &ShardView| {
+            ("SHARD", vec![u64::from(shard.shard), plan.shards[&shard.shard].unwrap_or(fallback_node)])
         };
-        view.shards.iter().filter(is_open).map(order).collect()
+        view.shards.iter().filter(is_pending).map(request).collect()
     })
 }
 
@@ -379,23 +379,23 @@ fn is_member(view: &View, id: u64) -> bool {
 }
 
 /// A subcommand of QUARTET RECOVER, and its numbers.
-type Order = (&'static str, Vec<u64>);
+type Request = (&'static str, Vec<u64>);
 
 /// Resends the requests that are still needed until none is left. Nodes restart during recovery, so
 /// unreachable nodes are retried.
-fn until(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Order>) -> Result<(), Failure> {
-    let (end, mut asked, mut why) = (Instant::now() + PATIENCE, None::<Instant>, String::new());
+fn repeat_until_done(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Request>) -> Result<(), Failure> {
+    let (end, mut sent_at, mut why) = (Instant::now() + RECOVERY_TIMEOUT, None::<Instant>, String::new());
     while Instant::now() < end {
         for member in &mut *members {
-            let view = match member.view(ATTEMPT) {
+            let view = match member.view(ATTEMPT_TIMEOUT) {
                 Ok(view) => view,
                 Err(error) => {
                     why = format!(" ({})", error.message);
                     continue;
                 }
             };
-            let orders = needed(&view);
-            if orders.is_empty() {
+            let requests = needed(&view);
+            if requests.is_empty() {
                 return Ok(());
             }
             if let Some(node) = plan.lost.iter().find(|node| is_member(&view, **node) && view.reaches(**node))
@@ -403,12 +403,12 @@ fn until(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Orde
                 let why = format!(
                     "recovery stopped because node {node} is reachable again; run `quartet recover` to see what is still lost"
                 );
-                return Err(Failure::new(Exit::Refused, why));
+                return Err(Failure::new(Exit::Rejected, why));
             }
-            if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
-                asked = Some(Instant::now());
-                for order in &orders {
-                    match give(member, order) {
+            if sent_at.is_none_or(|sent_at| sent_at.elapsed() >= RESEND_INTERVAL) {
+                sent_at = Some(Instant::now());
+                for request in &requests {
+                    match send(member, request) {
                         Ok(Reply::Error(text)) => why = format!(" ({text})"),
                         Ok(_) => {}
                         Err(_) => break, // the next status shows what is still needed
@@ -417,22 +417,22 @@ fn until(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Orde
             }
             break;
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
-    let seconds = PATIENCE.as_secs();
+    let seconds = RECOVERY_TIMEOUT.as_secs();
     Err(Failure::new(
         Exit::Unreachable,
         format!("recovery has not finished after {seconds} s{why}; run the command again to continue"),
     ))
 }
 
-fn give(member: &mut Member, (what, numbers): &Order) -> Result<Reply, client::Error> {
+fn send(member: &mut Member, (name, numbers): &Request) -> Result<Reply, client::Error> {
     let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
-    let words = ["QUARTET", "RECOVER", what].into_iter().chain(numbers.iter().map(String::as_str));
-    match member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), ATTEMPT)? {
+    let words = ["QUARTET", "RECOVER", name].into_iter().chain(numbers.iter().map(String::as_str));
+    match member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), ATTEMPT_TIMEOUT)? {
         // Older nodes do not have this subcommand.
-        Reply::Error(text) if *what == "REMOVE" && text.starts_with("ERR use QUARTET RECOVER") => {
-            member.call(&[b"QUARTET", b"MEMBER", b"REMOVE", numbers[0].as_bytes(), b"FORCE"], ATTEMPT)
+        Reply::Error(text) if *name == "REMOVE" && text.starts_with("ERR use QUARTET RECOVER") => {
+            member.call(&[b"QUARTET", b"MEMBER", b"REMOVE", numbers[0].as_bytes(), b"FORCE"], ATTEMPT_TIMEOUT)
         }
         reply => Ok(reply),
     }
@@ -476,12 +476,12 @@ mod tests {
             ])
         };
         let views = [view(1, 5, of([Some(7), None]), Some(1)), view(2, 5, of([None, Some(8)]), Some(1))];
-        Cluster { views: views.into(), silent: [4, 5].into(), unasked: BTreeMap::new() }
+        Cluster { views: views.into(), unreachable: [4, 5].into(), unqueried: BTreeMap::new() }
     }
 
     #[test]
     fn lost_shards_continue_from_the_longest_log() {
-        let all = Wanted::read(&[]).expect("all");
+        let all = Targets::read(&[]).expect("all");
         let plan = cluster().plan(&all);
         assert!(!plan.metadata, "it has a leader");
         assert_eq!(plan.shards, [(0, Some(1)), (1, Some(2))].into());
@@ -491,27 +491,27 @@ mod tests {
             text.contains("lost: node 4, node 5") && text.contains("node 2 has the longest log of shard 1:"),
             "{text}"
         );
-        let one = Wanted::read(&["shard".into(), "1".into()]).expect("one");
+        let one = Targets::read(&["shard".into(), "1".into()]).expect("one");
         assert_eq!(cluster().plan(&one).shards.len(), 1);
     }
 
     #[test]
     fn groups_with_a_quorum_are_not_recovered() {
         let mut cluster = cluster();
-        cluster.silent = [4].into();
-        let plan = cluster.plan(&Wanted::read(&[]).expect("all"));
+        cluster.unreachable = [4].into();
+        let plan = cluster.plan(&Targets::read(&[]).expect("all"));
         assert!(plan.shards.is_empty() && plan.waiting == 2);
         assert!(plan.lines(&cluster, false)[0].contains("wait a moment"));
     }
 
-    fn wanted(words: &str) -> Wanted {
-        Wanted::read(&words.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).expect("valid")
+    fn targets(words: &str) -> Targets {
+        Targets::read(&words.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).expect("valid")
     }
 
     fn checked(cluster: &Cluster, words: &str) -> Result<(), Exit> {
-        let wanted = wanted(words);
+        let targets = targets(words);
         cluster
-            .check(&wanted, &cluster.plan(&wanted), &cluster.plan(&Wanted::ALL))
+            .check(&targets, &cluster.plan(&targets), &cluster.plan(&Targets::ALL))
             .map_err(|failure| failure.exit)
     }
 
@@ -523,23 +523,23 @@ mod tests {
         };
         let mut first = cluster().views[&1].clone();
         let healthy = only_first(&first);
-        assert!(healthy.silent.is_empty() && healthy.plan(&Wanted::ALL).is_empty());
+        assert!(healthy.unreachable.is_empty() && healthy.plan(&Targets::ALL).is_empty());
         assert_eq!(checked(&healthy, ""), Ok(()));
 
         (first.nodes[3].state, first.nodes[4].state) = ("silent".to_owned(), "silent".to_owned());
         let damaged = only_first(&first);
-        assert_eq!(damaged.plan(&Wanted::ALL).lost, [4, 5].into());
+        assert_eq!(damaged.plan(&Targets::ALL).lost, [4, 5].into());
         assert_eq!(checked(&damaged, ""), Err(Exit::Unreachable), "node 2 has the last replica of shard 1");
 
         first.nodes[1].hears = vec![(4, 20)];
-        assert_eq!(only_first(&first).silent, [5].into());
+        assert_eq!(only_first(&first).unreachable, [5].into());
     }
 
     #[test]
     fn a_partial_recovery_lists_the_remaining_groups() {
         let cluster = cluster();
         let rest = |words| {
-            cluster.plan(&Wanted::ALL).rest_after(&cluster.plan(&wanted(words))).map(|rest| rest.names())
+            cluster.plan(&Targets::ALL).rest_after(&cluster.plan(&targets(words))).map(|rest| rest.names())
         };
         assert_eq!(rest("shard 1").as_deref(), Some("shard 0"));
         assert_eq!(rest("shard 2").as_deref(), Some("shards 0, 1"));
@@ -554,24 +554,24 @@ mod tests {
             for view in cluster.views.values_mut() {
                 view.metadata = None;
                 view.metadata_placement =
-                    Some(PlacementView { replicas: replicas.into(), followers: Vec::new() });
+                    Some(PlacementView { replicas: replicas.into(), learners: Vec::new() });
             }
             cluster
         };
-        assert!(!on([1, 2, 5]).plan(&Wanted::ALL).metadata, "it only has no leader yet");
-        assert!(on([1, 4, 5]).plan(&Wanted::ALL).metadata);
-        assert_eq!(checked(&on([1, 4, 5]), "shard 1"), Err(Exit::Refused));
+        assert!(!on([1, 2, 5]).plan(&Targets::ALL).metadata, "it only has no leader yet");
+        assert!(on([1, 4, 5]).plan(&Targets::ALL).metadata);
+        assert_eq!(checked(&on([1, 4, 5]), "shard 1"), Err(Exit::Rejected));
         assert_eq!(checked(&on([1, 4, 5]), "directory shard 1"), Ok(()));
     }
 
     #[test]
     fn invalid_targets_are_rejected() {
-        let refusal = |words: &[&str]| {
+        let error = |words: &[&str]| {
             let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-            Wanted::read(&words).expect_err("rejected").sentence.expect("a message")
+            Targets::read(&words).expect_err("rejected").message.expect("a message")
         };
-        assert!(refusal(&["all"]).contains("expected `directory` or a shard number"));
-        assert!(refusal(&["shard"]).contains("specify the shard numbers"));
+        assert!(error(&["all"]).contains("expected `directory` or a shard number"));
+        assert!(error(&["shard"]).contains("specify the shard numbers"));
     }
 
     #[test]

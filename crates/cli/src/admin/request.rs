@@ -4,33 +4,33 @@
 //! The node performs the validation (`server::frontends::cluster_changes`).
 
 use crate::connect::access::Access;
-use crate::arguments::Checks;
+use crate::arguments::SafetyChecks;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::connect::reply::json_of;
 use client::Reply;
 use serde::Deserialize;
 use std::time::{Duration, Instant};
 
 /// The interval between status polls.
-pub(crate) const PAUSE: Duration = Duration::from_millis(200);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval at which the request is resent.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// After this long without progress, the command reports what blocks the change.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The progress of a request.
-pub(crate) enum Step {
-    Over,
+pub(crate) enum Progress {
+    Done,
     /// The cluster metadata does not show the change yet.
     Unconfirmed,
     /// The change is in progress; the text describes the remaining work.
-    Waits(String),
+    Pending(String),
 }
 
 /// The arguments of a `QUARTET` command that changes the cluster metadata.
-pub(crate) struct Order(Vec<String>);
+pub(crate) struct AdminRequest(Vec<String>);
 
 /// The reply to a dry run.
 #[derive(Deserialize)]
@@ -49,17 +49,17 @@ pub(crate) struct Moves {
     pub(crate) paused: bool,
 }
 
-impl Order {
-    pub(crate) fn new(words: &[impl AsRef<str>]) -> Order {
-        Order(words.iter().map(|word| word.as_ref().to_owned()).collect())
+impl AdminRequest {
+    pub(crate) fn new(words: &[impl AsRef<str>]) -> AdminRequest {
+        AdminRequest(words.iter().map(|word| word.as_ref().to_owned()).collect())
     }
 
     /// Has the node validate the request, and prints its warnings. Returns false if the node is too
     /// old to validate requests.
-    pub(crate) fn check(&mut self, access: &Access, checks: Checks) -> Result<bool, Failure> {
+    pub(crate) fn check(&mut self, access: &Access, checks: SafetyChecks) -> Result<bool, Failure> {
         let mut words = self.0.clone();
         words.extend(checks.allow_unsafe.then(|| "UNSAFE".to_owned()));
-        let reply = ask(access, &[&words[..], &["DRYRUN".to_owned()]].concat())?;
+        let reply = send(access, &[&words[..], &["DRYRUN".to_owned()]].concat())?;
         if matches!(&reply, Reply::Error(text) if text.starts_with("ERR use QUARTET MEMBER")) {
             return match checks.dry_run {
                 true => Err(Failure::bad_input("this node is too old for --dry-run; upgrade it first")),
@@ -69,9 +69,9 @@ impl Order {
         let DryRun { warnings } =
             serde_json::from_str(json_of(&accepted(reply)?).map_err(Failure::bad_input)?)
                 .map_err(|error| Failure::bad_input(format!("cannot parse the node's reply: {error}")))?;
-        warnings.iter().for_each(|warning| output::say(format_args!("warning: {warning}")));
+        warnings.iter().for_each(|warning| output::eprint(format_args!("warning: {warning}")));
         if checks.dry_run {
-            output::say(format_args!("dry run: the cluster would accept this; nothing was changed"));
+            output::eprint(format_args!("dry run: the cluster would accept this; nothing was changed"));
         }
         self.0 = words;
         Ok(true)
@@ -83,56 +83,56 @@ impl Order {
         &self,
         access: &Access,
         limit: Option<Duration>,
-        mut step: impl FnMut() -> Result<Step, Failure>,
+        mut step: impl FnMut() -> Result<Progress, Failure>,
     ) -> Result<Exit, Failure> {
-        let begun = Instant::now();
-        let (mut asked, mut told, mut told_at) = (None::<Instant>, String::new(), begun);
+        let started = Instant::now();
+        let (mut sent_at, mut reported, mut reported_at) = (None::<Instant>, String::new(), started);
         loop {
-            if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
-                asked = Some(Instant::now());
-                accepted(ask(access, &self.0)?)?;
+            if sent_at.is_none_or(|sent_at| sent_at.elapsed() >= RESEND_INTERVAL) {
+                sent_at = Some(Instant::now());
+                accepted(send(access, &self.0)?)?;
             }
             match step()? {
-                Step::Over => return Ok(Exit::Done),
-                Step::Unconfirmed if limit.is_some_and(|limit| begun.elapsed() >= limit) => {
+                Progress::Done => return Ok(Exit::Done),
+                Progress::Unconfirmed if limit.is_some_and(|limit| started.elapsed() >= limit) => {
                     let why = "the cluster has not confirmed the change in time, and may still apply it; check `quartet doctor`, then repeat the command";
                     return Err(Failure::new(Exit::Unknown, why));
                 }
-                Step::Waits(what) if what != told => {
-                    output::say(format_args!("{what}"));
-                    (told, told_at) = (what, Instant::now());
+                Progress::Pending(what) if what != reported => {
+                    output::eprint(format_args!("{what}"));
+                    (reported, reported_at) = (what, Instant::now());
                 }
-                _ if told_at.elapsed() >= PATIENCE => {
-                    told_at = Instant::now();
-                    tell_obstacles(access)?;
+                _ if reported_at.elapsed() >= STALL_TIMEOUT => {
+                    reported_at = Instant::now();
+                    print_blockers(access)?;
                 }
                 _ => {}
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
 
-fn tell_obstacles(access: &Access) -> Result<(), Failure> {
+fn print_blockers(access: &Access) -> Result<(), Failure> {
     let moves = moves(access)?;
     if moves.paused {
-        output::say(format_args!("waiting: moves are paused (`quartet plan --resume`)"));
+        output::eprint(format_args!("waiting: moves are paused (`quartet plan --resume`)"));
     }
-    moves.blocked.iter().for_each(|why| output::say(format_args!("waiting: {why}")));
+    moves.blocked.iter().for_each(|why| output::eprint(format_args!("waiting: {why}")));
     Ok(())
 }
 
 /// Returns the moves that are in progress, planned and blocked.
 pub(crate) fn moves(access: &Access) -> Result<Moves, Failure> {
-    let reply = accepted(ask(access, &["PLAN".to_owned()])?)?;
+    let reply = accepted(send(access, &["PLAN".to_owned()])?)?;
     serde_json::from_str(json_of(&reply).map_err(Failure::bad_input)?)
         .map_err(|error| Failure::bad_input(format!("cannot parse the node's plan: {error}")))
 }
 
 /// Sends `QUARTET` with these arguments.
-pub(crate) fn ask(access: &Access, words: &[String]) -> Result<Reply, Failure> {
+pub(crate) fn send(access: &Access, words: &[String]) -> Result<Reply, Failure> {
     let words = std::iter::once("QUARTET").chain(words.iter().map(String::as_str));
-    connect::ask(access, &words.map(str::as_bytes).collect::<Vec<_>>(), Kind::Question)
+    connect::send(access, &words.map(str::as_bytes).collect::<Vec<_>>(), Retry::UntilDeadline)
 }
 
 /// The reply, unless it is an error.
@@ -140,10 +140,10 @@ pub(crate) fn accepted(reply: Reply) -> Result<Reply, Failure> {
     let Reply::Error(text) = &reply else { return Ok(reply) };
     Err(match text.split_once(' ') {
         Some(("UNSAFE", why)) => Failure::new(
-            Exit::Refused,
+            Exit::Rejected,
             format!("{why}. Nothing was changed; --allow-unsafe skips this check"),
         ),
-        Some(("TRYAGAIN", why)) => Failure::new(Exit::Refused, why),
+        Some(("TRYAGAIN", why)) => Failure::new(Exit::Rejected, why),
         Some(("ERR", why)) => Failure::bad_input(why),
         _ => Failure::bad_input(text.clone()),
     })

@@ -4,7 +4,7 @@
 use crate::connect::access::Access;
 use crate::arguments::Settings;
 use crate::terminal::exit::{Exit, Failure};
-use crate::admin::request::{self, Order, Step};
+use crate::admin::request::{self, AdminRequest, Progress};
 use crate::terminal::output;
 use crate::connect::reply::json_of;
 use client::Reply;
@@ -26,16 +26,16 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     words.extend(replicas.iter().flat_map(|count| [REPLICAS.to_owned(), count.to_string()]));
     words.extend(replace_after_ms.iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
     if words.len() > 1 {
-        let mut order = Order::new(&words);
-        order.check(access, *checks)?;
+        let mut change = AdminRequest::new(&words);
+        change.check(access, *checks)?;
         if checks.dry_run {
             return Ok(Exit::Done);
         }
-        order.repeat(access, Some(access.deadline), || {
+        change.repeat(access, Some(access.deadline), || {
             now = current(access)?;
             let is_set = replicas.is_none_or(|count| count == now.replicas)
                 && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms);
-            Ok(if is_set { Step::Over } else { Step::Unconfirmed })
+            Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
     }
     output::print(format_args!("{REPLICAS:<14} {}", now.replicas))?;
@@ -44,7 +44,7 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
 }
 
 fn current(access: &Access) -> Result<Current, Failure> {
-    let reply = request::ask(access, &["SETTINGS".to_owned()])?;
+    let reply = request::send(access, &["SETTINGS".to_owned()])?;
     if matches!(&reply, Reply::Error(text) if text.contains("unknown subcommand")) {
         let why = "this node is too old to have cluster settings; upgrade the cluster first";
         return Err(Failure::bad_input(why));

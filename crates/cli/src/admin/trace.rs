@@ -22,30 +22,30 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     let mut nodes = Member::all_up(access, &connect::status(access)?)?;
     let seconds = (*span + MARGIN).as_secs().to_string();
     for node in &mut nodes {
-        ask(access, node, &[b"QUARTET", b"TRACE", seconds.as_bytes()])?;
+        call(access, node, &[b"QUARTET", b"TRACE", seconds.as_bytes()])?;
     }
-    output::say(format_args!("tracing {} nodes for {:?}", nodes.len(), span));
+    output::eprint(format_args!("tracing {} nodes for {:?}", nodes.len(), span));
     std::thread::sleep(*span);
     let mut all = Vec::new();
     for node in &mut nodes {
-        match ask(access, node, &[b"QUARTET", b"TRACE", b"END"]) {
+        match call(access, node, &[b"QUARTET", b"TRACE", b"END"]) {
             Ok(text) => all.push(serde_json::from_str::<Records>(&text).map_err(|error| {
                 Failure::bad_input(format!("cannot parse the trace of node {}: {error}", node.id))
             })?),
             // A node may have died during the trace, which is often the point of tracing.
-            Err(_) => output::say(format_args!("node {} is unreachable: its events are missing", node.id)),
+            Err(_) => output::eprint(format_args!("node {} is unreachable: its events are missing", node.id)),
         }
     }
     let lost: u64 = all.iter().map(|records| records.lost).sum();
     if lost > 0 {
-        output::say(format_args!("{lost} events were dropped because the buffer was full; trace for a shorter time"));
+        output::eprint(format_args!("{lost} events were dropped because the buffer was full; trace for a shorter time"));
     }
-    output::print_lines(format_args!("{}", drawn(all).trim_end()))?;
-    output::say(format_args!("to view the log, paste it into https://bestchai.bitbucket.io/shiviz/"));
+    output::print_lines(format_args!("{}", merge(all).trim_end()))?;
+    output::eprint(format_args!("to view the log, paste it into https://bestchai.bitbucket.io/shiviz/"));
     Ok(Exit::Done)
 }
 
-fn ask(access: &Access, node: &mut Member, words: &[&[u8]]) -> Result<String, Failure> {
+fn call(access: &Access, node: &mut Member, words: &[&[u8]]) -> Result<String, Failure> {
     match node.call(words, access.deadline)? {
         client::Reply::Error(text) => {
             Err(Failure::bad_input(text.strip_prefix("ERR ").unwrap_or(&text).to_owned()))
@@ -68,14 +68,14 @@ struct Record {
     at_ms: u64,
     frame: Option<String>,
     #[serde(rename = "came")]
-    came: bool,
+    is_received: bool,
     text: String,
 }
 
 /// Merges the records of all nodes into one log.
-fn drawn(mut all: Vec<Records>) -> String {
-    let sent = |record: &&Record| record.frame.is_some() && !record.came;
-    let mut to_come: HashSet<String> = all
+fn merge(mut all: Vec<Records>) -> String {
+    let sent = |record: &&Record| record.frame.is_some() && !record.is_received;
+    let mut unsent: HashSet<String> = all
         .iter()
         .flat_map(|records| records.records.iter().filter(sent).filter_map(|record| record.frame.clone()))
         .collect();
@@ -85,21 +85,21 @@ fn drawn(mut all: Vec<Records>) -> String {
         // Takes the earliest event that does not depend on a pending send. This keeps causes before
         // effects when clocks differ.
         let is_ready = |record: &Record| {
-            !record.came || record.frame.as_ref().is_none_or(|frame| !to_come.contains(frame))
+            !record.is_received || record.frame.as_ref().is_none_or(|frame| !unsent.contains(frame))
         };
         let heads = || all.iter().enumerate().filter_map(|(at, of)| Some((at, of.records.front()?)));
         let ready = heads().filter(|(_, record)| is_ready(record)).min_by_key(|(_, record)| record.at_ms);
         let next = ready.or_else(|| heads().min_by_key(|(_, record)| record.at_ms));
         let Some(at) = next.map(|(at, _)| at) else { break };
         let host = Host::Node(usize::try_from(all[at].node.saturating_sub(1)).unwrap_or(usize::MAX));
-        let Record { frame, came, text, .. } = all[at].records.pop_front().expect("the queue is not empty");
+        let Record { frame, is_received, text, .. } = all[at].records.pop_front().expect("the queue is not empty");
         match frame {
-            Some(frame) if came => match stamps.get(&frame) {
+            Some(frame) if is_received => match stamps.get(&frame) {
                 Some(stamp) => log.received(host, *stamp, &text),
                 None => log.happened(host, &text),
             },
             Some(frame) => {
-                to_come.remove(&frame);
+                unsent.remove(&frame);
                 let stamp = log.sent(host, &text);
                 stamps.insert(frame, stamp);
             }
@@ -113,8 +113,8 @@ fn drawn(mut all: Vec<Records>) -> String {
 mod tests {
     use super::*;
 
-    fn record(at_ms: u64, frame: Option<&str>, came: bool, text: &str) -> Record {
-        Record { at_ms, frame: frame.map(str::to_owned), came, text: text.to_owned() }
+    fn record(at_ms: u64, frame: Option<&str>, is_received: bool, text: &str) -> Record {
+        Record { at_ms, frame: frame.map(str::to_owned), is_received, text: text.to_owned() }
     }
 
     #[test]
@@ -126,7 +126,7 @@ mod tests {
             record(102, Some("x"), true, "receives untraced message"),
         ];
         let node = |node, records: Vec<Record>| Records { node, records: records.into(), lost: 0 };
-        let text = drawn(vec![node(1, first.into()), node(2, second.into())]);
+        let text = merge(vec![node(1, first.into()), node(2, second.into())]);
         let lines: Vec<&str> = text.lines().skip(2).collect();
         assert_eq!(
             lines,

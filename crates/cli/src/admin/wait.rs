@@ -13,18 +13,18 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The timeout of one status request.
-const ATTEMPT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(50);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long to wait for an unreachable node once all others are ready.
-const GRACE: Duration = Duration::from_secs(3);
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 pub(crate) fn run(arguments: &Wait) -> Result<Exit, Failure> {
     let access = arguments.access();
     let (addresses, password) = (connect::addresses(&access)?, connect::password(&access)?);
-    let absent = until_serving(&addresses, password.as_deref(), access.deadline, arguments.settled)?;
-    if !absent.is_empty() {
-        let absent: Vec<String> = absent.iter().map(u64::to_string).collect();
-        output::say(format_args!("the cluster is ready; node {} is unreachable", absent.join(", ")));
+    let unreachable = until_serving(&addresses, password.as_deref(), access.deadline, arguments.settled)?;
+    if !unreachable.is_empty() {
+        let unreachable: Vec<String> = unreachable.iter().map(u64::to_string).collect();
+        output::eprint(format_args!("the cluster is ready; node {} is unreachable", unreachable.join(", ")));
     }
     Ok(Exit::Done)
 }
@@ -39,39 +39,39 @@ pub(crate) fn until_serving(
     let end = Instant::now() + limit;
     let mut served_since: Option<Instant> = None;
     loop {
-        let trouble = match look(addresses, password, settled) {
-            Ok(absent) if absent.is_empty() => return Ok(absent),
-            Ok(absent) => {
-                if served_since.get_or_insert_with(Instant::now).elapsed() >= GRACE {
-                    return Ok(absent);
+        let problem = match poll(addresses, password, settled) {
+            Ok(unreachable) if unreachable.is_empty() => return Ok(unreachable),
+            Ok(unreachable) => {
+                if served_since.get_or_insert_with(Instant::now).elapsed() >= GRACE_PERIOD {
+                    return Ok(unreachable);
                 }
-                format!("node {} is unreachable", absent[0])
+                format!("node {} is unreachable", unreachable[0])
             }
-            Err(Trouble::Ends(failure)) => return Err(failure),
-            Err(Trouble::Passes(what)) => {
+            Err(Problem::Permanent(failure)) => return Err(failure),
+            Err(Problem::Transient(what)) => {
                 served_since = None;
                 what
             }
         };
         if Instant::now() >= end {
-            let sentence = format!("the cluster is not ready after {} s: {trouble}", limit.as_secs_f32());
-            return Err(Failure::new(Exit::Unreachable, sentence));
+            let message = format!("the cluster is not ready after {} s: {problem}", limit.as_secs_f32());
+            return Err(Failure::new(Exit::Unreachable, message));
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Why the cluster is not ready.
-enum Trouble {
-    Passes(String),
+enum Problem {
+    Transient(String),
     /// Waiting longer would not help.
-    Ends(Failure),
+    Permanent(Failure),
 }
 
 /// Queries every member. Returns the IDs of those that are unreachable.
-fn look(addresses: &[String], password: Option<&str>, settled: bool) -> Result<Vec<u64>, Trouble> {
-    let view = |address: &str| match connect::view(address, password, ATTEMPT) {
-        Err(error) if error.kind == client::ErrorKind::Invalid => Err(Trouble::Ends(error.into())),
+fn poll(addresses: &[String], password: Option<&str>, settled: bool) -> Result<Vec<u64>, Problem> {
+    let view = |address: &str| match connect::view(address, password, ATTEMPT_TIMEOUT) {
+        Err(error) if error.kind == client::ErrorKind::Invalid => Err(Problem::Permanent(error.into())),
         view => Ok(view),
     };
     let mut first = None;
@@ -85,27 +85,27 @@ fn look(addresses: &[String], password: Option<&str>, settled: bool) -> Result<V
             Err(error) => why = error.message,
         }
     }
-    let Some(first) = first else { return Err(Trouble::Passes(why)) };
+    let Some(first) = first else { return Err(Problem::Transient(why)) };
     let others = first.nodes.iter().filter(|node| node.id != first.node);
     let mut others: Vec<Member> = others.map(|node| Member::at(addresses, password, &first, node)).collect();
-    let (mut absent, mut views) = (Vec::new(), vec![first]);
-    for (id, view) in connect::in_parallel(&mut others, |member| (member.id, member.view(ATTEMPT))) {
+    let (mut unreachable, mut views) = (Vec::new(), vec![first]);
+    for (id, view) in connect::in_parallel(&mut others, |member| (member.id, member.view(ATTEMPT_TIMEOUT))) {
         match view {
             Ok(view) => views.push(view),
-            Err(_) => absent.push(id),
+            Err(_) => unreachable.push(id),
         }
     }
-    let trouble = views.iter().find_map(|view| view.trouble(view.node));
-    let trouble = trouble.or_else(|| if settled { unsettled(&views) } else { None });
-    trouble.map_or(Ok(absent), |what| Err(Trouble::Passes(what)))
+    let problem = views.iter().find_map(|view| view.problem(view.node));
+    let problem = problem.or_else(|| if settled { unsettled(&views) } else { None });
+    problem.map_or(Ok(unreachable), |what| Err(Problem::Transient(what)))
 }
 
 /// Describes the first node that has unresolved writes or lags behind another replica.
 fn unsettled(views: &[View]) -> Option<String> {
-    if let Some(view) = views.iter().find(|view| view.undecided > 0) {
-        return Some(format!("{} tentative writes on node {} are still unresolved", view.undecided, view.node));
+    if let Some(view) = views.iter().find(|view| view.unresolved > 0) {
+        return Some(format!("{} tentative writes on node {} are still unresolved", view.unresolved, view.node));
     }
-    let mut decided: BTreeMap<u32, u64> = BTreeMap::new();
+    let mut committed: BTreeMap<u32, u64> = BTreeMap::new();
     let replicas = || {
         views.iter().flat_map(|view| {
             let locals = view.shards.iter().filter_map(|shard| Some((shard.shard, shard.local.as_ref()?)));
@@ -113,9 +113,9 @@ fn unsettled(views: &[View]) -> Option<String> {
         })
     };
     for (_, shard, local) in replicas() {
-        let newest = decided.entry(shard).or_default();
-        *newest = (*newest).max(local.decided);
+        let newest = committed.entry(shard).or_default();
+        *newest = (*newest).max(local.committed);
     }
-    let behind = replicas().find(|(_, shard, local)| local.applied < decided[shard]);
+    let behind = replicas().find(|(_, shard, local)| local.applied < committed[shard]);
     behind.map(|(node, shard, _)| format!("node {node} is behind in shard {shard}"))
 }

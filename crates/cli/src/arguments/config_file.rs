@@ -113,7 +113,7 @@ pub(super) fn bare_text(rest: &str) -> Result<String, String> {
     let value = rest[..end].trim();
     let is_inside =
         |mark: &str| after_space(mark).is_some_and(|at| at < end && !rest[..at].trim().is_empty());
-    let doubt = if rest[end..].chars().nth(1).is_some_and(|next| next.is_ascii_digit()) {
+    let ambiguity = if rest[end..].chars().nth(1).is_some_and(|next| next.is_ascii_digit()) {
         "`#` before a digit may be part of the value or start a comment"
     } else if is_inside(";") || is_inside("//") || value.ends_with(';') {
         "only `#` starts a comment after a value"
@@ -124,7 +124,7 @@ pub(super) fn bare_text(rest: &str) -> Result<String, String> {
     } else {
         return Ok(value.to_owned());
     };
-    Err(format!("the value is ambiguous: {doubt}; put the value in quotes"))
+    Err(format!("the value is ambiguous: {ambiguity}; put the value in quotes"))
 }
 
 /// The value as earlier releases parsed it: everything after the equals sign.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// Options for the cluster's safety checks of a change.
 #[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct Checks {
+pub(crate) struct SafetyChecks {
     /// Only check the operation and print its warnings; change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -28,7 +28,7 @@ pub(crate) struct Drain {
     #[arg(long)]
     pub(crate) no_wait: bool,
     #[command(flatten)]
-    pub(crate) checks: Checks,
+    pub(crate) checks: SafetyChecks,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Leave {
     #[arg(long)]
     pub(crate) force: bool,
     #[command(flatten)]
-    pub(crate) checks: Checks,
+    pub(crate) checks: SafetyChecks,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -56,7 +56,7 @@ pub(crate) struct Settings {
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(crate) replace_after: Option<Duration>,
     #[command(flatten)]
-    pub(crate) checks: Checks,
+    pub(crate) checks: SafetyChecks,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -78,7 +78,7 @@ pub(crate) struct Recover {
     /// Groups to recover: `directory` for the metadata group, or `shard` followed by shard numbers
     /// [default: all that have lost their quorum]
     #[arg(value_name = "GROUP")]
-    pub(crate) what: Vec<String>,
+    pub(crate) groups: Vec<String>,
     /// Perform the recovery; writes that only the lost nodes held are discarded, and those nodes
     /// can never rejoin
     #[arg(long)]

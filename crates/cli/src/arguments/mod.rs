@@ -10,7 +10,7 @@ mod sources;
 mod members;
 mod usage;
 
-use crate::connect::access::{Access, Promise, Safety};
+use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
 use crate::terminal::exit;
 use crate::import::Import;
 use crate::run::Run;
@@ -28,7 +28,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use bench::{Bench, Keys as BenchKeys, Load as BenchLoad, Store as BenchStore};
-pub(crate) use members::{Checks, Drain, Leave, Plan, Recover, Settings};
+pub(crate) use members::{SafetyChecks, Drain, Leave, Plan, Recover, Settings};
 
 /// Quartet: a sharded, Raft-replicated key-value store with per-request consistency levels,
 /// compatible with Redis clients
@@ -61,22 +61,22 @@ const OTHER_NAMES: [(&str, &str); 14] = [
 /// Parses the process's arguments. Prints help or a usage error and exits if needed; a usage error
 /// exits with 2.
 pub(crate) fn parse() -> Arguments {
-    let given = sources::all(std::env::args_os().collect(), |name| std::env::var_os(name));
-    let given = given.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
-    let mut arguments: Arguments = usage::parse(&given.words).unwrap_or_else(|error| with_tip(error).exit());
+    let command_line = sources::all(std::env::args_os().collect(), |name| std::env::var_os(name));
+    let command_line = command_line.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
+    let mut arguments: Arguments = usage::parse(&command_line.words).unwrap_or_else(|error| with_tip(error).exit());
     if let Command::Start(start) = &mut arguments.command {
-        start.sources = given.sources;
+        start.sources = command_line.sources;
     }
     arguments
 }
 
 /// Suggests the equivalent command if the user typed another tool's name for it.
 fn with_tip(mut error: clap::Error) -> clap::Error {
-    if let Some(ContextValue::String(said)) = error.get(ContextKind::InvalidSubcommand)
-        && let Some((_, meant)) = OTHER_NAMES.iter().find(|(other, _)| other == said)
+    if let Some(ContextValue::String(args)) = error.get(ContextKind::InvalidSubcommand)
+        && let Some((_, expected)) = OTHER_NAMES.iter().find(|(other, _)| other == args)
     {
-        let meant = ContextValue::Strings(vec![(*meant).to_owned()]);
-        error.insert(ContextKind::SuggestedSubcommand, meant);
+        let expected = ContextValue::Strings(vec![(*expected).to_owned()]);
+        error.insert(ContextKind::SuggestedSubcommand, expected);
     }
     error
 }
@@ -355,7 +355,7 @@ pub(crate) struct Get {
     #[arg(short = '0', long)]
     pub(crate) null: bool,
     #[command(flatten)]
-    pub(crate) promise: Promise,
+    pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -371,9 +371,9 @@ pub(crate) struct Put {
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
-    pub(crate) promise: Promise,
+    pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
-    pub(crate) safety: Safety,
+    pub(crate) durability: DurabilityOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -387,9 +387,9 @@ pub(crate) struct Del {
     #[arg(long)]
     pub(crate) prefix: bool,
     #[command(flatten)]
-    pub(crate) promise: Promise,
+    pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
-    pub(crate) safety: Safety,
+    pub(crate) durability: DurabilityOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -423,7 +423,7 @@ pub(crate) struct Cas {
     #[arg(long)]
     pub(crate) absent: bool,
     #[command(flatten)]
-    pub(crate) promise: Promise,
+    pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -436,9 +436,9 @@ pub(crate) struct Incr {
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     pub(crate) by: i64,
     #[command(flatten)]
-    pub(crate) promise: Promise,
+    pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
-    pub(crate) safety: Safety,
+    pub(crate) durability: DurabilityOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -451,9 +451,9 @@ pub(crate) struct Append {
     #[arg(allow_negative_numbers = true)]
     pub(crate) value: OsString,
     #[command(flatten)]
-    pub(crate) promise: Promise,
+    pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
-    pub(crate) safety: Safety,
+    pub(crate) durability: DurabilityOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -466,7 +466,7 @@ pub(crate) struct Conflicts {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) promise: Promise,
+    pub(crate) consistency: ConsistencyOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -487,7 +487,7 @@ pub(crate) struct Export {
 pub(crate) struct Backup {
     /// Directory or s3://BUCKET/PREFIX; each backup gets a subdirectory named after its time
     #[arg(value_name = "TO")]
-    pub(crate) place: PathBuf,
+    pub(crate) location: PathBuf,
     /// Verify the newest backup instead of creating one (exit 3 if it is damaged)
     #[arg(long)]
     pub(crate) verify: bool,
@@ -505,7 +505,7 @@ pub(crate) struct Backup {
 pub(crate) struct Restore {
     /// A backup, or a directory or s3://BUCKET/PREFIX from which the newest backup is used
     #[arg(value_name = "FROM")]
-    pub(crate) place: PathBuf,
+    pub(crate) location: PathBuf,
     /// Data directory to create; an existing one must be empty, and keeps its owner and mode
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,
@@ -533,7 +533,7 @@ pub(crate) struct Cart {
     #[arg(long, value_name = "FILE", default_value = "./quartet-dev/cart.json")]
     pub(crate) state: PathBuf,
     #[command(flatten)]
-    pub(crate) safety: Safety,
+    pub(crate) durability: DurabilityOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }
@@ -694,11 +694,11 @@ mod tests {
 
     #[test]
     fn parses_consistency_options() {
-        let said = |words: &[&str]| {
+        let args = |words: &[&str]| {
             let all = ["quartet", "get", "k"].iter().chain(words);
             Arguments::try_parse_from(all).map_err(|error| error.to_string())
         };
-        let arguments = said(&[
+        let arguments = args(&[
             "--consistency",
             "linearizable;50ms, sequential",
             "--max-staleness",
@@ -707,35 +707,35 @@ mod tests {
             "abc",
         ]);
         let Command::Get(get) = arguments.unwrap().command else { panic!("another command") };
-        assert_eq!(get.promise.ladder.to_string(), "linearizable;50ms, sequential");
-        assert_eq!(get.promise.max_staleness, Some(Duration::from_secs(2)));
-        assert_eq!(get.promise.session.unwrap().to_string(), "abc");
-        assert!(said(&["--consistency", "strong"]).unwrap_err().contains("unknown consistency level"));
-        assert!(said(&["--max-staleness", "0ms"]).unwrap_err().contains("500ms"));
-        assert!(said(&["--session", "a b"]).unwrap_err().contains("no session token"));
+        assert_eq!(get.consistency.ladder.to_string(), "linearizable;50ms, sequential");
+        assert_eq!(get.consistency.max_staleness, Some(Duration::from_secs(2)));
+        assert_eq!(get.consistency.session.unwrap().to_string(), "abc");
+        assert!(args(&["--consistency", "strong"]).unwrap_err().contains("unknown consistency level"));
+        assert!(args(&["--max-staleness", "0ms"]).unwrap_err().contains("500ms"));
+        assert!(args(&["--session", "a b"]).unwrap_err().contains("no session token"));
     }
 
     #[test]
     fn acks_is_a_node_count_for_commands_with_tentative_writes() {
-        let said = |words: &str| {
+        let args = |words: &str| {
             let all = ["quartet"].into_iter().chain(words.split(' '));
             Arguments::try_parse_from(all).map_err(|error| error.to_string())
         };
-        let Ok(Command::Put(put)) = said("put k v --acks 2").map(|said| said.command) else {
+        let Ok(Command::Put(put)) = args("put k v --acks 2").map(|args| args.command) else {
             panic!("no put")
         };
-        assert_eq!(put.safety.acks, Some(2));
-        let Ok(Command::Cart(cart)) = said("cart --acks 3 get").map(|said| said.command) else {
+        assert_eq!(put.durability.acks, Some(2));
+        let Ok(Command::Cart(cart)) = args("cart --acks 3 get").map(|args| args.command) else {
             panic!("no cart")
         };
-        assert_eq!(cart.safety.acks, Some(3));
+        assert_eq!(cart.durability.acks, Some(3));
         for bad in ["0", "8", "-1", "two", "2.5", "256"] {
-            let why = said(&format!("incr k --acks={bad}")).unwrap_err();
+            let why = args(&format!("incr k --acks={bad}")).unwrap_err();
             assert!(why.contains("--acks") && why.contains(bad), "{why}");
         }
-        assert!(said("put k v --acks 8").unwrap_err().contains("1..=7"));
+        assert!(args("put k v --acks 8").unwrap_err().contains("1..=7"));
         for none in ["get k", "cas k a b", "conflicts k"] {
-            assert!(said(&format!("{none} --acks 2")).is_err(), "{none} makes no tentative writes");
+            assert!(args(&format!("{none} --acks 2")).is_err(), "{none} makes no tentative writes");
         }
     }
 
@@ -765,13 +765,13 @@ mod tests {
 
     #[test]
     fn command_names_of_other_tools_get_a_suggestion() {
-        let told = |words: &[&str]| {
+        let error_text = |words: &[&str]| {
             let error = Arguments::try_parse_from(["quartet"].iter().chain(words)).unwrap_err();
             with_tip(error).to_string()
         };
-        assert!(told(&["rm", "k"]).contains("'del'"), "{}", told(&["rm", "k"]));
-        assert!(told(&["ls"]).contains("'keys'"));
-        assert!(told(&["gett", "k"]).contains("'get'"), "clap's own");
+        assert!(error_text(&["rm", "k"]).contains("'del'"), "{}", error_text(&["rm", "k"]));
+        assert!(error_text(&["ls"]).contains("'keys'"));
+        assert!(error_text(&["gett", "k"]).contains("'get'"), "clap's own");
         let set = Arguments::try_parse_from(["quartet", "set", "a", "b"]).unwrap();
         assert!(matches!(set.command, Command::Put(_)), "`set` is an alias of `put`");
     }

@@ -22,7 +22,7 @@ use tempfile::TempDir;
 /// An incomplete backup is abandoned after this many milliseconds without a write.
 const ABANDONED_AFTER_MS: u64 = 24 * 3600 * 1000;
 /// Upload attempts for an object that fails verification.
-const UPLOADS: usize = 3;
+const MAX_UPLOAD_ATTEMPTS: usize = 3;
 
 /// A prefix in a bucket, below which each backup has a directory.
 pub(super) struct Bucket {
@@ -60,55 +60,55 @@ impl Bucket {
     }
 
     /// Lists the backup directories whose names begin with `start`, oldest first, with their files.
-    fn folders(&self, start: &str) -> Result<BTreeMap<String, Contents>, Failure> {
-        let mut folders: BTreeMap<String, Contents> = BTreeMap::new();
+    fn dirs(&self, start: &str) -> Result<BTreeMap<String, Contents>, Failure> {
+        let mut dirs: BTreeMap<String, Contents> = BTreeMap::new();
         for object in self.store.list(&format!("{}{start}", self.prefix))? {
             let name = object.key.strip_prefix(&self.prefix).and_then(|rest| rest.split_once('/'));
-            if let Some((folder, file)) = name
-                && backup::is_name(folder)
+            if let Some((dir, file)) = name
+                && backup::is_name(dir)
             {
-                folders.entry(folder.to_owned()).or_default().insert(file.to_owned(), object.clone());
+                dirs.entry(dir.to_owned()).or_default().insert(file.to_owned(), object.clone());
             }
         }
-        Ok(folders)
+        Ok(dirs)
     }
 
-    fn contents(&self, folder: &str) -> Result<Contents, Failure> {
-        Ok(self.folders(&format!("{folder}/"))?.remove(folder).unwrap_or_default())
+    fn contents(&self, dir: &str) -> Result<Contents, Failure> {
+        Ok(self.dirs(&format!("{dir}/"))?.remove(dir).unwrap_or_default())
     }
 
-    fn key(&self, folder: &str, file: &str) -> String {
-        format!("{}{folder}/{file}", self.prefix)
+    fn key(&self, dir: &str, file: &str) -> String {
+        format!("{}{dir}/{file}", self.prefix)
     }
 
     /// Downloads and verifies a file of the new backup. Returns the error, if any.
     fn read_back(&self, file: &ShardFile) -> Result<Option<String>, Failure> {
-        let folder = staging()?;
-        let (key, path) = (self.key(&self.name, &file.name()), folder.path().join(file.name()));
+        let dir = staging()?;
+        let (key, path) = (self.key(&self.name, &file.name()), dir.path().join(file.name()));
         if !self.store.download(&key, &path, file.bytes.saturating_add(1))? {
             return Ok(Some("it is missing".to_owned()));
         }
-        Ok(file.check(folder.path()).err())
+        Ok(file.check(dir.path()).err())
     }
 
     /// Finds the backup at this prefix, or else the newest one below it.
     pub(super) fn stored(self) -> Result<Stored, Failure> {
         let itself = format!("{}{MANIFEST}", self.prefix);
         let mut skipped = Vec::new();
-        let (folder, manifest) = match self.store.get(&itself)? {
+        let (dir, manifest) = match self.store.get(&itself)? {
             Some(manifest) => (self.prefix.clone(), Some(manifest)),
             None => {
                 let mut newest = None;
-                for (name, contents) in self.folders("")?.into_iter().rev() {
+                for (name, contents) in self.dirs("")?.into_iter().rev() {
                     if contents.contains_key(MANIFEST) {
                         newest = Some(name);
                         break;
                     }
                     skipped.push(format!("s3://{}/{}{name}", self.bucket, self.prefix));
                 }
-                let folder = format!("{}{}/", self.prefix, newest.unwrap_or_default());
-                let manifest = self.store.get(&format!("{folder}{MANIFEST}"))?;
-                (folder, manifest)
+                let dir = format!("{}{}/", self.prefix, newest.unwrap_or_default());
+                let manifest = self.store.get(&format!("{dir}{MANIFEST}"))?;
+                (dir, manifest)
             }
         };
         let Some(manifest) = manifest else {
@@ -118,13 +118,13 @@ impl Bucket {
             )));
         };
         let Bucket { store, bucket, staging, .. } = self;
-        Ok(Stored { store, bucket, folder, staging, manifest, skipped })
+        Ok(Stored { store, bucket, dir, staging, manifest, skipped })
     }
 }
 
 fn not_stored(name: &str, why: &str) -> Failure {
     Failure::new(
-        Exit::Refused,
+        Exit::Rejected,
         format!(
             "the object store did not store {name} correctly: {why}; no backup was made, check the store"
         ),
@@ -133,7 +133,7 @@ fn not_stored(name: &str, why: &str) -> Failure {
 
 impl Repository for Bucket {
     fn names(&mut self) -> Result<Vec<String>, Failure> {
-        let complete = self.folders("")?.into_iter().filter(|(_, contents)| contents.contains_key(MANIFEST));
+        let complete = self.dirs("")?.into_iter().filter(|(_, contents)| contents.contains_key(MANIFEST));
         Ok(complete.map(|(name, _)| name).collect())
     }
 
@@ -145,9 +145,9 @@ impl Repository for Bucket {
     fn remove_abandoned(&mut self, now: Timestamp) -> Result<(), Failure> {
         // In the form of a backup's name, times compare as text.
         let cutoff = name_of(Timestamp::from_wall_ms(now.wall_ms().saturating_sub(ABANDONED_AFTER_MS)));
-        for (folder, contents) in self.folders("")? {
+        for (dir, contents) in self.dirs("")? {
             let is_old =
-                |object: &Object| object.modified.as_ref().unwrap_or(&folder).replace(':', "-") < cutoff;
+                |object: &Object| object.modified.as_ref().unwrap_or(&dir).replace(':', "-") < cutoff;
             if !contents.contains_key(MANIFEST) && contents.values().all(is_old) {
                 contents.values().try_for_each(|object| self.store.delete(&object.key))?;
             }
@@ -182,7 +182,7 @@ impl Repository for Bucket {
     fn take(&mut self, file: &ShardFile) -> Result<(), Failure> {
         let (key, path) = (self.key(&self.name, &file.name()), self.staging.path().join(file.name()));
         let mut why = String::new();
-        for _ in 0..UPLOADS {
+        for _ in 0..MAX_UPLOAD_ATTEMPTS {
             let damage = match self.store.upload(&key, &path)? {
                 Upload::Confirmed => None,
                 Upload::Unconfirmed => self.read_back(file)?,
@@ -204,7 +204,7 @@ impl Repository for Bucket {
             return Err(not_stored(&lost.name(), "it was removed or changed while the backup was running"));
         }
         let (key, text) = (self.key(&self.name, MANIFEST), manifest.text().into_bytes());
-        for _ in 0..UPLOADS {
+        for _ in 0..MAX_UPLOAD_ATTEMPTS {
             if self.store.put(&key, &text)? == Upload::Confirmed
                 || self.store.get(&key)?.as_ref() == Some(&text)
             {
@@ -226,7 +226,7 @@ pub(super) struct Stored {
     store: Store,
     bucket: String,
     /// The key prefix of its files.
-    folder: String,
+    dir: String,
     /// Holds the most recently requested file.
     staging: TempDir,
     manifest: Vec<u8>,
@@ -235,34 +235,34 @@ pub(super) struct Stored {
 }
 
 impl Stored {
-    pub(super) fn place(&self) -> String {
-        format!("s3://{}/{}", self.bucket, self.folder.trim_end_matches('/'))
+    pub(super) fn location(&self) -> String {
+        format!("s3://{}/{}", self.bucket, self.dir.trim_end_matches('/'))
     }
 }
 
 impl Files for Stored {
     fn manifest(&mut self) -> Result<Manifest, ServerError> {
-        Manifest::parse(&self.manifest, &format!("{}/{MANIFEST}", self.place()))
+        Manifest::parse(&self.manifest, &format!("{}/{MANIFEST}", self.location()))
     }
 
     fn dir_with(&mut self, file: &ShardFile) -> Result<PathBuf, ServerError> {
-        let folder = self.staging.path();
-        let place = Files::place(self, file);
-        let refused = |why: String| ServerError::new(format!("{place}: {why}"));
-        let before = std::fs::read_dir(folder).map_err(|error| refused(error.to_string()))?;
+        let dir = self.staging.path();
+        let location = Files::place(self, file);
+        let rejected = |why: String| ServerError::new(format!("{location}: {why}"));
+        let before = std::fs::read_dir(dir).map_err(|error| rejected(error.to_string()))?;
         for old in before.flatten() {
-            std::fs::remove_file(old.path()).map_err(|error| refused(error.to_string()))?;
+            std::fs::remove_file(old.path()).map_err(|error| rejected(error.to_string()))?;
         }
         let name = file.name();
-        let key = format!("{}{name}", self.folder);
-        match self.store.download(&key, &folder.join(name), file.bytes.saturating_add(1)) {
-            Ok(true) => Ok(folder.to_owned()),
-            Ok(false) => Err(refused("it is missing; use another backup".to_owned())),
-            Err(failure) => Err(refused(failure.sentence.unwrap_or_default())),
+        let key = format!("{}{name}", self.dir);
+        match self.store.download(&key, &dir.join(name), file.bytes.saturating_add(1)) {
+            Ok(true) => Ok(dir.to_owned()),
+            Ok(false) => Err(rejected("it is missing; use another backup".to_owned())),
+            Err(failure) => Err(rejected(failure.message.unwrap_or_default())),
         }
     }
 
     fn place(&self, file: &ShardFile) -> String {
-        format!("{}/{}", Stored::place(self), file.name())
+        format!("{}/{}", Stored::location(self), file.name())
     }
 }

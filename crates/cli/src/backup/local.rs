@@ -22,7 +22,7 @@ const LOCK: &str = "lock";
 /// An incomplete backup without a lock file is abandoned after this long without a write.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
-pub(super) struct Folder {
+pub(super) struct LocalRepository {
     path: PathBuf,
     /// The name of the backup in progress.
     name: String,
@@ -31,11 +31,11 @@ pub(super) struct Folder {
     lock: Option<File>,
 }
 
-impl Folder {
+impl LocalRepository {
     /// Creates the directory if it is missing.
-    pub(super) fn open(path: &Path) -> Result<Folder, Failure> {
+    pub(super) fn open(path: &Path) -> Result<LocalRepository, Failure> {
         private::ensure_dir(path).map_err(|error| failed(path, &error))?;
-        Ok(Folder { path: path.to_owned(), name: String::new(), is_running: false, lock: None })
+        Ok(LocalRepository { path: path.to_owned(), name: String::new(), is_running: false, lock: None })
     }
 
     fn unfinished(&self) -> PathBuf {
@@ -84,12 +84,12 @@ fn is_abandoned(unfinished: &Path) -> io::Result<bool> {
 
 /// The backups in a directory that have no manifest and are newer than the chosen one, the newest
 /// first. The age of a renamed backup is not known, so all count as newer than it.
-pub(super) fn skipped(place: &Path, chosen: &Path) -> Vec<String> {
-    if place == chosen {
+pub(super) fn skipped(location: &Path, chosen: &Path) -> Vec<String> {
+    if location == chosen {
         return Vec::new();
     }
     let is_timed = |path: &Path| path.file_name().and_then(|name| name.to_str()).is_some_and(backup::is_name);
-    let entries = std::fs::read_dir(place).into_iter().flatten().flatten().map(|entry| entry.path());
+    let entries = std::fs::read_dir(location).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut newer: Vec<PathBuf> =
         entries.filter(|path| is_timed(path) && (!is_timed(chosen) || path.as_path() > chosen)).collect();
     newer.sort();
@@ -101,7 +101,7 @@ fn unless_gone(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
-impl Repository for Folder {
+impl Repository for LocalRepository {
     fn names(&mut self) -> Result<Vec<String>, Failure> {
         let all = backup::all(&self.path);
         Ok(all.iter().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect())
@@ -178,7 +178,7 @@ impl Repository for Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for LocalRepository {
     fn drop(&mut self) {
         if self.is_running {
             self.lock = None;

@@ -8,13 +8,13 @@ use std::path::Path;
 
 /// The location of backups.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Place<'a> {
-    Folder(&'a Path),
+pub(super) enum Location<'a> {
+    Local(&'a Path),
     Bucket { bucket: &'a str, prefix: &'a str },
 }
 
-impl Place<'_> {
-    pub(super) fn parse(argument: &Path) -> Result<Place<'_>, Failure> {
+impl Location<'_> {
+    pub(super) fn parse(argument: &Path) -> Result<Location<'_>, Failure> {
         if let Some(rest) = argument.to_str().and_then(|text| text.strip_prefix("s3://")) {
             let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
             if bucket.is_empty() {
@@ -22,7 +22,7 @@ impl Place<'_> {
                     "the bucket is missing; use s3://BUCKET or s3://BUCKET/PREFIX",
                 ));
             }
-            return Ok(Place::Bucket { bucket, prefix: prefix.trim_end_matches('/') });
+            return Ok(Location::Bucket { bucket, prefix: prefix.trim_end_matches('/') });
         }
         let text = argument.to_string_lossy();
         let is_scheme = |word: &str| {
@@ -38,7 +38,7 @@ impl Place<'_> {
                     "unsupported URL that begins with `{scheme}:`; specify a directory or s3://BUCKET/PREFIX (set AWS_ENDPOINT_URL for other S3-compatible stores; write ./ before a directory of this name)"
                 )))
             }
-            _ => Ok(Place::Folder(argument)),
+            _ => Ok(Location::Local(argument)),
         }
     }
 }
@@ -49,11 +49,11 @@ mod tests {
 
     #[test]
     fn only_directories_and_s3_urls_are_accepted() {
-        let parse = |text: &'static str| Place::parse(Path::new(text)).ok();
-        assert_eq!(parse("s3://b/a b/"), Some(Place::Bucket { bucket: "b", prefix: "a b" }));
-        assert_eq!(parse("s3://b"), Some(Place::Bucket { bucket: "b", prefix: "" }));
+        let parse = |text: &'static str| Location::parse(Path::new(text)).ok();
+        assert_eq!(parse("s3://b/a b/"), Some(Location::Bucket { bucket: "b", prefix: "a b" }));
+        assert_eq!(parse("s3://b"), Some(Location::Bucket { bucket: "b", prefix: "" }));
         for path in ["backups", "/mnt/gs://x", "./gs:/x", "daily-12:30", "12:/x"] {
-            assert_eq!(parse(path), Some(Place::Folder(Path::new(path))));
+            assert_eq!(parse(path), Some(Location::Local(Path::new(path))));
         }
         for url in
             ["gs://b/x", "S3://b", "s3:/b", "s3:b", " s3://b", "s3://", "file:///x", "https://h/b", "host:/x"]

@@ -27,22 +27,22 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
-    let Backup { place, verify, keep, rate, access } = arguments;
+    let Backup { location, verify, keep, rate, access } = arguments;
     if *verify {
-        return verified(place);
+        return verified(location);
     }
-    let mut repository = repository::open(place)?;
+    let mut repository = repository::open(location)?;
     let earlier = repository.names()?;
     let mut source = Source::begin(access)?;
     let mut manifest = source.manifest()?;
     let (name, at) = (repository::name_of(Timestamp(manifest.at)), Timestamp(manifest.at));
     if let Err(failure) = repository.remove_abandoned(at) {
-        let why = failure.sentence.unwrap_or_default();
-        output::say(format_args!("warning: cannot remove the files of an interrupted backup: {why}"));
+        let why = failure.message.unwrap_or_default();
+        output::eprint(format_args!("warning: cannot remove the files of an interrupted backup: {why}"));
     }
     let base = repository::newest_of(&mut *repository, earlier, &manifest.cluster);
-    let folder = repository.begin(&name)?;
-    let mut pace = Pace::new(*rate);
+    let dir = repository.begin(&name)?;
+    let mut limiter = RateLimiter::new(*rate);
     let mut progress = Progress::new(false);
     let (mut unchanged, count) = (0, source.shards().len());
     for shard in source.shards() {
@@ -56,10 +56,10 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
                 file.clone()
             }
             _ => {
-                let file = source.fetch(shard.shard, &folder, |bytes| {
-                    pace.sent(bytes);
+                let file = source.fetch(shard.shard, &dir, |bytes| {
+                    limiter.sent(bytes);
                     let done = manifest.shards.len();
-                    progress.show(format_args!("{done} of {count} shards, {} MiB", pace.bytes >> 20));
+                    progress.show(format_args!("{done} of {count} shards, {} MiB", limiter.bytes >> 20));
                 })?;
                 repository.take(&file)?;
                 file
@@ -71,13 +71,13 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let made = repository.complete(&manifest)?;
     let pruned = keep.map(|keep| repository::prune(&mut *repository, &name, &manifest.cluster, keep.get()));
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
-    progress.say(format_args!(
+    progress.eprint(format_args!(
         "{} as of {}; {unchanged} of {count} shards unchanged since the previous backup",
         keys(found),
         time::utc(at)
     ));
     if manifest.undecided > 0 {
-        progress.say(format_args!(
+        progress.eprint(format_args!(
             "{} causal or eventual writes were unresolved at that time and are not included",
             manifest.undecided
         ));
@@ -85,11 +85,11 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     output::print_data(format_args!("{made}"))?;
     match pruned {
         None | Some(Ok(0)) => {}
-        Some(Ok(others)) => progress.say(format_args!(
+        Some(Ok(others)) => progress.eprint(format_args!(
             "warning: --keep did not touch backups of other clusters or with a damaged manifest ({others} found); remove them manually when you no longer need them"
         )),
-        Some(Err(Failure { exit, sentence })) => {
-            let why = sentence.unwrap_or_default();
+        Some(Err(Failure { exit, message })) => {
+            let why = message.unwrap_or_default();
             return Err(Failure::new(exit, format!("the backup is complete, but --keep cannot remove older ones: {why}")));
         }
     }
@@ -100,7 +100,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
 fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progress: &mut Progress) -> bool {
     let reuse = repository.reuse(from, file);
     if let Reuse::Damaged(why) = &reuse {
-        progress.say(format_args!(
+        progress.eprint(format_args!(
             "warning: {from}/{} is damaged ({why}); the new backup reads shard {} from the cluster instead",
             file.name(),
             file.shard
@@ -109,16 +109,16 @@ fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progres
     reuse == Reuse::Done
 }
 
-fn verified(place: &Path) -> Result<Exit, Failure> {
-    let (mut files, place) = repository::find(place)?;
+fn verified(location: &Path) -> Result<Exit, Failure> {
+    let (mut files, location) = repository::find(location)?;
     let mut progress = Progress::new(false);
     let each = |file: &ShardFile| progress.show(format_args!("verifying shard {}", file.shard));
     let manifest =
-        backup::verify(&mut *files, each).map_err(|why| Failure::new(Exit::Refused, why.to_string()))?;
+        backup::verify(&mut *files, each).map_err(|why| Failure::new(Exit::Rejected, why.to_string()))?;
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     drop(progress);
     output::print(format_args!(
-        "{place} is intact: {} as of {}",
+        "{location} is intact: {} as of {}",
         keys(found),
         time::utc(Timestamp(manifest.at))
     ))?;
@@ -126,55 +126,55 @@ fn verified(place: &Path) -> Result<Exit, Failure> {
 }
 
 pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
-    let Restore { place, data, shards, replicas } = arguments;
-    let (mut files, place) = repository::find(place)?;
+    let Restore { location, data, shards, replicas } = arguments;
+    let (mut files, location) = repository::find(location)?;
     let mut progress = Progress::new(false);
     let each = |shard| progress.show(format_args!("restoring shard {shard}"));
     let manifest = backup::restore(&mut *files, data, Options { shards: *shards, replicas: *replicas }, each)
-        .map_err(|why| Failure::new(Exit::Refused, why.to_string()))?;
+        .map_err(|why| Failure::new(Exit::Rejected, why.to_string()))?;
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
-    progress.say(format_args!("{} as of {}", keys(found), time::utc(Timestamp(manifest.at))));
+    progress.eprint(format_args!("{} as of {}", keys(found), time::utc(Timestamp(manifest.at))));
     let settings: String = manifest
         .settings
         .iter()
         .map(|(name, value)| format!(", {name}={}", settings::shown(name, value)))
         .collect();
-    progress.say(format_args!(
-        "restored from {place}, a backup of cluster {}; settings: replicas={}{settings}",
+    progress.eprint(format_args!(
+        "restored from {location}, a backup of cluster {}; settings: replicas={}{settings}",
         manifest.cluster, manifest.replicas
     ));
     if let Change::Setting { name, value } = metadata::moves::pause(true)
         && manifest.settings.get(&name) == Some(&value)
     {
-        progress.say(format_args!(
+        progress.eprint(format_args!(
             "warning: replica moves are paused, so nodes that join get no data until you run `quartet plan --resume`"
         ));
     }
     output::print(format_args!("quartet start --data {}", data.display()))?;
-    output::say(format_args!("this command starts the new cluster; add nodes with --join and empty data directories"));
+    output::eprint(format_args!("this command starts the new cluster; add nodes with --join and empty data directories"));
     Ok(Exit::Done)
 }
 
 fn failed(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(Exit::Refused, format!("{}: {error}", path.display()))
+    Failure::new(Exit::Rejected, format!("{}: {error}", path.display()))
 }
 
 /// Limits the read rate.
-struct Pace {
-    begun: Instant,
+struct RateLimiter {
+    started: Instant,
     bytes: u64,
     rate: Option<u64>,
 }
 
-impl Pace {
-    fn new(rate: Option<u64>) -> Pace {
-        Pace { begun: Instant::now(), bytes: 0, rate: rate.filter(|rate| *rate > 0) }
+impl RateLimiter {
+    fn new(rate: Option<u64>) -> RateLimiter {
+        RateLimiter { started: Instant::now(), bytes: 0, rate: rate.filter(|rate| *rate > 0) }
     }
 
     fn sent(&mut self, bytes: u64) {
         self.bytes += bytes;
         let due = self.rate.map(|rate| Duration::from_secs_f64(self.bytes as f64 / rate as f64));
-        if let Some(early) = due.and_then(|due| due.checked_sub(self.begun.elapsed())) {
+        if let Some(early) = due.and_then(|due| due.checked_sub(self.started.elapsed())) {
             std::thread::sleep(early);
         }
     }

@@ -23,13 +23,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// A node is unreachable after this long without a reply.
-const PATIENCE: Duration = Duration::from_secs(10);
-const RENEW_EVERY: Duration = Duration::from_millis(BACKUP_LEASE_MS / 6);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
+const RENEW_INTERVAL: Duration = Duration::from_millis(BACKUP_LEASE_MS / 6);
 
 /// The reply to `QUARTET BACKUP STATE`.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct State {
-    pub(super) shards: Vec<Kept>,
+    pub(super) shards: Vec<ShardSnapshot>,
     /// Hints that are in no shard's log yet.
     #[serde(default)]
     pub(super) hints_left_out: u64,
@@ -44,7 +44,7 @@ pub(super) struct State {
 
 /// One shard in that reply.
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Kept {
+pub(super) struct ShardSnapshot {
     pub(super) shard: u32,
     pub(super) first_slot: u16,
     pub(super) last_slot: u16,
@@ -62,7 +62,7 @@ pub(super) struct Kept {
 }
 
 /// Why a node did not take a snapshot.
-pub(super) enum NotKept {
+pub(super) enum SnapshotError {
     Unreachable(String),
     Rejected(String),
 }
@@ -70,7 +70,7 @@ pub(super) enum NotKept {
 pub(super) struct Node {
     member: Member,
     /// A second connection to the same node, for the thread that renews the lease.
-    twin: Option<Arc<Mutex<Node>>>,
+    lease_connection: Option<Arc<Mutex<Node>>>,
     /// Whether the latest command got a reply.
     pub(super) is_reachable: bool,
     /// Whether it runs a version without KEEP.
@@ -82,9 +82,9 @@ pub(super) struct Node {
 impl Node {
     /// All nodes that are up.
     pub(super) fn all_up(access: &Access, view: &View) -> Result<Vec<Node>, Failure> {
-        let node = |member, twin| Node { member, twin, is_reachable: true, is_old: false, renewal: None };
+        let node = |member, lease_connection| Node { member, lease_connection, is_reachable: true, is_old: false, renewal: None };
         let pairs = Member::all_up(access, view)?.into_iter().zip(Member::all_up(access, view)?);
-        Ok(pairs.map(|(member, twin)| node(member, Some(Arc::new(Mutex::new(node(twin, None)))))).collect())
+        Ok(pairs.map(|(member, lease_connection)| node(member, Some(Arc::new(Mutex::new(node(lease_connection, None)))))).collect())
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -93,29 +93,29 @@ impl Node {
 
     /// Has the node hold a snapshot as of this time, or a time that it chooses, until
     /// [`Node::release`]. Returns the time.
-    pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, NotKept> {
+    pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, SnapshotError> {
         let time: Vec<u64> = at.iter().map(|at| at.0).collect();
         let mut reply = self.command("KEEP", &time);
         self.is_old = matches!(&reply, Ok(Reply::Error(text)) if text.starts_with("ERR use QUARTET BACKUP"));
         if self.is_old {
             reply = self.command("BEGIN", &time);
         }
-        let told = |text: String| format!("node {}: {text}", self.id());
+        let with_node = |text: String| format!("node {}: {text}", self.id());
         let at = match reply {
             Ok(Reply::Int(at)) => Timestamp(at.unsigned_abs()),
-            Ok(Reply::Error(text)) => return Err(NotKept::Rejected(told(text))),
-            Ok(other) => return Err(NotKept::Unreachable(told(format!("unexpected reply {other:?}")))),
-            Err(why) => return Err(NotKept::Unreachable(told(why))),
+            Ok(Reply::Error(text)) => return Err(SnapshotError::Rejected(with_node(text))),
+            Ok(other) => return Err(SnapshotError::Unreachable(with_node(format!("unexpected reply {other:?}")))),
+            Err(why) => return Err(SnapshotError::Unreachable(with_node(why))),
         };
-        let (twin, is_old) = (self.twin.clone().expect("a lease connection starts no backup"), self.is_old);
+        let (lease_connection, is_old) = (self.lease_connection.clone().expect("a lease connection starts no backup"), self.is_old);
         let (stop, stopped) = sync_channel(0);
         let thread = std::thread::spawn(move || {
-            let mut twin = twin.lock().expect("no thread has panicked");
-            twin.is_old = is_old;
-            while stopped.recv_timeout(RENEW_EVERY) == Err(RecvTimeoutError::Timeout) {
-                twin.control_lease(at, false);
+            let mut lease_connection = lease_connection.lock().expect("no thread has panicked");
+            lease_connection.is_old = is_old;
+            while stopped.recv_timeout(RENEW_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                lease_connection.control_lease(at, false);
             }
-            twin.control_lease(at, true);
+            lease_connection.control_lease(at, true);
         });
         self.renewal = Some((stop, thread));
         Ok(at)
@@ -186,7 +186,7 @@ impl Node {
     }
 
     fn call(&mut self, words: &[&[u8]]) -> Result<Reply, String> {
-        let reply = self.member.call(words, PATIENCE);
+        let reply = self.member.call(words, REPLY_TIMEOUT);
         self.is_reachable = reply.is_ok();
         reply.map_err(|error| error.message)
     }

@@ -2,8 +2,8 @@
 //! backup is the base of the next one, and which ones `--keep` removes.
 
 use super::bucket::Bucket;
-use super::local::{self, Folder};
-use super::location::Place;
+use super::local::{self, LocalRepository};
+use super::location::Location;
 use super::s3::Store;
 use crate::terminal::exit::Failure;
 use crate::terminal::time; use crate::terminal::output;
@@ -50,34 +50,34 @@ pub(super) enum Reuse {
 }
 
 /// Opens a repository for a new backup.
-pub(super) fn open(place: &Path) -> Result<Box<dyn Repository>, Failure> {
-    Ok(match Place::parse(place)? {
-        Place::Bucket { bucket, prefix } => {
+pub(super) fn open(location: &Path) -> Result<Box<dyn Repository>, Failure> {
+    Ok(match Location::parse(location)? {
+        Location::Bucket { bucket, prefix } => {
             Box::new(Bucket::new(Store::from_environment(bucket)?, bucket, prefix)?)
         }
-        Place::Folder(path) => Box::new(Folder::open(path)?),
+        Location::Local(path) => Box::new(LocalRepository::open(path)?),
     })
 }
 
 /// Opens the backup at this location, or the newest one below it, and returns it with its location.
 /// Warns about newer incomplete backups.
-pub(super) fn find(place: &Path) -> Result<(Box<dyn Files>, String), Failure> {
-    if let Place::Bucket { bucket, prefix } = Place::parse(place)? {
+pub(super) fn find(location: &Path) -> Result<(Box<dyn Files>, String), Failure> {
+    if let Location::Bucket { bucket, prefix } = Location::parse(location)? {
         let stored = Bucket::new(Store::from_environment(bucket)?, bucket, prefix)?.stored()?;
-        let place = stored.place();
-        warn_of_skipped(&stored.skipped, &place);
-        return Ok((Box::new(stored), place));
+        let location = stored.location();
+        warn_skipped(&stored.skipped, &location);
+        return Ok((Box::new(stored), location));
     }
-    let path = server::backup::newest(place).map_err(|why| Failure::bad_input(why.to_string()))?;
+    let path = server::backup::newest(location).map_err(|why| Failure::bad_input(why.to_string()))?;
     let chosen = path.display().to_string();
-    warn_of_skipped(&local::skipped(place, &path), &chosen);
+    warn_skipped(&local::skipped(location, &path), &chosen);
     Ok((Box::new(path), chosen))
 }
 
-fn warn_of_skipped(skipped: &[String], chosen: &str) {
-    for place in skipped {
-        output::say(format_args!(
-            "warning: skipped {place}, which has no readable {MANIFEST} (it is incomplete, or still being written); using {chosen} instead"
+fn warn_skipped(skipped: &[String], chosen: &str) {
+    for location in skipped {
+        output::eprint(format_args!(
+            "warning: skipped {location}, which has no readable {MANIFEST} (it is incomplete, or still being written); using {chosen} instead"
         ));
     }
 }

@@ -4,10 +4,10 @@
 //! read from a node that has it. If that node fails, or the file does not verify, the shard is read
 //! again from another node.
 
-use super::node::{Kept, Node, NotKept, State};
+use super::node::{ShardSnapshot, Node, SnapshotError, State};
 use crate::connect::access::Access;
 use crate::terminal::exit::{Exit, Failure};
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::connect::view::View;
 use proto::hlc::Timestamp;
 use server::backup::{FORMAT, Manifest, ShardFile, checksum};
@@ -17,10 +17,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Attempts to choose a snapshot time; one fails if a node is already past that time.
-const TRIES: usize = 5;
-const PAUSE: Duration = Duration::from_millis(50);
+const MAX_ATTEMPTS: usize = 5;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The nodes have their snapshots within this long after the chosen time.
-const SETTLED: Duration = Duration::from_secs(10);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The nodes and their snapshots.
 pub(super) struct Source {
@@ -35,7 +35,7 @@ pub(super) struct Source {
 impl Source {
     /// Has all nodes take a snapshot as of one time.
     pub(super) fn begin(access: &Access) -> Result<Source, Failure> {
-        let view = View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
+        let view = View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?)
             .map_err(Failure::bad_input)?;
         let nodes = Node::all_up(access, &view)?;
         let mut source = Source {
@@ -45,8 +45,8 @@ impl Source {
             states: Vec::new(),
             unreachable: None,
         };
-        for _ in 0..TRIES {
-            if source.cut()? && source.is_settled() {
+        for _ in 0..MAX_ATTEMPTS {
+            if source.take_snapshot()? && source.is_settled() {
                 return Ok(source);
             }
         }
@@ -61,13 +61,13 @@ impl Source {
 
     /// Has the first node that replies choose a new time, and sends it to the others in parallel,
     /// so that a hanging node cannot make them miss it. Returns whether any node replied.
-    fn cut(&mut self) -> Result<bool, Failure> {
+    fn take_snapshot(&mut self) -> Result<bool, Failure> {
         self.nodes.iter_mut().for_each(Node::release);
         self.unreachable = None;
         let mut note = |kept| match kept {
             Ok(at) => Ok(Some(at)),
-            Err(NotKept::Rejected(why)) => Err(Failure::new(Exit::Refused, why)),
-            Err(NotKept::Unreachable(why)) => {
+            Err(SnapshotError::Rejected(why)) => Err(Failure::new(Exit::Rejected, why)),
+            Err(SnapshotError::Unreachable(why)) => {
                 self.unreachable = Some(why);
                 Ok(None)
             }
@@ -91,7 +91,7 @@ impl Source {
 
     /// Waits until every shard has a snapshot on some node, or that can no longer be expected.
     fn is_settled(&mut self) -> bool {
-        let end = Instant::now() + SETTLED;
+        let end = Instant::now() + SNAPSHOT_TIMEOUT;
         loop {
             let state =
                 |node: &mut Node| if node.is_reachable { node.state(self.at) } else { State::default() };
@@ -101,26 +101,26 @@ impl Source {
                 return true;
             }
             let waits = self.states.iter().flat_map(|state| &state.shards).any(|kept| kept.state == "waits");
-            if !waits && Instant::now() >= end - SETTLED / 2 || Instant::now() >= end {
+            if !waits && Instant::now() >= end - SNAPSHOT_TIMEOUT / 2 || Instant::now() >= end {
                 return false;
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    fn kept(&self) -> impl Iterator<Item = &Kept> {
+    fn kept(&self) -> impl Iterator<Item = &ShardSnapshot> {
         self.states.iter().flat_map(|state| &state.shards).filter(|kept| kept.state == "kept")
     }
 
     /// All shards that some node has, in order.
-    pub(super) fn shards(&self) -> Vec<Kept> {
-        let by_number: BTreeMap<u32, &Kept> = self.kept().map(|kept| (kept.shard, kept)).collect();
+    pub(super) fn shards(&self) -> Vec<ShardSnapshot> {
+        let by_number: BTreeMap<u32, &ShardSnapshot> = self.kept().map(|kept| (kept.shard, kept)).collect();
         by_number.into_values().cloned().collect()
     }
 
     /// The manifest, without its files.
     pub(super) fn manifest(&mut self) -> Result<Manifest, Failure> {
-        let undecided = self.undecided();
+        let unresolved = self.unresolved();
         let answered = self.states.iter().zip(&mut self.nodes).filter(|(state, _)| state.count > 0);
         let (newest, node) =
             answered.max_by_key(|(state, _)| state.metadata_index).expect("some node has shards");
@@ -136,7 +136,7 @@ impl Source {
             cluster: self.cluster.clone(),
             at: self.at.0,
             replicas: newest.replicas,
-            undecided,
+            undecided: unresolved,
             settings,
             shards: Vec::new(),
         })
@@ -146,7 +146,7 @@ impl Source {
     pub(super) fn fetch(
         &mut self,
         shard: u32,
-        folder: &Path,
+        dir: &Path,
         mut progress: impl FnMut(u64),
     ) -> Result<ShardFile, Failure> {
         let mut why = "no node has it".to_owned();
@@ -157,21 +157,21 @@ impl Source {
         for node in order {
             let kept =
                 self.states[node].shards.iter().find(|kept| kept.shard == shard && kept.state == "kept");
-            let Some(Kept { first_slot, last_slot, index, keys, digest, .. }) = kept.cloned() else {
+            let Some(ShardSnapshot { first_slot, last_slot, index, keys, digest, .. }) = kept.cloned() else {
                 continue;
             };
             let checksum = String::new();
             let mut file =
                 ShardFile { shard, first_slot, last_slot, index, keys, bytes: 0, checksum, digest };
             let node = &mut self.nodes[node];
-            match read(node, self.at, &mut file, folder, &mut progress) {
+            match read(node, self.at, &mut file, dir, &mut progress) {
                 Ok(()) => return Ok(file),
-                Err(Stopped::Here(failure)) => return Err(failure),
-                Err(Stopped::There(text)) => {
+                Err(ReadError::Local(failure)) => return Err(failure),
+                Err(ReadError::Remote(text)) => {
                     let hint =
                         if node.is_old { " (its version serves only one backup at a time)" } else { "" };
                     why = format!("node {}: {text}{hint}", node.id());
-                    let _best_effort = std::fs::remove_file(folder.join(file.name()));
+                    let _best_effort = std::fs::remove_file(dir.join(file.name()));
                 }
             }
         }
@@ -180,7 +180,7 @@ impl Source {
 
     /// Counts the tentative writes that were accepted but unresolved at the snapshot time. Replicas
     /// hold the same writes, or a subset.
-    fn undecided(&self) -> u64 {
+    fn unresolved(&self) -> u64 {
         let mut by_shard: BTreeMap<u32, u64> = BTreeMap::new();
         for kept in self.kept() {
             let known = by_shard.entry(kept.shard).or_default();
@@ -192,11 +192,11 @@ impl Source {
 }
 
 /// Why a shard was not read completely.
-enum Stopped {
+enum ReadError {
     /// A local failure, which ends the backup.
-    Here(Failure),
+    Local(Failure),
     /// The node failed; another one may succeed.
-    There(String),
+    Remote(String),
 }
 
 /// Reads a shard's file from one node, and sets its length and checksum.
@@ -204,16 +204,16 @@ fn read(
     node: &mut Node,
     at: Timestamp,
     file: &mut ShardFile,
-    folder: &Path,
+    dir: &Path,
     progress: &mut impl FnMut(u64),
-) -> Result<(), Stopped> {
-    let path = folder.join(file.name());
-    let here = |error: std::io::Error| Stopped::Here(super::failed(&path, &error));
+) -> Result<(), ReadError> {
+    let path = dir.join(file.name());
+    let here = |error: std::io::Error| ReadError::Local(super::failed(&path, &error));
     // Never an existing file: it could be a hard link into an earlier backup.
     let created = server::private::file_options().write(true).create_new(true).open(&path);
     let (mut out, mut offset) = (BufWriter::new(created.map_err(here)?), 0);
     loop {
-        let bytes = node.read(at, file.shard, offset).map_err(Stopped::There)?;
+        let bytes = node.read(at, file.shard, offset).map_err(ReadError::Remote)?;
         if bytes.is_empty() {
             break;
         }
@@ -223,6 +223,6 @@ fn read(
     }
     out.into_inner().map_err(|error| here(error.into_error()))?.sync_all().map_err(here)?;
     (file.checksum, file.bytes) = checksum(&path).map_err(here)?;
-    file.check_blocks(folder)
-        .map_err(|why| Stopped::There(format!("its file failed verification: {why}")))
+    file.check_blocks(dir)
+        .map_err(|why| ReadError::Remote(format!("its file failed verification: {why}")))
 }

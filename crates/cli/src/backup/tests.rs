@@ -2,7 +2,7 @@
 //! one cluster, and concurrent backups do not interfere.
 
 use super::bucket::Bucket;
-use super::local::{self, Folder};
+use super::local::{self, LocalRepository};
 use super::repository::{Repository, Reuse, name_of, newest_of, prune};
 use super::s3::mock::{Fault, MODIFIED_MS, Mock};
 use crate::terminal::exit::Failure;
@@ -30,13 +30,13 @@ fn name(hour: u64) -> String {
     name_of(time(hour))
 }
 
-enum Place {
-    Folder(TempDir),
+enum Location {
+    Local(TempDir),
     Bucket(Mock),
 }
 
-fn places() -> [Place; 2] {
-    [Place::Folder(tempfile::tempdir().unwrap()), Place::Bucket(Mock::start())]
+fn locations() -> [Location; 2] {
+    [Location::Local(tempfile::tempdir().unwrap()), Location::Bucket(Mock::start())]
 }
 
 fn bucket(mock: &Mock) -> Bucket {
@@ -44,23 +44,23 @@ fn bucket(mock: &Mock) -> Bucket {
     Bucket::new(mock.store(manifest("").shards[0].bytes / 2), "bucket", "shop").unwrap()
 }
 
-impl Place {
+impl Location {
     fn open(&self) -> Box<dyn Repository> {
         match self {
-            Place::Folder(folder) => Box::new(Folder::open(folder.path()).unwrap()),
-            Place::Bucket(mock) => Box::new(bucket(mock)),
+            Location::Local(dir) => Box::new(LocalRepository::open(dir.path()).unwrap()),
+            Location::Bucket(mock) => Box::new(bucket(mock)),
         }
     }
 
     fn change(&self, backup: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) {
         match self {
-            Place::Folder(folder) => {
-                let path = folder.path().join(backup).join(file);
+            Location::Local(dir) => {
+                let path = dir.path().join(backup).join(file);
                 let mut bytes = std::fs::read(&path).unwrap();
                 change(&mut bytes);
                 std::fs::write(path, bytes).unwrap();
             }
-            Place::Bucket(mock) => {
+            Location::Bucket(mock) => {
                 change(mock.state().objects.get_mut(&format!("shop/{backup}/{file}")).unwrap())
             }
         }
@@ -68,10 +68,10 @@ impl Place {
 
     fn newest_verifies(&self) -> bool {
         match self {
-            Place::Folder(folder) => {
-                backup::verify(&mut backup::newest(folder.path()).unwrap(), |_| ()).is_ok()
+            Location::Local(dir) => {
+                backup::verify(&mut backup::newest(dir.path()).unwrap(), |_| ()).is_ok()
             }
-            Place::Bucket(mock) => backup::verify(&mut bucket(mock).stored().unwrap(), |_| ()).is_ok(),
+            Location::Bucket(mock) => backup::verify(&mut bucket(mock).stored().unwrap(), |_| ()).is_ok(),
         }
     }
 
@@ -84,10 +84,10 @@ impl Place {
 
 /// Begins a backup and stores its files.
 fn fill(repository: &mut dyn Repository, hour: u64) -> Result<(), Failure> {
-    let folder = repository.begin(&name(hour))?;
+    let dir = repository.begin(&name(hour))?;
     manifest("").shards.iter().try_for_each(|file| {
         let content = std::fs::read(stored().join(file.name())).unwrap();
-        let mut copy = server::private::create_file(&folder.join(file.name())).unwrap();
+        let mut copy = server::private::create_file(&dir.join(file.name())).unwrap();
         std::io::Write::write_all(&mut copy, &content).unwrap();
         repository.take(file)
     })
@@ -98,14 +98,14 @@ fn a_damaged_file_is_not_reused() {
     let damages: [fn(&mut Vec<u8>); 3] =
         [|bytes| bytes[40] ^= 1, |bytes| bytes.truncate(10), |bytes| bytes.push(0)];
     for damage in damages {
-        for place in places() {
-            place.make(1, "a");
+        for location in locations() {
+            location.make(1, "a");
             let files = manifest("a").shards;
-            place.change(&name(1), &files[0].name(), damage);
-            let mut repository = place.open();
-            let folder = repository.begin(&name(2)).unwrap();
+            location.change(&name(1), &files[0].name(), damage);
+            let mut repository = location.open();
+            let dir = repository.begin(&name(2)).unwrap();
             assert!(matches!(repository.reuse(&name(1), &files[0]), Reuse::Damaged(_)));
-            assert!(!folder.join(files[0].name()).exists());
+            assert!(!dir.join(files[0].name()).exists());
             assert_eq!(repository.reuse(&name(0), &files[1]), Reuse::Unavailable);
             assert_eq!(repository.reuse(&name(1), &files[1]), Reuse::Done);
         }
@@ -114,22 +114,22 @@ fn a_damaged_file_is_not_reused() {
 
 #[test]
 fn a_file_of_another_log_index_fails_verification_despite_its_checksum() {
-    let (folder, mut file) = (tempfile::tempdir().unwrap(), manifest("").shards.remove(0));
+    let (dir, mut file) = (tempfile::tempdir().unwrap(), manifest("").shards.remove(0));
     let original = stored().join(file.name());
     assert_eq!(file.check(&stored()), Ok(()));
     file.index += 1;
-    std::fs::copy(original, folder.path().join(file.name())).unwrap();
-    assert!(file.check(folder.path()).is_err());
+    std::fs::copy(original, dir.path().join(file.name())).unwrap();
+    assert!(file.check(dir.path()).is_err());
 }
 
 #[test]
 fn keep_counts_and_removes_only_readable_backups_of_the_same_cluster() {
-    for place in places() {
+    for location in locations() {
         (1..)
             .zip(["old", "old", "new", "new", "new", "new"])
-            .for_each(|(hour, cluster)| place.make(hour, cluster));
-        place.change(&name(3), MANIFEST, Vec::clear);
-        let mut repository = place.open();
+            .for_each(|(hour, cluster)| location.make(hour, cluster));
+        location.change(&name(3), MANIFEST, Vec::clear);
+        let mut repository = location.open();
         assert_eq!(prune(&mut *repository, &name(6), "new", 2).unwrap(), 3);
         let names = repository.names().unwrap();
         assert_eq!(names, [1, 2, 3, 5, 6].map(name));
@@ -142,26 +142,26 @@ fn keep_counts_and_removes_only_readable_backups_of_the_same_cluster() {
 
 #[test]
 fn a_second_backup_leaves_a_running_one_alone() {
-    for place in places() {
-        let mut first = place.open();
+    for location in locations() {
+        let mut first = location.open();
         fill(&mut *first, 0).unwrap();
-        place.open().remove_abandoned(time(23)).unwrap();
+        location.open().remove_abandoned(time(23)).unwrap();
         first.complete(&manifest("a")).unwrap();
-        assert!(place.newest_verifies());
+        assert!(location.newest_verifies());
     }
 }
 
 #[test]
 fn an_interrupted_backup_is_removed_from_a_directory() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let make = |name: &str| {
-        std::fs::create_dir(folder.path().join(name)).unwrap();
-        folder.path().join(name)
+        std::fs::create_dir(dir.path().join(name)).unwrap();
+        dir.path().join(name)
     };
     let (killed, without_lock, foreign) =
         (make(&format!(".unfinished-{}", name(1))), make(".unfinished"), make(".unfinished-notes"));
     std::fs::write(killed.join("lock"), "").unwrap();
-    let clean = || Folder::open(folder.path()).unwrap().remove_abandoned(time(2)).unwrap();
+    let clean = || LocalRepository::open(dir.path()).unwrap().remove_abandoned(time(2)).unwrap();
     clean();
     assert!(!killed.exists() && without_lock.exists());
     for path in [&without_lock, &foreign] {
@@ -198,7 +198,7 @@ fn uploads_damaged_by_a_store_that_ignores_checksums_are_detected() {
         let mut repository = bucket(&mock);
         let made = fill(&mut repository, 1).and_then(|()| repository.complete(&manifest("a")));
         assert_eq!(made.is_ok(), succeeds, "{made:?}");
-        assert!(!succeeds || Place::Bucket(mock).newest_verifies());
+        assert!(!succeeds || Location::Bucket(mock).newest_verifies());
     }
 }
 
@@ -209,9 +209,9 @@ fn a_multipart_upload_that_the_store_has_lost_is_repeated() {
         let completes = request.method == "POST" && request.query.contains_key("uploadId");
         (completes && std::mem::take(&mut is_first)).then(|| Fault::Error(404, String::new(), "NoSuchUpload"))
     });
-    let place = Place::Bucket(mock);
-    place.make(1, "a");
-    assert!(place.newest_verifies());
+    let location = Location::Bucket(mock);
+    location.make(1, "a");
+    assert!(location.newest_verifies());
 }
 
 #[test]
@@ -225,20 +225,20 @@ fn a_manifest_with_impossible_values_is_rejected() {
 
 #[test]
 fn newer_backups_without_a_manifest_are_reported_as_skipped() {
-    for place in places() {
-        (1..=4).for_each(|hour| place.make(hour, "a"));
+    for location in locations() {
+        (1..=4).for_each(|hour| location.make(hour, "a"));
         let incomplete = [1, 3, 4].map(|hour| format!("{}/{MANIFEST}", name(hour)));
-        let skipped = match &place {
-            Place::Folder(root) => {
+        let skipped = match &location {
+            Location::Local(root) => {
                 incomplete.iter().for_each(|file| std::fs::remove_file(root.path().join(file)).unwrap());
                 local::skipped(root.path(), &backup::newest(root.path()).unwrap())
             }
-            Place::Bucket(mock) => {
+            Location::Bucket(mock) => {
                 mock.state().objects.retain(|key, _| !incomplete.iter().any(|file| key.ends_with(file)));
                 bucket(mock).stored().unwrap().skipped
             }
         };
-        let names: Vec<&str> = skipped.iter().filter_map(|place| place.rsplit('/').next()).collect();
+        let names: Vec<&str> = skipped.iter().filter_map(|location| location.rsplit('/').next()).collect();
         assert_eq!(names, [4, 3].map(name));
     }
 }

@@ -8,7 +8,7 @@ mod report;
 use crate::arguments::{Bench, BenchKeys, BenchLoad, BenchStore};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::terminal::progress::Progress;
 use crate::connect::view::View;
 use proto::level::Level;
@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
     if figures.errors > 0 {
         let why = figures.first_error.as_deref().unwrap_or_default();
         return Err(Failure::new(
-            Exit::Refused,
+            Exit::Rejected,
             format!("{} requests were refused; the first: {why}", figures.errors),
         ));
     }
@@ -86,7 +86,7 @@ fn addresses(arguments: &Bench) -> Result<(Vec<SocketAddr>, Vec<usize>), Failure
     let access = &arguments.access;
     let named = match arguments.store {
         BenchStore::Quartet => {
-            let view = View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?);
+            let view = View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?);
             let view = view.map_err(|_| {
                 Failure::bad_input("this is no Quartet; name what it is with --store redis or --store etcd")
             })?;

@@ -3,7 +3,7 @@
 //! A file stores the session between calls, so the cart shows an item that was just added even if
 //! another node serves the request.
 
-use super::state_file::{self, Kept};
+use super::state_file::{self, SavedState};
 use super::{Cart, Shape};
 use crate::arguments;
 use crate::terminal::exit::{Exit, Failure};
@@ -19,7 +19,7 @@ const USAGE: &str = "use login NAME, put ITEM, remove ITEM, get, finalize or log
 
 /// One user action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Order {
+enum Action {
     Login(String),
     Put(String),
     Remove(String),
@@ -31,30 +31,30 @@ enum Order {
 /// The current user and their cart.
 struct Shopper<'a> {
     arguments: &'a arguments::Cart,
-    kept: Option<Kept>,
+    saved: Option<SavedState>,
     cart: Option<Cart>,
 }
 
 pub(crate) fn run(arguments: &arguments::Cart) -> Result<Exit, Failure> {
-    let mut shopper = Shopper { arguments, kept: state_file::load(&arguments.state)?, cart: None };
+    let mut shopper = Shopper { arguments, saved: state_file::load(&arguments.state)?, cart: None };
     if !arguments.words.is_empty() {
-        return shopper.obey(order(&arguments.words.join(" "))?);
+        return shopper.execute(action(&arguments.words.join(" "))?);
     }
     let mut last = Ok(Exit::Done);
     let prompts = std::io::stdin().is_terminal();
     if prompts {
-        output::say(format_args!("{USAGE}; Ctrl-D exits"));
+        output::eprint(format_args!("{USAGE}; Ctrl-D exits"));
     }
-    let mut orders = Orders::of(std::io::stdin().lock());
-    while let Some(line) = orders.next()? {
+    let mut lines = InputLines::of(std::io::stdin().lock());
+    while let Some(line) = lines.next()? {
         if line.trim().is_empty() {
             continue;
         }
-        last = match order(&line).and_then(|order| shopper.obey(order)) {
+        last = match action(&line).and_then(|action| shopper.execute(action)) {
             Ok(exit) => Ok(exit),
             Err(mut failure) => {
-                if let Some(sentence) = failure.sentence.take() {
-                    output::say(format_args!("quartet: {sentence}"));
+                if let Some(message) = failure.message.take() {
+                    output::eprint(format_args!("quartet: {message}"));
                 }
                 Err(failure)
             }
@@ -65,29 +65,29 @@ pub(crate) fn run(arguments: &arguments::Cart) -> Result<Exit, Failure> {
 
 /// Yields each input line as soon as it is complete, for interactive use. A file may also have a
 /// byte order mark, be in UTF-16, or use CR line endings.
-struct Orders<R> {
+struct InputLines<R> {
     from: R,
     has_begun: bool,
     waiting: VecDeque<String>,
 }
 
-impl<R: BufRead> Orders<R> {
-    fn of(from: R) -> Orders<R> {
-        Orders { from, has_begun: false, waiting: VecDeque::new() }
+impl<R: BufRead> InputLines<R> {
+    fn of(from: R) -> InputLines<R> {
+        InputLines { from, has_begun: false, waiting: VecDeque::new() }
     }
 
     fn next(&mut self) -> Result<Option<String>, Failure> {
         while self.waiting.is_empty() {
-            let unread = |error| Failure::bad_input(format!("cannot read stdin: {error}"));
+            let read_error = |error| Failure::bad_input(format!("cannot read stdin: {error}"));
             let mut bytes = Vec::new();
             // In UTF-16 an LF byte may not be a line ending, so the whole input is read at once.
             let is_whole = !std::mem::replace(&mut self.has_begun, true)
-                && text::is_utf16(self.from.fill_buf().map_err(unread)?);
+                && text::is_utf16(self.from.fill_buf().map_err(read_error)?);
             let read = match is_whole {
                 true => self.from.read_to_end(&mut bytes),
                 false => self.from.read_until(b'\n', &mut bytes),
             };
-            if read.map_err(unread)? == 0 {
+            if read.map_err(read_error)? == 0 {
                 return Ok(None);
             }
             if !is_whole && bytes.pop_if(|byte| *byte == b'\n').is_some() && bytes.ends_with(b"\r") {
@@ -100,16 +100,16 @@ impl<R: BufRead> Orders<R> {
     }
 }
 
-fn order(line: &str) -> Result<Order, Failure> {
+fn action(line: &str) -> Result<Action, Failure> {
     let (word, rest) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
     let rest = rest.trim().to_owned();
     match (word, rest.is_empty()) {
-        ("login", false) => Ok(Order::Login(rest)),
-        ("put", false) => Ok(Order::Put(rest)),
-        ("remove", false) => Ok(Order::Remove(rest)),
-        ("get", true) => Ok(Order::Get),
-        ("finalize", true) => Ok(Order::Finalize),
-        ("logout", true) => Ok(Order::Logout),
+        ("login", false) => Ok(Action::Login(rest)),
+        ("put", false) => Ok(Action::Put(rest)),
+        ("remove", false) => Ok(Action::Remove(rest)),
+        ("get", true) => Ok(Action::Get),
+        ("finalize", true) => Ok(Action::Finalize),
+        ("logout", true) => Ok(Action::Logout),
         ("login", true) => Err(Failure::bad_input("missing name; use login NAME")),
         ("put" | "remove", true) => Err(Failure::bad_input(format!("missing item; use {word} ITEM"))),
         _ => Err(Failure::bad_input(format!("invalid command '{}'; {USAGE}", line.trim()))),
@@ -117,21 +117,21 @@ fn order(line: &str) -> Result<Order, Failure> {
 }
 
 impl Shopper<'_> {
-    fn obey(&mut self, order: Order) -> Result<Exit, Failure> {
-        if let Order::Login(name) = order {
+    fn execute(&mut self, action: Action) -> Result<Exit, Failure> {
+        if let Action::Login(name) = action {
             return self.login(name);
         }
-        if order == Order::Logout {
-            (self.kept, self.cart) = (None, None);
-            return state_file::forget(&self.arguments.state).map(|()| Exit::Done);
+        if action == Action::Logout {
+            (self.saved, self.cart) = (None, None);
+            return state_file::remove(&self.arguments.state).map(|()| Exit::Done);
         }
         let mut cart = match self.cart.take() {
             Some(cart) => cart,
             None => self.open()?,
         };
-        let done = obeyed(&mut cart, &order);
+        let done = apply(&mut cart, &action);
         // Also after a failure, because the session may have seen something before it.
-        self.remember(&cart)?;
+        self.save(&cart)?;
         self.cart = Some(cart);
         done
     }
@@ -139,76 +139,76 @@ impl Shopper<'_> {
     /// Logs a user in. An existing session continues, because the new user has seen the same data
     /// on this machine.
     fn login(&mut self, name: String) -> Result<Exit, Failure> {
-        let before = self.kept.take();
-        self.kept = Some(Kept {
+        let before = self.saved.take();
+        self.saved = Some(SavedState {
             name,
             list: self.arguments.list,
-            token: before.as_ref().and_then(|kept| kept.token.clone()),
-            newest: before.as_ref().map_or(0, |kept| kept.newest),
-            nodes: before.map(|kept| kept.nodes).unwrap_or_default(),
+            token: before.as_ref().and_then(|saved| saved.token.clone()),
+            newest: before.as_ref().map_or(0, |saved| saved.newest),
+            nodes: before.map(|saved| saved.nodes).unwrap_or_default(),
         });
         self.cart = None;
         let cart = self.open()?;
-        self.remember(&cart)?;
+        self.save(&cart)?;
         self.cart = Some(cart);
         Ok(Exit::Done)
     }
 
     fn open(&self) -> Result<Cart, Failure> {
-        let Some(kept) = &self.kept else {
+        let Some(saved) = &self.saved else {
             return Err(Failure::bad_input("not logged in; run `quartet cart login NAME`"));
         };
         let access = &self.arguments.access;
         // The addresses in `--at` are tried first, then those saved by the last call.
         let mut known = connect::addresses(access)?;
-        let kept_nodes: Vec<String> =
-            kept.nodes.iter().filter(|node| !known.contains(node)).cloned().collect();
-        known.extend(kept_nodes);
-        let (places, home) = pinned_session::places_at(&known, access)?;
+        let saved_nodes: Vec<String> =
+            saved.nodes.iter().filter(|node| !known.contains(node)).cloned().collect();
+        known.extend(saved_nodes);
+        let (places, home) = pinned_session::nodes_at(&known, access)?;
         let given = self.arguments.session.as_ref().and_then(Session::token);
         let session =
             PinnedSession::new(places, home, pinned_session::random_name(), connect::options(access)?)
-                .with_acks(self.arguments.safety.acks)
-                .in_session(&joined(kept.token.clone(), given)?);
-        let shape = if self.arguments.list { Shape::List } else { kept.shape() };
-        let mut cart = Cart::of(&kept.name, shape, session);
-        cart.begin_after(kept.newest);
+                .with_acks(self.arguments.durability.acks)
+                .in_session(&joined(saved.token.clone(), given)?);
+        let shape = if self.arguments.list { Shape::List } else { saved.shape() };
+        let mut cart = Cart::of(&saved.name, shape, session);
+        cart.begin_after(saved.newest);
         Ok(cart)
     }
 
-    fn remember(&mut self, cart: &Cart) -> Result<(), Failure> {
-        let kept = self.kept.as_mut().expect("a user is logged in");
-        kept.token = cart.session().token();
-        kept.newest = cart.newest();
-        kept.remember_places(cart.session().place(), cart.session().places());
-        state_file::save(&self.arguments.state, kept)
+    fn save(&mut self, cart: &Cart) -> Result<(), Failure> {
+        let saved = self.saved.as_mut().expect("a user is logged in");
+        saved.token = cart.session().token();
+        saved.newest = cart.newest();
+        saved.set_nodes(cart.session().place(), cart.session().places());
+        state_file::save(&self.arguments.state, saved)
     }
 }
 
 /// Merges two sessions. Only a node can combine two tokens, so the next request carries both.
-fn joined(kept: Option<String>, given: Option<String>) -> Result<Session, Failure> {
-    let both: Vec<String> = kept.into_iter().chain(given).collect();
+fn joined(saved: Option<String>, given: Option<String>) -> Result<Session, Failure> {
+    let both: Vec<String> = saved.into_iter().chain(given).collect();
     if both.is_empty() {
         return Ok(Session::new());
     }
     Ok(both.join(".").parse()?)
 }
 
-fn obeyed(cart: &mut Cart, order: &Order) -> Result<Exit, Failure> {
-    match order {
-        Order::Login(_) | Order::Logout => unreachable!("login and logout do not use a cart"),
-        Order::Put(item) => drop(cart.put(item)?),
-        Order::Remove(item) => {
+fn apply(cart: &mut Cart, action: &Action) -> Result<Exit, Failure> {
+    match action {
+        Action::Login(_) | Action::Logout => unreachable!("login and logout do not use a cart"),
+        Action::Put(item) => drop(cart.put(item)?),
+        Action::Remove(item) => {
             if !cart.remove(item)? {
-                return Err(Failure::new(Exit::Absent, format!("{item:?} is not in the cart")));
+                return Err(Failure::new(Exit::NotFound, format!("{item:?} is not in the cart")));
             }
         }
-        Order::Get => {
+        Action::Get => {
             for entry in cart.items()? {
                 output::print(format_args!("{}  {}", utc(Timestamp(entry.stamp.time)), entry.item))?;
             }
         }
-        Order::Finalize => cart.finalize()?,
+        Action::Finalize => cart.finalize()?,
     }
     Ok(Exit::Done)
 }
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn a_given_session_is_merged_with_the_saved_one() {
         let some = |token: &str| Some(token.to_owned());
-        let token = |kept, given| joined(kept, given).unwrap().token();
+        let token = |saved, given| joined(saved, given).unwrap().token();
         assert_eq!(token(None, None), None);
         assert_eq!(token(some("kept"), None), some("kept"));
         assert_eq!(token(None, some("given")), some("given"));
@@ -233,9 +233,9 @@ mod tests {
     fn input_is_read_in_any_encoding_and_line_ending() {
         let utf16: Vec<u8> = "\u{feff}put tea\r\nget\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [&b"put tea\nget"[..], b"\xef\xbb\xbfput tea\r\nget\r\n", b"put tea\rget\r", &utf16] {
-            let mut orders = Orders::of(bytes);
+            let mut lines = InputLines::of(bytes);
             let mut read = Vec::new();
-            while let Some(line) = orders.next().unwrap() {
+            while let Some(line) = lines.next().unwrap() {
                 read.push(line);
             }
             assert_eq!(read, ["put tea", "get"], "{bytes:?}");
@@ -244,12 +244,12 @@ mod tests {
 
     #[test]
     fn parses_actions() {
-        let read = |line: &str| order(line).map_err(|failure| failure.sentence.unwrap());
-        assert_eq!(read("login alice"), Ok(Order::Login("alice".to_owned())));
-        assert_eq!(read("  put  two red apples "), Ok(Order::Put("two red apples".to_owned())));
-        assert_eq!(read("remove x"), Ok(Order::Remove("x".to_owned())));
-        assert_eq!(read("get"), Ok(Order::Get));
-        assert_eq!((read("finalize"), read("logout")), (Ok(Order::Finalize), Ok(Order::Logout)));
+        let read = |line: &str| action(line).map_err(|failure| failure.message.unwrap());
+        assert_eq!(read("login alice"), Ok(Action::Login("alice".to_owned())));
+        assert_eq!(read("  put  two red apples "), Ok(Action::Put("two red apples".to_owned())));
+        assert_eq!(read("remove x"), Ok(Action::Remove("x".to_owned())));
+        assert_eq!(read("get"), Ok(Action::Get));
+        assert_eq!((read("finalize"), read("logout")), (Ok(Action::Finalize), Ok(Action::Logout)));
         for (line, why) in
             [("put", "missing item"), ("login", "missing name"), ("get it", "invalid command"), ("buy x", "invalid command")]
         {

@@ -92,8 +92,8 @@ pub(super) fn of_list(elements: &[String]) -> Vec<Entry> {
 pub(super) fn items(entries: &[Entry]) -> Vec<Entry> {
     let mut newest: BTreeMap<&str, &Stamp> = BTreeMap::new();
     for entry in entries {
-        let kept = newest.entry(&entry.item).or_insert(&entry.stamp);
-        *kept = (*kept).max(&entry.stamp);
+        let saved = newest.entry(&entry.item).or_insert(&entry.stamp);
+        *saved = (*saved).max(&entry.stamp);
     }
     let mut items: Vec<Entry> = newest
         .into_iter()

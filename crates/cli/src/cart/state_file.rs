@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Kept {
+pub(super) struct SavedState {
     pub(super) name: String,
     pub(super) list: bool,
     pub(super) token: Option<String>,
@@ -20,19 +20,19 @@ pub(super) struct Kept {
     pub(super) nodes: Vec<String>,
 }
 
-impl Kept {
+impl SavedState {
     pub(super) fn shape(&self) -> Shape {
         if self.list { Shape::List } else { Shape::Set }
     }
 
-    pub(super) fn remember_places(&mut self, here: &Place, all: &[Place]) {
+    pub(super) fn set_nodes(&mut self, here: &Place, all: &[Place]) {
         let others = all.iter().filter(|place| *place != here);
         self.nodes = [here].into_iter().chain(others).map(|place| place.address.clone()).collect();
     }
 }
 
 /// Loads the saved state, or returns `None` if no user is logged in.
-pub(super) fn load(file: &Path) -> Result<Option<Kept>, Failure> {
+pub(super) fn load(file: &Path) -> Result<Option<SavedState>, Failure> {
     match text::read(file) {
         Ok(text) => serde_json::from_str(&text).map(Some).map_err(|error| {
             Failure::bad_input(format!(
@@ -45,14 +45,14 @@ pub(super) fn load(file: &Path) -> Result<Option<Kept>, Failure> {
     }
 }
 
-pub(super) fn save(file: &Path, kept: &Kept) -> Result<(), Failure> {
-    let text = serde_json::to_string(kept).expect("strings and numbers are valid JSON");
-    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let made = folder.map_or(Ok(()), std::fs::create_dir_all);
+pub(super) fn save(file: &Path, saved: &SavedState) -> Result<(), Failure> {
+    let text = serde_json::to_string(saved).expect("strings and numbers are valid JSON");
+    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty());
+    let made = dir.map_or(Ok(()), std::fs::create_dir_all);
     // The rename makes the update atomic for readers.
-    let aside = file.with_extension("new");
+    let temporary = file.with_extension("new");
     let written =
-        made.and_then(|()| std::fs::write(&aside, text + "\n")).and_then(|()| std::fs::rename(&aside, file));
+        made.and_then(|()| std::fs::write(&temporary, text + "\n")).and_then(|()| std::fs::rename(&temporary, file));
     written.map_err(|error| {
         Failure::bad_input(format!(
             "cannot write {}: {error}; choose another file with --state",
@@ -62,7 +62,7 @@ pub(super) fn save(file: &Path, kept: &Kept) -> Result<(), Failure> {
 }
 
 /// Removes the file.
-pub(super) fn forget(file: &Path) -> Result<(), Failure> {
+pub(super) fn remove(file: &Path) -> Result<(), Failure> {
     match std::fs::remove_file(file) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(Failure::bad_input(format!("cannot remove {}: {error}", file.display())))
@@ -73,9 +73,9 @@ pub(super) fn forget(file: &Path) -> Result<(), Failure> {
 
 /// Reads text that may be a state file, for the fuzz targets.
 pub(super) fn read_all(text: &str) {
-    if let Ok(kept) = serde_json::from_str::<Kept>(text) {
-        let again = serde_json::to_string(&kept).expect("strings and numbers are valid JSON");
-        assert_eq!(serde_json::from_str::<Kept>(&again).ok(), Some(kept));
+    if let Ok(saved) = serde_json::from_str::<SavedState>(text) {
+        let again = serde_json::to_string(&saved).expect("strings and numbers are valid JSON");
+        assert_eq!(serde_json::from_str::<SavedState>(&again).ok(), Some(saved));
     }
 }
 
@@ -85,10 +85,10 @@ mod tests {
 
     #[test]
     fn state_round_trips() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("new dir").join("cart.json");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("new dir").join("cart.json");
         assert_eq!(load(&file).unwrap(), None);
-        let mut kept = Kept {
+        let mut saved = SavedState {
             name: "alice".to_owned(),
             list: true,
             token: Some("abc".to_owned()),
@@ -96,14 +96,14 @@ mod tests {
             nodes: Vec::new(),
         };
         let place = |node| Place { node, address: format!("h:{node}") };
-        kept.remember_places(&place(2), &[place(1), place(2), place(3)]);
-        assert_eq!(kept.nodes, ["h:2", "h:1", "h:3"]);
-        save(&file, &kept).unwrap();
-        assert_eq!(load(&file).unwrap(), Some(kept));
+        saved.set_nodes(&place(2), &[place(1), place(2), place(3)]);
+        assert_eq!(saved.nodes, ["h:2", "h:1", "h:3"]);
+        save(&file, &saved).unwrap();
+        assert_eq!(load(&file).unwrap(), Some(saved));
         std::fs::write(&file, "{").unwrap();
         assert!(load(&file).is_err());
-        forget(&file).unwrap();
-        forget(&file).unwrap();
+        remove(&file).unwrap();
+        remove(&file).unwrap();
         assert_eq!(load(&file).unwrap(), None);
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Access {
 
 /// The consistency options of an operation.
 #[derive(Debug, Args)]
-pub(crate) struct Promise {
+pub(crate) struct ConsistencyOptions {
     /// Consistency level, or a ladder of levels to try in order, such as "linearizable;50ms,
     /// sequential"
     #[arg(long = "consistency", value_name = "LADDER", default_value = "linearizable")]
@@ -44,7 +44,7 @@ pub(crate) struct Promise {
 
 /// The durability options of a causal or eventual write.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub(crate) struct Safety {
+pub(crate) struct DurabilityOptions {
     /// Number of nodes that must persist a causal or eventual write before it is acknowledged
     /// [default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=MAX_REPLICAS as i64))]

@@ -7,7 +7,7 @@
 //!
 //! A command may be sent more than once, so it must be idempotent.
 
-use super::ATTEMPT;
+use super::ATTEMPT_TIMEOUT;
 use crate::connect::access::Access;
 use crate::terminal::exit::Failure;
 use crate::connect::view::{NodeView, View};
@@ -66,7 +66,7 @@ impl Member {
         let up = view.nodes.iter().filter(|node| node.state == "up");
         let mut members = up.map(|node| Member::new(access, view, node)).collect::<Result<Vec<_>, _>>()?;
         // A member that fails here is tried again by its next call.
-        in_parallel(&mut members, |member| member.view(ATTEMPT).is_ok());
+        in_parallel(&mut members, |member| member.view(ATTEMPT_TIMEOUT).is_ok());
         Ok(members)
     }
 
@@ -80,12 +80,12 @@ impl Member {
             return Ok(reply);
         }
         // Each route gets a short time to connect. Only then the slow ones get the whole limit.
-        let short = limit.min(ATTEMPT);
+        let short = limit.min(ATTEMPT_TIMEOUT);
         let mut tries: Vec<(usize, Duration)> = (0..self.routes.len()).map(|at| (at, short)).collect();
         let mut errors: Vec<String> = Vec::new();
-        while let Some(&(at, patience)) = tries.get(errors.len()) {
-            let begun = Instant::now();
-            match self.open(&self.routes[at], patience) {
+        while let Some(&(at, timeout)) = tries.get(errors.len()) {
+            let started = Instant::now();
+            match self.open(&self.routes[at], timeout) {
                 Ok(mut link) => match link.call(self.id, words, limit) {
                     Ok(reply) => {
                         self.routes.swap(0, at);
@@ -96,7 +96,7 @@ impl Member {
                 },
                 Err(why) => {
                     tries
-                        .extend((patience < limit && begun.elapsed() >= patience / 2).then_some((at, limit)));
+                        .extend((timeout < limit && started.elapsed() >= timeout / 2).then_some((at, limit)));
                     errors.push(why);
                 }
             }
@@ -114,7 +114,7 @@ impl Member {
     /// The member's advertised address, if that leads to it from this machine.
     pub(super) fn direct_address(&self) -> Option<String> {
         let route = Route { address: self.advertised.clone(), is_named: false };
-        self.open(&route, ATTEMPT).ok().map(|_| route.address)
+        self.open(&route, ATTEMPT_TIMEOUT).ok().map(|_| route.address)
     }
 
     fn open(&self, Route { address, is_named }: &Route, limit: Duration) -> Result<Link, String> {

@@ -28,38 +28,38 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// The environment variable that `--at` defaults to.
-const AT: &str = "QUARTET_AT";
+const AT_VARIABLE: &str = "QUARTET_AT";
 /// The first node of `dev`.
-const USUAL: &str = "127.0.0.1:7001";
+const DEFAULT_ADDRESS: &str = "127.0.0.1:7001";
 /// How long to wait for one node before trying the next.
-const ATTEMPT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(50);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Most commands finish within this time, and need no probe.
-const MOMENT: Duration = Duration::from_millis(250);
+const PROBE_DELAY: Duration = Duration::from_millis(250);
 
 const HINT: &str = "is the cluster running? Start one with `quartet dev`, or pass another address with --at";
 
 /// Whether the hint has been printed.
-static IS_TOLD: AtomicBool = AtomicBool::new(false);
+static HINT_PRINTED: AtomicBool = AtomicBool::new(false);
 
 /// Whether a command may be resent when it is uncertain that it arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum Retry {
     /// The command is idempotent, and is resent until a node replies.
-    Question,
+    UntilDeadline,
     /// The command is sent once: a five-second pause must not become a ten-second one.
-    Order,
+    Never,
 }
 
 /// The addresses in `--at`, or else in the environment.
 pub(crate) fn addresses(access: &Access) -> Result<Vec<String>, Failure> {
-    let named = match std::env::var(AT) {
+    let named = match std::env::var(AT_VARIABLE) {
         _ if !access.at.is_empty() => access.at.clone(),
         Ok(named) if !named.trim().is_empty() => {
             named.split(',').map(|address| address.trim().to_owned()).collect()
         }
-        Ok(_) | Err(std::env::VarError::NotPresent) => vec![USUAL.to_owned()],
-        Err(error) => return Err(Failure::bad_input(format!("{AT}: {error}"))),
+        Ok(_) | Err(std::env::VarError::NotPresent) => vec![DEFAULT_ADDRESS.to_owned()],
+        Err(error) => return Err(Failure::bad_input(format!("{AT_VARIABLE}: {error}"))),
     };
     // A password may contain a comma, so the list is redacted as a whole.
     let list = named.join(",");
@@ -93,7 +93,7 @@ pub(crate) fn password(access: &Access) -> Result<Option<String>, Failure> {
 pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
     let (mut addresses, options) = (addresses(access)?, options(access)?);
     let mut direct = Vec::new();
-    if let Ok(view) = View::from_reply(&ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?) {
+    if let Ok(view) = View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?) {
         let member = |node| Member::at(&addresses, options.password.as_deref(), &view, node);
         let mut up: Vec<Member> = view.nodes.iter().filter(|node| node.state == "up").map(member).collect();
         direct = in_parallel(&mut up, |member| member.direct_address());
@@ -109,48 +109,48 @@ pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
 
 /// Returns the status of the first node in `--at` that replies.
 pub(crate) fn status(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?).map_err(Failure::bad_input)
+    View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(Failure::bad_input)
 }
 
 /// Sends a command to the first node in `--at` that replies. Waits while the cluster is
 /// bootstrapping or starting.
-pub(crate) fn ask(access: &Access, words: &[&[u8]], kind: Kind) -> Result<Reply, Failure> {
-    ask_at(&addresses(access)?, access, words, kind)
+pub(crate) fn send(access: &Access, words: &[&[u8]], retry: Retry) -> Result<Reply, Failure> {
+    send_at(&addresses(access)?, access, words, retry)
 }
 
 /// Like [`send`], but uses these addresses instead of `--at`.
-pub(crate) fn ask_at(
+pub(crate) fn send_at(
     addresses: &[String],
     access: &Access,
     words: &[&[u8]],
-    kind: Kind,
+    retry: Retry,
 ) -> Result<Reply, Failure> {
     let password = password(access)?;
-    tell_if_nobody_listens(addresses, access.deadline);
+    probe_in_background(addresses, access.deadline);
     let end = Instant::now() + access.deadline;
     let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
     loop {
         let mut last =
             Error::new(ErrorKind::Invalid, "no address was given; specify at least one node as HOST:PORT");
         for address in addresses {
-            let limit = if kind == Kind::Order { left() } else { left().min(ATTEMPT) };
-            let said = Connection::open(address, password.as_deref(), left().min(ATTEMPT))
+            let limit = if retry == Retry::Never { left() } else { left().min(ATTEMPT_TIMEOUT) };
+            let result = Connection::open(address, password.as_deref(), left().min(ATTEMPT_TIMEOUT))
                 .map(|mut connection| connection.call(words, limit));
-            last = match said {
+            last = match result {
                 Ok(Ok(Reply::Error(text))) if text.starts_with("LOADING") => {
                     Error::new(ErrorKind::Unreachable, text)
                 }
                 Ok(Ok(reply)) => return Ok(reply),
-                Ok(Err(error)) if kind == Kind::Order => return Err(error.into()),
+                Ok(Err(error)) if retry == Retry::Never => return Err(error.into()),
                 Err(error) if error.kind == ErrorKind::Invalid => return Err(error.into()),
                 // The command is safe to resend, even if it arrived.
                 Ok(Err(error)) | Err(error) => Error::new(ErrorKind::Unreachable, error.message),
             };
         }
-        if Instant::now() + PAUSE >= end {
+        if Instant::now() + POLL_INTERVAL >= end {
             return Err(last.into());
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -162,27 +162,27 @@ pub(crate) fn view(address: &str, password: Option<&str>, limit: Duration) -> Re
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
-        Failure::new(error.kind.into(), explained(&error))
+        Failure::new(error.kind.into(), explain(&error))
     }
 }
 
 /// Adds the next step to an error message.
-fn explained(error: &Error) -> String {
-    let says = |word: &str| error.message.split([' ', ':']).any(|part| part == word);
-    if says("NOAUTH") {
+fn explain(error: &Error) -> String {
+    let has_code = |word: &str| error.message.split([' ', ':']).any(|part| part == word);
+    if has_code("NOAUTH") {
         return format!(
             "the cluster requires a password; pass it with --requirepass-file FILE or {}",
             secret::REQUIREPASS
         );
     }
-    if says("WRONGPASS") {
+    if has_code("WRONGPASS") {
         return format!(
             "wrong password; check --requirepass-file or {}",
             secret::REQUIREPASS
         );
     }
-    let is_alone = error.kind == ErrorKind::Unreachable && error.message.contains("refused");
-    match is_alone && !IS_TOLD.load(Ordering::Relaxed) {
+    let nothing_listens = error.kind == ErrorKind::Unreachable && error.message.contains("refused");
+    match nothing_listens && !HINT_PRINTED.load(Ordering::Relaxed) {
         true => format!("{error}; {HINT}"),
         false => error.to_string(),
     }
@@ -190,35 +190,35 @@ fn explained(error: &Error) -> String {
 
 /// The kind of server at an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Found {
-    Nobody,
+enum Probe {
+    Closed,
     Http,
     /// A node, or a process that may become one.
-    Somebody,
+    Open,
 }
 
 /// Probes these addresses in a background thread, unless the command finishes first. If nothing is
 /// listening, the thread prints a hint and the command keeps trying. If all addresses are HTTP
 /// ports, the thread exits the process.
-pub(crate) fn tell_if_nobody_listens(addresses: &[String], deadline: Duration) {
-    static HAS_BEGUN: AtomicBool = AtomicBool::new(false);
-    if addresses.is_empty() || HAS_BEGUN.swap(true, Ordering::Relaxed) {
+pub(crate) fn probe_in_background(addresses: &[String], deadline: Duration) {
+    static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+    if addresses.is_empty() || HAS_STARTED.swap(true, Ordering::Relaxed) {
         return;
     }
     let addresses = addresses.to_vec();
     std::thread::spawn(move || {
-        std::thread::sleep(MOMENT);
-        let found: Vec<Found> = addresses.iter().map(|address| look(address)).collect();
+        std::thread::sleep(PROBE_DELAY);
+        let found: Vec<Probe> = addresses.iter().map(|address| probe(address)).collect();
         let shown = addresses.join(", ");
-        if found.iter().all(|&found| found == Found::Nobody) {
-            IS_TOLD.store(true, Ordering::Relaxed);
-            output::say(format_args!(
+        if found.iter().all(|&found| found == Probe::Closed) {
+            HINT_PRINTED.store(true, Ordering::Relaxed);
+            output::eprint(format_args!(
                 "quartet: no node is listening on {shown}: {HINT} (retrying for {} s)",
                 deadline.as_secs_f32()
             ));
         }
-        if found.iter().all(|&found| found == Found::Http) {
-            output::say(format_args!(
+        if found.iter().all(|&found| found == Probe::Http) {
+            output::eprint(format_args!(
                 "quartet: {shown} is an HTTP port; pass the RESP port with --at (by default 7001, with HTTP on 7101)"
             ));
             // No node has received anything, and there is no other address to try.
@@ -227,18 +227,18 @@ pub(crate) fn tell_if_nobody_listens(addresses: &[String], deadline: Duration) {
     });
 }
 
-fn look(address: &str) -> Found {
-    let Ok(mut sockets) = address.to_socket_addrs() else { return Found::Somebody };
+fn probe(address: &str) -> Probe {
+    let Ok(mut sockets) = address.to_socket_addrs() else { return Probe::Open };
     let is_refused = |socket| {
-        let tried = TcpStream::connect_timeout(&socket, ATTEMPT);
+        let tried = TcpStream::connect_timeout(&socket, ATTEMPT_TIMEOUT);
         tried.is_err_and(|error| error.kind() == IoErrorKind::ConnectionRefused)
     };
     if sockets.all(is_refused) {
-        return Found::Nobody;
+        return Probe::Closed;
     }
-    match Connection::open(address, None, ATTEMPT) {
-        Err(error) if error.message.contains(client::core::HTTP_ANSWERS) => Found::Http,
-        _ => Found::Somebody,
+    match Connection::open(address, None, ATTEMPT_TIMEOUT) {
+        Err(error) if error.message.contains(client::core::HTTP_ANSWERS) => Probe::Http,
+        _ => Probe::Open,
     }
 }
 
@@ -260,19 +260,19 @@ mod tests {
                 let _gone = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
             }
         });
-        assert_eq!(look(&address), Found::Http);
+        assert_eq!(probe(&address), Probe::Http);
         server.join().unwrap();
-        assert_eq!(look(&address), Found::Nobody);
+        assert_eq!(probe(&address), Probe::Closed);
     }
 
     #[test]
     fn errors_name_the_next_step() {
-        let told = |kind, text: &str| explained(&Error::new(kind, text));
-        let denied = told(ErrorKind::Invalid, "127.0.0.1:7001: NOAUTH HELLO must be called with …");
+        let message = |kind, text: &str| explain(&Error::new(kind, text));
+        let denied = message(ErrorKind::Invalid, "127.0.0.1:7001: NOAUTH HELLO must be called with …");
         assert!(denied.contains("--requirepass-file") && denied.contains("QUARTET_REQUIREPASS"), "{denied}");
-        assert!(told(ErrorKind::Invalid, "h:1: WRONGPASS invalid").contains("wrong password"));
-        let refused = told(ErrorKind::Unreachable, "h:1: Connection refused (os error 111)");
-        assert!(refused.contains("Start one with `quartet dev`"), "{refused}");
-        assert_eq!(told(ErrorKind::Refused, "WRONGTYPE no"), "refused: WRONGTYPE no");
+        assert!(message(ErrorKind::Invalid, "h:1: WRONGPASS invalid").contains("wrong password"));
+        let unreachable = message(ErrorKind::Unreachable, "h:1: Connection refused (os error 111)");
+        assert!(unreachable.contains("Start one with `quartet dev`"), "{unreachable}");
+        assert_eq!(message(ErrorKind::Refused, "WRONGTYPE no"), "refused: WRONGTYPE no");
     }
 }

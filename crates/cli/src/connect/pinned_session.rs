@@ -6,19 +6,19 @@
 
 use crate::connect::access::Access;
 use crate::terminal::exit::Failure;
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::connect::view::View;
 use client::blocking::Place;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// Returns all nodes in ID order, and the index of the node that replied.
-pub(crate) fn places(access: &Access) -> Result<(Vec<Place>, usize), Failure> {
-    places_at(&connect::addresses(access)?, access)
+pub(crate) fn nodes(access: &Access) -> Result<(Vec<Place>, usize), Failure> {
+    nodes_at(&connect::addresses(access)?, access)
 }
 
 /// Like [`nodes`], but queries these addresses instead of `--at`.
-pub(crate) fn places_at(addresses: &[String], access: &Access) -> Result<(Vec<Place>, usize), Failure> {
-    let reply = connect::ask_at(addresses, access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
+pub(crate) fn nodes_at(addresses: &[String], access: &Access) -> Result<(Vec<Place>, usize), Failure> {
+    let reply = connect::send_at(addresses, access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;
     let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
     let mut places: Vec<Place> =
         view.nodes.iter().map(|node| Place { node: node.id, address: node.resp.clone() }).collect();

@@ -30,13 +30,13 @@ pub(crate) fn from_file_or_environment(file: Option<&Path>, name: &str) -> Resul
 }
 
 /// Warns if a variable is set but empty, since the user may believe that a password is set.
-pub(crate) fn warn_of_empty(file: Option<&Path>, name: &str) {
+pub(crate) fn warn_if_empty(file: Option<&Path>, name: &str) {
     if file.is_none() && std::env::var_os(name).is_some_and(|value| value.is_empty()) {
-        let so = match name {
+        let consequence = match name {
             REQUIREPASS => "clients can connect without a password",
             _ => "only peers on this machine can connect",
         };
-        output::say(format_args!("quartet: {name} is set but empty, so {so}"));
+        output::eprint(format_args!("quartet: {name} is set but empty, so {consequence}"));
     }
 }
 
@@ -77,8 +77,8 @@ mod tests {
     #[test]
     fn an_empty_or_invalid_secret_is_rejected() {
         for bytes in [&b""[..], b"\n", b"\r\nsesame\n", b"\xef\xbb\xbf"] {
-            assert!(read(bytes).unwrap_err().sentence.unwrap().contains("is empty"), "{bytes:?}");
+            assert!(read(bytes).unwrap_err().message.unwrap().contains("is empty"), "{bytes:?}");
         }
-        assert!(read(b"s\xe9same\n").unwrap_err().sentence.unwrap().contains("UTF-8"));
+        assert!(read(b"s\xe9same\n").unwrap_err().message.unwrap().contains("UTF-8"));
     }
 }

@@ -38,7 +38,7 @@ pub struct View {
     pub memory_limit_bytes: Option<u64>,
     /// Tentative writes, including hints, that the node holds and has not seen resolved.
     #[serde(default, rename = "undecided")]
-    pub undecided: u64,
+    pub unresolved: u64,
     /// Those of them that are for shards without a replica on the node.
     #[serde(default)]
     pub hints: u64,
@@ -144,7 +144,7 @@ pub struct ShardView {
     pub replicas: Vec<u64>,
     /// Those of them that are learners.
     #[serde(default, rename = "followers")]
-    pub followers: Vec<u64>,
+    pub learners: Vec<u64>,
     /// The target replica set, if it is changing.
     #[serde(default)]
     pub next: Option<Vec<u64>>,
@@ -161,7 +161,7 @@ pub struct PlacementView {
     pub replicas: Vec<u64>,
     /// Those of them that are learners.
     #[serde(rename = "followers")]
-    pub followers: Vec<u64>,
+    pub learners: Vec<u64>,
 }
 
 /// A replica on the responding node.
@@ -171,7 +171,7 @@ pub struct GroupView {
     pub term: u64,
     /// The commit index.
     #[serde(rename = "decided")]
-    pub decided: u64,
+    pub committed: u64,
     /// Its leader, if it has one.
     #[serde(default)]
     pub leader: Option<u64>,
@@ -236,7 +236,7 @@ impl View {
     }
 
     /// Returns why this node is not ready, or `None` if it is.
-    pub fn trouble(&self, node: u64) -> Option<String> {
+    pub fn problem(&self, node: u64) -> Option<String> {
         if self.node != node {
             return Some(format!("expected node {node}, but found node {}", self.node));
         }
@@ -254,9 +254,9 @@ impl View {
 
     /// Whether the responding node reaches this member, directly or through another node.
     pub fn reaches(&self, node: u64) -> bool {
-        let mut answering =
+        let mut responding =
             self.nodes.iter().filter(|other| matches!(other.state.as_str(), "up" | "stopping"));
-        answering.any(|other| other.id == node || other.hears.iter().any(|(heard, _)| *heard == node))
+        responding.any(|other| other.id == node || other.hears.iter().any(|(heard, _)| *heard == node))
     }
 
     /// How many shards each node leads, in the order of the ids.

@@ -3,11 +3,11 @@
 //! It is a read like `get`, with levels and sessions. With `--json` it prints the object that
 //! `/conflicts/KEY` returns over HTTP.
 
-use crate::connect::access::Safety;
+use crate::connect::access::DurabilityOptions;
 use crate::arguments::Conflicts;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::time::utc;
-use crate::data::executor::Operator;
+use crate::data::executor::Executor;
 use crate::terminal::output;
 use client::operations;
 use proto::printable::escape;
@@ -17,8 +17,8 @@ use std::os::unix::ffi::OsStrExt;
 pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     let key = arguments.key.to_string_lossy();
     let command = operations::conflicts(arguments.key.as_bytes());
-    let operator = Operator::new(&arguments.access, &arguments.promise, Safety::default())?;
-    let reply = operator.perform(command)?.reply;
+    let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
+    let reply = executor.perform(command)?.reply;
     let conflicts = Superseded::read(&reply).ok_or_else(|| {
         Failure::bad_input(format!("unexpected reply from the node: {reply:?}"))
     })?;
@@ -27,16 +27,16 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
         return output::print_json(all).map(|()| Exit::Done);
     }
     if conflicts.is_empty() {
-        output::say(format_args!("no superseded writes are recorded for {key:?}"));
+        output::eprint(format_args!("no superseded writes are recorded for {key:?}"));
     }
     for conflict in &conflicts {
-        output::print_lines(format_args!("{}", shown(conflict)))?;
+        output::print_lines(format_args!("{}", formatted(conflict)))?;
     }
     Ok(Exit::Done)
 }
 
 /// Formats one superseded write.
-pub(crate) fn shown(conflict: &Superseded) -> String {
+pub(crate) fn formatted(conflict: &Superseded) -> String {
     format!(
         "{}\n  accepted    {} as {}\n  superseded  {} by {}",
         escape(&conflict.write),
@@ -76,7 +76,7 @@ mod tests {
             decided: Timestamp::from_wall_ms(3_000),
         };
         assert_eq!(
-            shown(&lost),
+            formatted(&lost),
             "SET \"mine\"\n  accepted    1970-01-01 00:00:01.000 UTC as n3.0.1:4\n  superseded  1970-01-01 00:00:03.000 UTC by a concurrent strong write at 1970-01-01 00:00:02.000 UTC"
         );
         let newer = SupersededBy::NewerWrite { operation: "n1.0.1:9".to_owned(), at: Timestamp::ZERO };

@@ -2,7 +2,7 @@
 //!
 //! With `--meta`, each operation first prints its achieved consistency as a line of JSON on stderr.
 
-use crate::connect::access::{Access, Promise, Safety};
+use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
 use crate::terminal::exit::Failure;
 use crate::terminal::output; use crate::connect;
 use client::blocking::Client;
@@ -11,35 +11,35 @@ use client::{Achieved, Answer, Bytes, Error, operations};
 use std::time::Duration;
 
 /// A client configured from the arguments. All its operations share one session.
-pub(crate) struct Operator {
+pub(crate) struct Executor {
     pub(crate) client: Client,
     has_meta: bool,
 }
 
-impl Operator {
-    pub(crate) fn new(access: &Access, promise: &Promise, safety: Safety) -> Result<Operator, Failure> {
+impl Executor {
+    pub(crate) fn new(access: &Access, consistency: &ConsistencyOptions, durability: DurabilityOptions) -> Result<Executor, Failure> {
         let addresses = connect::addresses(access)?;
-        let mut client = Client::new(&addresses, connect::options(access)?)?.at(promise.ladder);
-        if !promise.meta {
+        let mut client = Client::new(&addresses, connect::options(access)?)?.at(consistency.ladder);
+        if !consistency.meta {
             // With `--meta`, the first line on stderr is data.
-            connect::tell_if_nobody_listens(&addresses, access.deadline);
+            connect::probe_in_background(&addresses, access.deadline);
         }
-        if let Some(nodes) = safety.acks {
+        if let Some(nodes) = durability.acks {
             client = client.acks(nodes);
         }
-        if let Some(most) = promise.max_staleness {
-            client = client.max_staleness(most);
+        if let Some(limit) = consistency.max_staleness {
+            client = client.max_staleness(limit);
         }
-        if let Some(session) = &promise.session {
+        if let Some(session) = &consistency.session {
             client = client.in_session(session);
         }
-        Ok(Operator { client, has_meta: promise.meta })
+        Ok(Executor { client, has_meta: consistency.meta })
     }
 
     pub(crate) fn perform(&self, command: Result<Command, Error>) -> Result<Answer, Failure> {
         let answer = self.client.perform(command?)?;
         if let Some(achieved) = answer.achieved.as_ref().filter(|_| self.has_meta) {
-            output::say(format_args!("{}", meta(achieved)));
+            output::eprint(format_args!("{}", meta(achieved)));
         }
         Ok(answer)
     }

@@ -2,11 +2,11 @@
 //!
 //! Keys and values are bytes, as the shell passes them.
 
-use crate::connect::access::Safety;
+use crate::connect::access::DurabilityOptions;
 use crate::arguments::{Append, Cas, Del, Get, Incr, Put};
 use crate::terminal::exit::{Exit, Failure};
-use crate::data::keys::{self, Form};
-use crate::data::executor::Operator;
+use crate::data::keys::{self, Format};
+use crate::data::executor::Executor;
 use crate::terminal::output;
 use client::{Bytes, SetOptions, operations};
 use std::borrow::Cow;
@@ -15,49 +15,49 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
-    let operator = Operator::new(&arguments.access, &arguments.promise, Safety::default())?;
+    let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
     if let ([key], false) = (&arguments.keys[..], arguments.prefix) {
-        return match operator.get(key.as_bytes())? {
+        return match executor.get(key.as_bytes())? {
             Some(value) => keys::print_value(&value).map(|()| Exit::Done),
-            None => absent(key),
+            None => not_found(key),
         };
     }
-    let form = Form::of_stdout(arguments.null);
-    let mut told = Told::default();
-    each(&operator, &arguments.keys, arguments.prefix, |keys, are_named| {
+    let format = Format::of_stdout(arguments.null);
+    let mut summary = Summary::default();
+    for_each_batch(&executor, &arguments.keys, arguments.prefix, |keys, are_named| {
         let mut out = Vec::new();
-        for (key, value) in keys.iter().zip(keys::at_once(keys, |key| operator.get(key))) {
+        for (key, value) in keys.iter().zip(keys::for_each_key(keys, |key| executor.get(key))) {
             match value {
-                Ok(Some(value)) => form.add_pair(key, &value, &mut out),
+                Ok(Some(value)) => format.add_pair(key, &value, &mut out),
                 // The key matched the prefix, but was deleted after the scan.
                 Ok(None) if !are_named => continue,
                 Ok(None) => {
-                    told.trouble(Exit::Absent, format_args!("key {:?} not found", OsStr::from_bytes(key)))
+                    summary.report(Exit::NotFound, format_args!("key {:?} not found", OsStr::from_bytes(key)))
                 }
-                Err(failure) if failure.exit == Exit::Refused => told.trouble(
-                    Exit::Refused,
-                    format_args!("{:?}: {}", OsStr::from_bytes(key), failure.sentence.unwrap_or_default()),
+                Err(failure) if failure.exit == Exit::Rejected => summary.report(
+                    Exit::Rejected,
+                    format_args!("{:?}: {}", OsStr::from_bytes(key), failure.message.unwrap_or_default()),
                 ),
                 Err(failure) => return Err(failure),
             }
-            told.keys += 1;
+            summary.keys += 1;
         }
         output::print_bytes(&out)
     })?;
-    told.end(&arguments.keys)
+    summary.end(&arguments.keys)
 }
 
 /// The outcome of an operation on several keys.
 #[derive(Default)]
-struct Told {
+struct Summary {
     keys: u64,
     /// The most severe exit code so far.
     exit: Option<Exit>,
 }
 
-impl Told {
-    fn trouble(&mut self, exit: Exit, sentence: std::fmt::Arguments<'_>) {
-        output::say(format_args!("quartet: {sentence}"));
+impl Summary {
+    fn report(&mut self, exit: Exit, message: std::fmt::Arguments<'_>) {
+        output::eprint(format_args!("quartet: {message}"));
         self.exit = self.exit.max(Some(exit));
     }
 
@@ -66,7 +66,7 @@ impl Told {
             Some(exit) => Ok(exit),
             None if self.keys == 0 => {
                 let prefixes: Vec<String> = keys.iter().map(|key| format!("{key:?}")).collect();
-                Err(Failure::new(Exit::Absent, format!("no keys found with prefix {}", prefixes.join(" or "))))
+                Err(Failure::new(Exit::NotFound, format!("no keys found with prefix {}", prefixes.join(" or "))))
             }
             None => Ok(Exit::Done),
         }
@@ -75,19 +75,19 @@ impl Told {
 
 /// Calls `visit` with the named keys, or with each page of keys that have these prefixes. The
 /// second argument is true for named keys.
-fn each(
-    operator: &Operator,
+fn for_each_batch(
+    executor: &Executor,
     keys: &[OsString],
     are_prefixes: bool,
-    mut take: impl FnMut(&[Bytes], bool) -> Result<(), Failure>,
+    mut visit: impl FnMut(&[Bytes], bool) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     if !are_prefixes {
         let keys: Vec<Bytes> = keys.iter().map(|key| Bytes::copy_from_slice(key.as_bytes())).collect();
-        return take(&keys, true);
+        return visit(&keys, true);
     }
     keys.iter().try_for_each(|prefix| {
-        let pattern = keys::beginning_with(prefix.as_bytes());
-        keys::each_page(&operator.client, Some(&pattern), |keys| take(keys, false))
+        let pattern = keys::prefix_pattern(prefix.as_bytes());
+        keys::each_page(&executor.client, Some(&pattern), |keys| visit(keys, false))
     })
 }
 
@@ -97,37 +97,37 @@ pub(crate) fn put(arguments: &Put) -> Result<Exit, Failure> {
         options = options.ttl(ttl);
     }
     let command = operations::set(arguments.key.as_bytes(), &value(&arguments.value)?, &options);
-    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
-    operator.perform(command)?.took_effect()?;
+    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
+    executor.perform(command)?.took_effect()?;
     Ok(Exit::Done)
 }
 
 pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
-    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
+    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
     if arguments.prefix && arguments.keys.iter().any(|prefix| prefix.is_empty()) {
         return Err(Failure::bad_input(
             "an empty prefix matches every key; to delete all keys, run FLUSHALL with a Redis client",
         ));
     }
-    let mut told = Told::default();
-    each(&operator, &arguments.keys, arguments.prefix, |keys, are_named| {
-        for (key, was_there) in keys.iter().zip(keys::at_once(keys, |key| operator.del(key))) {
-            let was_there = was_there?;
-            if !was_there && are_named {
-                told.trouble(Exit::Absent, format_args!("key {:?} not found", OsStr::from_bytes(key)));
+    let mut summary = Summary::default();
+    for_each_batch(&executor, &arguments.keys, arguments.prefix, |keys, are_named| {
+        for (key, existed) in keys.iter().zip(keys::for_each_key(keys, |key| executor.del(key))) {
+            let existed = existed?;
+            if !existed && are_named {
+                summary.report(Exit::NotFound, format_args!("key {:?} not found", OsStr::from_bytes(key)));
             }
-            told.keys += u64::from(was_there);
+            summary.keys += u64::from(existed);
         }
         Ok(())
     })?;
-    if arguments.prefix && told.keys > 0 {
-        output::say(format_args!("{} keys deleted", told.keys));
+    if arguments.prefix && summary.keys > 0 {
+        output::eprint(format_args!("{} keys deleted", summary.keys));
     }
-    told.end(&arguments.keys)
+    summary.end(&arguments.keys)
 }
 
 pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
-    let (expected, new) = match (&arguments.first, &arguments.second, arguments.absent) {
+    let (expected, new) = match (&arguments.first, &arguments.second, arguments.not_found) {
         (old, Some(new), false) => (Some(old.as_bytes()), new),
         (new, None, true) => (None, new),
         (_, None, false) => {
@@ -140,15 +140,15 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
         }
     };
     let command = operations::cas(arguments.key.as_bytes(), expected, new.as_bytes());
-    let operator = Operator::new(&arguments.access, &arguments.promise, Safety::default())?;
-    match operator.perform(command)?.took_effect()? {
+    let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
+    match executor.perform(command)?.took_effect()? {
         true => Ok(Exit::Done),
         false => Err(Failure::new(
-            Exit::Refused,
+            Exit::Rejected,
             format!(
                 "key {:?} {}; nothing was changed",
                 arguments.key,
-                if arguments.absent { "already exists" } else { "does not have the expected value" }
+                if arguments.not_found { "already exists" } else { "does not have the expected value" }
             ),
         )),
     }
@@ -156,20 +156,20 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
 
 pub(crate) fn incr(arguments: &Incr) -> Result<Exit, Failure> {
     let command = operations::incr(arguments.key.as_bytes(), arguments.by);
-    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
-    let new = operator.perform(command)?.integer()?;
+    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
+    let new = executor.perform(command)?.integer()?;
     output::print(format_args!("{new}")).map(|()| Exit::Done)
 }
 
 pub(crate) fn append(arguments: &Append) -> Result<Exit, Failure> {
     let command = operations::append(arguments.key.as_bytes(), &value(&arguments.value)?);
-    let operator = Operator::new(&arguments.access, &arguments.promise, arguments.safety)?;
-    let length = operator.perform(command)?.integer()?;
+    let executor = Executor::new(&arguments.access, &arguments.consistency, arguments.durability)?;
+    let length = executor.perform(command)?.integer()?;
     output::print(format_args!("{length}")).map(|()| Exit::Done)
 }
 
-fn absent(key: &OsStr) -> Result<Exit, Failure> {
-    Err(Failure::new(Exit::Absent, format!("key {key:?} not found")))
+fn not_found(key: &OsStr) -> Result<Exit, Failure> {
+    Err(Failure::new(Exit::NotFound, format!("key {key:?} not found")))
 }
 
 /// The bytes of the argument, or those of stdin for `-`.
@@ -180,7 +180,7 @@ fn value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Failure> {
     // One byte over the limit is enough for the cluster to reject the value.
     let mut bytes = Vec::new();
     std::io::stdin()
-        .take(proto::limits::MAX_VALUE_BYTES as u64 + 1)
+        .visit(proto::limits::MAX_VALUE_BYTES as u64 + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| Failure::bad_input(format!("cannot read stdin: {error}")))?;
     Ok(Cow::Owned(bytes))

@@ -21,10 +21,10 @@ const WORKERS: usize = 16;
 pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
     let client = connect::client(&arguments.access)?;
     let wanted = arguments.wanted.as_ref().map(|wanted| pattern(wanted.as_bytes()));
-    let form = Form::of_stdout(arguments.null);
+    let format = Format::of_stdout(arguments.null);
     each_page(&client, wanted.as_deref(), |keys| {
         let mut out = Vec::new();
-        keys.iter().for_each(|key| form.add_key(key, &mut out));
+        keys.iter().for_each(|key| format.add_key(key, &mut out));
         output::print_bytes(&out)
     })?;
     Ok(Exit::Done)
@@ -35,12 +35,12 @@ pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
 fn pattern(wanted: &[u8]) -> Vec<u8> {
     match wanted.iter().any(|byte| b"*?[".contains(byte)) {
         true => wanted.to_vec(),
-        false => beginning_with(wanted),
+        false => prefix_pattern(wanted),
     }
 }
 
 /// The pattern of all keys that begin with exactly these bytes.
-pub(crate) fn beginning_with(prefix: &[u8]) -> Vec<u8> {
+pub(crate) fn prefix_pattern(prefix: &[u8]) -> Vec<u8> {
     let mut pattern = Vec::with_capacity(prefix.len() + 1);
     for &byte in prefix {
         if b"*?[]\\".contains(&byte) {
@@ -57,13 +57,13 @@ pub(crate) fn beginning_with(prefix: &[u8]) -> Vec<u8> {
 pub(crate) fn each_page(
     client: &Client,
     pattern: Option<&[u8]>,
-    mut take: impl FnMut(&[Bytes]) -> Result<(), Failure>,
+    mut visit: impl FnMut(&[Bytes]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut cursor = 0;
     loop {
         let (next, keys) = client.scan(cursor, pattern, PAGE)?;
         if !keys.is_empty() {
-            take(&keys)?;
+            visit(&keys)?;
         }
         if next == 0 {
             return Ok(());
@@ -73,7 +73,7 @@ pub(crate) fn each_page(
 }
 
 /// Runs `work` for each key in parallel. The results are in the order of the keys.
-pub(crate) fn at_once<K: AsRef<[u8]> + Sync, T: Send>(
+pub(crate) fn for_each_key<K: AsRef<[u8]> + Sync, T: Send>(
     keys: &[K],
     work: impl Fn(&[u8]) -> T + Sync,
 ) -> Vec<T> {
@@ -89,7 +89,7 @@ pub(crate) fn at_once<K: AsRef<[u8]> + Sync, T: Send>(
 
 /// The format of keys and values on stdout.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Form {
+pub(crate) enum Format {
     /// A line for each key, with a tab before its value.
     Lines,
     /// Like `Lines`, but quoted for a terminal.
@@ -98,30 +98,30 @@ pub(crate) enum Form {
     Null,
 }
 
-impl Form {
-    pub(crate) fn of_stdout(null: bool) -> Form {
+impl Format {
+    pub(crate) fn of_stdout(null: bool) -> Format {
         match (null, std::io::stdout().is_terminal()) {
-            (_, true) => Form::Terminal,
-            (true, false) => Form::Null,
-            (false, false) => Form::Lines,
+            (_, true) => Format::Terminal,
+            (true, false) => Format::Null,
+            (false, false) => Format::Lines,
         }
     }
 
     fn add_key(self, key: &[u8], out: &mut Vec<u8>) {
         self.add(key, out);
-        out.push(if matches!(self, Form::Null) { 0 } else { b'\n' });
+        out.push(if matches!(self, Format::Null) { 0 } else { b'\n' });
     }
 
     pub(crate) fn add_pair(self, key: &[u8], value: &[u8], out: &mut Vec<u8>) {
         self.add(key, out);
-        out.push(if matches!(self, Form::Null) { 0 } else { b'\t' });
+        out.push(if matches!(self, Format::Null) { 0 } else { b'\t' });
         self.add_key(value, out);
     }
 
     fn add(self, bytes: &[u8], out: &mut Vec<u8>) {
         match self {
-            Form::Terminal => out.extend_from_slice(for_eyes(bytes).as_bytes()),
-            Form::Lines | Form::Null => out.extend_from_slice(bytes),
+            Format::Terminal => out.extend_from_slice(shell_quoted(bytes).as_bytes()),
+            Format::Lines | Format::Null => out.extend_from_slice(bytes),
         }
     }
 }
@@ -132,24 +132,24 @@ pub(crate) fn print_value(value: &[u8]) -> Result<(), Failure> {
     if !std::io::stdout().is_terminal() {
         return output::print_bytes(value);
     }
-    let shown = match std::str::from_utf8(value) {
+    let formatted = match std::str::from_utf8(value) {
         Ok(text) if !text.split(['\n', '\t']).any(|part| part.contains(is_control)) => text.to_owned(),
-        _ => for_eyes(value),
+        _ => shell_quoted(value),
     };
-    output::print_bytes(format!("{}\n", shown.strip_suffix('\n').unwrap_or(&shown)).as_bytes())
+    output::print_bytes(format!("{}\n", formatted.strip_suffix('\n').unwrap_or(&formatted)).as_bytes())
 }
 
 /// Returns plain text unchanged, and anything else in shell quoting.
-pub(crate) fn for_eyes(bytes: &[u8]) -> String {
+pub(crate) fn shell_quoted(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.is_empty() && !text.contains(is_control) => text.to_owned(),
         _ => {
-            let mut shown = "$'".to_owned();
+            let mut formatted = "$'".to_owned();
             for chunk in bytes.utf8_chunks() {
-                shown.push_str(&escape(&chunk.valid().replace('\\', "\\\\").replace('\'', "\\'")));
-                chunk.invalid().iter().for_each(|byte| shown.push_str(&format!("\\x{byte:02x}")));
+                formatted.push_str(&escape(&chunk.valid().replace('\\', "\\\\").replace('\'', "\\'")));
+                chunk.invalid().iter().for_each(|byte| formatted.push_str(&format!("\\x{byte:02x}")));
             }
-            shown + "'"
+            formatted + "'"
         }
     }
 }
@@ -162,32 +162,32 @@ mod tests {
     fn prefixes_are_escaped_and_patterns_are_not() {
         assert_eq!(pattern(b"user:"), b"user:*");
         assert_eq!(pattern(b"user:?"), b"user:?");
-        assert_eq!(beginning_with(b"a*b\\[\xff"), b"a\\*b\\\\\\[\xff*");
-        assert_eq!(beginning_with(b""), b"*");
+        assert_eq!(prefix_pattern(b"a*b\\[\xff"), b"a\\*b\\\\\\[\xff*");
+        assert_eq!(prefix_pattern(b""), b"*");
     }
 
     #[test]
     fn results_keep_the_order_of_their_keys() {
         let keys: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
-        let doubled = at_once(&keys, |key| std::str::from_utf8(key).unwrap().parse::<u32>().unwrap() * 2);
+        let doubled = for_each_key(&keys, |key| std::str::from_utf8(key).unwrap().parse::<u32>().unwrap() * 2);
         assert_eq!(doubled, (0..1_000).map(|number| number * 2).collect::<Vec<_>>());
-        assert!(at_once(&[] as &[String], <[u8]>::len).is_empty());
+        assert!(for_each_key(&[] as &[String], <[u8]>::len).is_empty());
     }
 
     #[test]
     fn terminal_output_shell_quotes_binary_keys() {
-        assert_eq!(for_eyes("zwölf äpfel".as_bytes()), "zwölf äpfel");
-        assert_eq!(for_eyes(b"caf\xe9"), "$'caf\\xe9'");
-        assert_eq!(for_eyes(b"it's\n\x1b[31m\\"), "$'it\\'s\\n\\x1b[31m\\\\'");
-        assert_eq!(for_eyes(b""), "$''");
+        assert_eq!(shell_quoted("zwölf äpfel".as_bytes()), "zwölf äpfel");
+        assert_eq!(shell_quoted(b"caf\xe9"), "$'caf\\xe9'");
+        assert_eq!(shell_quoted(b"it's\n\x1b[31m\\"), "$'it\\'s\\n\\x1b[31m\\\\'");
+        assert_eq!(shell_quoted(b""), "$''");
     }
 
     #[test]
     fn piped_output_is_raw() {
         let mut out = Vec::new();
-        Form::Lines.add_pair(b"a", b"1", &mut out);
-        Form::Null.add_pair(b"b\n", b"\xff", &mut out);
-        Form::Null.add_key(b"c", &mut out);
+        Format::Lines.add_pair(b"a", b"1", &mut out);
+        Format::Null.add_pair(b"b\n", b"\xff", &mut out);
+        Format::Null.add_key(b"c", &mut out);
         assert_eq!(out, b"a\t1\nb\n\0\xff\0c\0");
     }
 }

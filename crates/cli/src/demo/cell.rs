@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(super) fn write(answer: &Result<PinnedAnswer, Error>, took: Duration) -> String {
     match answer {
         Ok(answer) => format!("accepted, {}, {}", state(answer), span(took)),
-        Err(error) => refusal(error, took),
+        Err(error) => error_cell(error, took),
     }
 }
 
@@ -18,7 +18,7 @@ pub(super) fn write(answer: &Result<PinnedAnswer, Error>, took: Duration) -> Str
 pub(super) fn read(answer: &Result<PinnedAnswer, Error>, took: Duration) -> String {
     match answer {
         Ok(answer) => format!("{}, {}, {}", value(&answer.reply), state(answer), span(took)),
-        Err(error) => refusal(error, took),
+        Err(error) => error_cell(error, took),
     }
 }
 
@@ -48,7 +48,7 @@ fn state(answer: &PinnedAnswer) -> &'static str {
 }
 
 /// The error code, or the kind of an error that has none.
-fn refusal(error: &Error, took: Duration) -> String {
+fn error_cell(error: &Error, took: Duration) -> String {
     let word = error.message.split(' ').next().unwrap_or_default();
     let is_word = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_uppercase());
     let shown = if is_word { word.to_owned() } else { error.kind.to_string() };
@@ -82,8 +82,8 @@ mod tests {
             write(&answer(Reply::OK, State::Tentative), Duration::from_millis(14)),
             "accepted, tentative, 14 ms"
         );
-        let refused = Err(Error::new(ErrorKind::NoQuorum, "NOQUORUM no majority"));
-        assert_eq!(read(&refused, SHORT), "NOQUORUM, 1.3 ms");
+        let rejected = Err(Error::new(ErrorKind::NoQuorum, "NOQUORUM no majority"));
+        assert_eq!(read(&rejected, SHORT), "NOQUORUM, 1.3 ms");
         let silent = Err(Error::new(ErrorKind::Unreachable, "node 3: hung up"));
         assert_eq!(read(&silent, SHORT), "unreachable, 1.3 ms");
     }

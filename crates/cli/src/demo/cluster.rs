@@ -19,21 +19,21 @@ use tempfile::TempDir;
 
 const NODES: usize = 3;
 /// The timeout for operations that a healthy cluster completes quickly.
-const PATIENCE: Duration = Duration::from_secs(60);
-const GLANCE: Duration = Duration::from_millis(20);
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A running cluster. Its directory is removed when it is dropped.
-pub(super) struct Stage {
+pub(super) struct DemoCluster {
     // Dropped first, because the nodes write to the directory.
     cluster: Cluster,
-    folder: TempDir,
+    dir: TempDir,
     password: Option<String>,
     stop: Arc<AtomicBool>,
 }
 
-impl Stage {
+impl DemoCluster {
     /// Starts a cluster on this port, or on free ports, and waits until it is ready.
-    pub(super) fn set(port: Option<u16>) -> Result<Stage, Failure> {
+    pub(super) fn start(port: Option<u16>) -> Result<DemoCluster, Failure> {
         let stop = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM, SIGHUP] {
             signal_hook::flag::register(signal, stop.clone())
@@ -41,19 +41,19 @@ impl Stage {
         }
         let program = std::env::current_exe()
             .map_err(|error| Failure::bad_input(format!("cannot locate the quartet executable: {error}")))?;
-        let folder = TempDir::with_prefix("quartet-demo-")
+        let dir = TempDir::with_prefix("quartet-demo-")
             .map_err(|error| Failure::bad_input(format!("cannot create a temporary directory: {error}")))?;
         let password = secret::from_file_or_environment(None, secret::REQUIREPASS)?;
-        let mut plan = Plan::new(program, folder.path(), NODES, port.map_or_else(free_ports, Ok)?);
+        let mut plan = Plan::new(program, dir.path(), NODES, port.map_or_else(free_ports, Ok)?);
         plan.password = password.clone();
         let cluster = Cluster::start(plan)?;
-        let mut stage = Stage { cluster, folder, password, stop };
-        stage.until(Cluster::trouble)?;
-        Ok(stage)
+        let mut demo = DemoCluster { cluster, dir, password, stop };
+        demo.until(Cluster::problem)?;
+        Ok(demo)
     }
 
-    pub(super) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(super) fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     pub(super) fn places(&self) -> Vec<Place> {
@@ -70,8 +70,8 @@ impl Stage {
 
     /// Isolates a node, and waits until both sides have detected it: the majority has elected
     /// leaders, and no node reports a node on the other side as up.
-    pub(super) fn isolate(&mut self, lone: u64) -> Result<(), Failure> {
-        self.fault(lone, &["ISOLATE", &lone.to_string()])?;
+    pub(super) fn isolate(&mut self, isolated: u64) -> Result<(), Failure> {
+        self.fault(isolated, &["ISOLATE", &isolated.to_string()])?;
         self.until(|cluster| {
             cluster.ids().into_iter().find_map(|id| {
                 let view = match cluster.view(id) {
@@ -79,12 +79,12 @@ impl Stage {
                     Err(error) => return Some(error.to_string()),
                 };
                 // An isolated leader still reports itself as the leader.
-                let misled = view.shards.iter().any(|shard| shard.leader.is_none_or(|leader| leader == lone));
-                let hears = view
+                let lacks_leader = view.shards.iter().any(|shard| shard.leader.is_none_or(|leader| leader == isolated));
+                let sees_other_side = view
                     .nodes
                     .iter()
-                    .any(|node| node.id != id && node.state == "up" && (id == lone || node.id == lone));
-                (id != lone && misled || hears).then(|| format!("node {id} has not detected the partition"))
+                    .any(|node| node.id != id && node.state == "up" && (id == isolated || node.id == isolated));
+                (id != isolated && lacks_leader || sees_other_side).then(|| format!("node {id} has not detected the partition"))
             })
         })
     }
@@ -92,7 +92,7 @@ impl Stage {
     /// Heals all faults, and waits until the cluster is ready.
     pub(super) fn heal(&mut self, at: u64) -> Result<(), Failure> {
         self.fault(at, &["HEAL"])?;
-        self.until(Cluster::trouble)
+        self.until(Cluster::problem)
     }
 
     fn fault(&self, at: u64, words: &[&str]) -> Result<(), Failure> {
@@ -105,32 +105,32 @@ impl Stage {
     /// Sends a command to a node outside of any session.
     pub(super) fn call(&self, node: u64, words: &[&str]) -> Result<Reply, Failure> {
         let address = &self.cluster.node(node).resp;
-        let mut connection = Connection::open(address, self.password.as_deref(), PATIENCE)?;
+        let mut connection = Connection::open(address, self.password.as_deref(), TIMEOUT)?;
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        Ok(connection.call(&words, PATIENCE)?)
+        Ok(connection.call(&words, TIMEOUT)?)
     }
 
     /// Waits until `problem` returns `None`.
-    fn until(&mut self, mut trouble: impl FnMut(&Cluster) -> Option<String>) -> Result<(), Failure> {
-        let end = Instant::now() + PATIENCE;
+    fn until(&mut self, mut problem: impl FnMut(&Cluster) -> Option<String>) -> Result<(), Failure> {
+        let end = Instant::now() + TIMEOUT;
         loop {
-            self.goes_on()?;
-            let Some(what) = trouble(&self.cluster) else { return Ok(()) };
-            if let Some(death) = self.cluster.deaths().first() {
-                return Err(Failure::bad_input(format!("node {} exited; {}", death.id, death.last_words)));
+            self.check_interrupted()?;
+            let Some(what) = problem(&self.cluster) else { return Ok(()) };
+            if let Some(exit) = self.cluster.exits().first() {
+                return Err(Failure::bad_input(format!("node {} exited; {}", exit.id, exit.last_log_line)));
             }
             if Instant::now() >= end {
                 return Err(Failure::new(
                     Exit::Unreachable,
-                    format!("timed out after {} s: {what}", PATIENCE.as_secs()),
+                    format!("timed out after {} s: {what}", TIMEOUT.as_secs()),
                 ));
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Fails if the user has interrupted the demonstration (Ctrl-C).
-    pub(super) fn goes_on(&self) -> Result<(), Failure> {
+    pub(super) fn check_interrupted(&self) -> Result<(), Failure> {
         match self.stop.load(Ordering::Relaxed) {
             true => Err(Failure::bad_input("interrupted")),
             false => Ok(()),
@@ -144,7 +144,7 @@ fn free_ports() -> Result<u16, Failure> {
     let first = u16::try_from(std::process::id() % u32::from(RANGES)).expect("less than 30");
     let bases = (0..RANGES).map(|step| 10_000 + (first + step) % RANGES * 300);
     let is_free = |base: u16| {
-        let mut ports = (0..NODES as u16).flat_map(|node| [0, 100, 200].map(|front| base + node + front));
+        let mut ports = (0..NODES as u16).flat_map(|node| [0, 100, 200].map(|offset| base + node + offset));
         ports.all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
     };
     let mut bases = bases;

@@ -9,7 +9,7 @@
 //! Each row is a plain line, printed as its replies arrive, so the demo needs no terminal.
 
 use super::cell;
-use super::cluster::Stage;
+use super::cluster::DemoCluster;
 use crate::data::conflicts;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
@@ -23,9 +23,9 @@ const RIGHT: u64 = 3;
 /// The deadline of a request that the isolated node cannot serve.
 const DEADLINE: Duration = Duration::from_millis(600);
 /// The deadline of every other request.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between polls for convergence.
-const GLANCE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const LOCK: &str = "demo:lock";
 const VISITS: &str = "demo:visits";
@@ -44,32 +44,32 @@ struct Side {
 }
 
 pub(super) fn run(port: Option<u16>) -> Result<Exit, Failure> {
-    output::say(format_args!("starting three nodes"));
-    let mut stage = Stage::set(port)?;
-    output::print(format_args!("three nodes are running in the temporary directory {}", stage.folder().display()))?;
-    prepare(&stage)?;
+    output::eprint(format_args!("starting three nodes"));
+    let mut demo = DemoCluster::start(port)?;
+    output::print(format_args!("three nodes are running in the temporary directory {}", demo.dir().display()))?;
+    prepare(&demo)?;
     output::print_lines(format_args!(
         "every key holds \"before\"; isolating node {RIGHT} (fault isolate {RIGHT})\n"
     ))?;
-    stage.isolate(RIGHT)?;
-    table(&stage)?;
-    let cut_off = merging(&stage)?;
+    demo.isolate(RIGHT)?;
+    table(&demo)?;
+    let isolated = merging(&demo)?;
     output::print_lines(format_args!("\npartition healed (fault heal); final values:"))?;
-    stage.heal(RIGHT)?;
-    let all_settled = settled(&stage)?;
-    superseded(&stage, &cut_off)?;
+    demo.heal(RIGHT)?;
+    let all_settled = settled(&demo)?;
+    superseded(&demo, &isolated)?;
     Ok(if all_settled { Exit::Done } else { Exit::Unreachable })
 }
 
 /// Writes the keys, and waits until every node has them.
-fn prepare(stage: &Stage) -> Result<(), Failure> {
-    let mut writer = stage.session(LEFT, PATIENCE);
+fn prepare(demo: &DemoCluster) -> Result<(), Failure> {
+    let mut writer = demo.session(LEFT, TIMEOUT);
     let keys: Vec<String> = Level::ALL.into_iter().map(key).chain([LOCK.to_owned()]).collect();
     for key in &keys {
         writer.write(Level::Linearizable, &[b"SET", key.as_bytes(), b"before"])?;
     }
-    for place in stage.places() {
-        let mut reader = stage.session(place.node, PATIENCE).in_session(&continued(&writer));
+    for place in demo.places() {
+        let mut reader = demo.session(place.node, TIMEOUT).in_session(&continued(&writer));
         for key in &keys {
             reader.read(Level::Sequential, &[b"GET", key.as_bytes()])?;
         }
@@ -83,10 +83,10 @@ fn continued(session: &PinnedSession) -> Session {
     token.map_or_else(Session::new, |token| token.parse().expect("a node issued the token"))
 }
 
-fn timed(ask: impl FnOnce() -> Answer) -> (Answer, Duration) {
-    let begun = Instant::now();
-    let answer = ask();
-    (answer, begun.elapsed())
+fn timed(request: impl FnOnce() -> Answer) -> (Answer, Duration) {
+    let started = Instant::now();
+    let answer = request();
+    (answer, started.elapsed())
 }
 
 fn get(session: &mut PinnedSession, level: Level) -> String {
@@ -100,15 +100,15 @@ fn row(name: &str, left: &str, right: &str) -> Result<(), Failure> {
 }
 
 /// Prints the rows of the partition table.
-fn table(stage: &Stage) -> Result<(), Failure> {
+fn table(demo: &DemoCluster) -> Result<(), Failure> {
     row("", "left: nodes 1 and 2", "right: node 3, isolated")?;
     for level in Level::ALL {
-        stage.goes_on()?;
+        demo.check_interrupted()?;
         let needs_quorum = matches!(level, Level::Linearizable | Level::Sequential);
-        let mut left = Side { name: "left", session: stage.session(LEFT, PATIENCE) };
+        let mut left = Side { name: "left", session: demo.session(LEFT, TIMEOUT) };
         let mut right = Side {
             name: "right",
-            session: stage.session(RIGHT, if needs_quorum { DEADLINE } else { PATIENCE }),
+            session: demo.session(RIGHT, if needs_quorum { DEADLINE } else { TIMEOUT }),
         };
         let written: Vec<String> = [&mut left, &mut right]
             .into_iter()
@@ -123,17 +123,17 @@ fn table(stage: &Stage) -> Result<(), Failure> {
             let cells = (get(left, level), get(right, level));
             row(&format!("{level} read{name}"), &cells.0, &cells.1)
         };
-        let mut handed = stage.session(RIGHT, DEADLINE).in_session(&continued(&left.session));
+        let mut continued_right = demo.session(RIGHT, DEADLINE).in_session(&continued(&left.session));
         match level {
             Level::Linearizable | Level::Eventual => reads("", &mut left.session, &mut right.session)?,
             Level::Sequential => {
-                reads(", left's session", &mut left.session, &mut handed)?;
-                let (mut one, mut other) = (stage.session(LEFT, PATIENCE), stage.session(RIGHT, PATIENCE));
+                reads(", left's session", &mut left.session, &mut continued_right)?;
+                let (mut one, mut other) = (demo.session(LEFT, TIMEOUT), demo.session(RIGHT, TIMEOUT));
                 reads(", new session", &mut one, &mut other)?;
             }
             Level::Causal => {
                 reads(", own session", &mut left.session, &mut right.session)?;
-                reads(", left's session", &mut left.session, &mut handed)?;
+                reads(", left's session", &mut left.session, &mut continued_right)?;
             }
         }
     }
@@ -142,7 +142,7 @@ fn table(stage: &Stage) -> Result<(), Failure> {
 
 /// Writes the same three keys on both sides: a lock, a counter and a set. Each write has its own
 /// session. Returns the session in which the isolated side took the lock.
-fn merging(stage: &Stage) -> Result<Session, Failure> {
+fn merging(demo: &DemoCluster) -> Result<Session, Failure> {
     output::print(format_args!(""))?;
     let in_session = |session: &mut PinnedSession, level, words: &[&str]| {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -150,11 +150,11 @@ fn merging(stage: &Stage) -> Result<Session, Failure> {
         cell::write(&answer, took)
     };
     let mut write =
-        |node, level, words: &[&str]| in_session(&mut stage.session(node, PATIENCE), level, words);
-    let taken = write(LEFT, Level::Linearizable, &["SET", LOCK, "left"]);
-    let mut cut_off = stage.session(RIGHT, PATIENCE);
-    let tentative = in_session(&mut cut_off, Level::Causal, &["SET", LOCK, "right"]);
-    row("SET demo:lock", &format!("linearizable: {taken}"), &format!("causal: {tentative}"))?;
+        |node, level, words: &[&str]| in_session(&mut demo.session(node, TIMEOUT), level, words);
+    let accepted = write(LEFT, Level::Linearizable, &["SET", LOCK, "left"]);
+    let mut isolated = demo.session(RIGHT, TIMEOUT);
+    let tentative = in_session(&mut isolated, Level::Causal, &["SET", LOCK, "right"]);
+    row("SET demo:lock", &format!("linearizable: {accepted}"), &format!("causal: {tentative}"))?;
     let visits = |write: &mut dyn FnMut(u64, Level, &[&str]) -> String, node, times| {
         (0..times).map(|_| write(node, Level::Causal, &["INCR", VISITS])).last().unwrap_or_default()
     };
@@ -163,7 +163,7 @@ fn merging(stage: &Stage) -> Result<Session, Failure> {
     let left = write(LEFT, Level::Causal, &["SADD", GUESTS, "ann", "bob"]);
     let right = write(RIGHT, Level::Causal, &["SADD", GUESTS, "bob", "cid"]);
     row("SADD demo:guests, causal", &format!("ann bob: {left}"), &format!("bob cid: {right}"))?;
-    Ok(continued(&cut_off))
+    Ok(continued(&isolated))
 }
 
 fn all_keys() -> Vec<String> {
@@ -172,20 +172,20 @@ fn all_keys() -> Vec<String> {
 }
 
 /// Waits until all nodes return the same committed value for each key. Returns `false` on timeout.
-fn settled(stage: &Stage) -> Result<bool, Failure> {
-    let end = Instant::now() + PATIENCE;
+fn settled(demo: &DemoCluster) -> Result<bool, Failure> {
+    let end = Instant::now() + TIMEOUT;
     let mut all = true;
     for key in all_keys() {
-        let told = loop {
-            stage.goes_on()?;
-            let told: Vec<(u64, Answer)> =
-                stage.places().into_iter().map(|place| (place.node, look(stage, place.node, &key))).collect();
-            if agreed(&told).is_some() || Instant::now() >= end {
-                break told;
+        let replies = loop {
+            demo.check_interrupted()?;
+            let replies: Vec<(u64, Answer)> =
+                demo.places().into_iter().map(|place| (place.node, read_at(demo, place.node, &key))).collect();
+            if agreed(&replies).is_some() || Instant::now() >= end {
+                break replies;
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         };
-        let shown = agreed(&told).map(|value| format!("{value} on all nodes"));
+        let shown = agreed(&replies).map(|value| format!("{value} on all nodes"));
         all &= shown.is_some();
         let shown = shown.unwrap_or_else(|| {
             let one = |(node, answer): &(u64, Answer)| match answer {
@@ -194,22 +194,22 @@ fn settled(stage: &Stage) -> Result<bool, Failure> {
                 }
                 Err(error) => format!("{error} on node {node}"),
             };
-            told.iter().map(one).collect::<Vec<_>>().join("; ")
+            replies.iter().map(one).collect::<Vec<_>>().join("; ")
         });
         output::print(format_args!("  {key:<20} {shown}"))?;
     }
     Ok(all)
 }
 
-fn look(stage: &Stage, node: u64, key: &str) -> Answer {
+fn read_at(demo: &DemoCluster, node: u64, key: &str) -> Answer {
     let words: [&[u8]; 2] =
         if key == GUESTS { [b"SMEMBERS", key.as_bytes()] } else { [b"GET", key.as_bytes()] };
-    stage.session(node, PATIENCE).read(Level::Eventual, &words)
+    demo.session(node, TIMEOUT).read(Level::Eventual, &words)
 }
 
 /// The value, if it is committed and the same on all nodes.
-fn agreed(told: &[(u64, Answer)]) -> Option<String> {
-    let mut values = told.iter().map(|(_, answer)| match answer {
+fn agreed(replies: &[(u64, Answer)]) -> Option<String> {
+    let mut values = replies.iter().map(|(_, answer)| match answer {
         Ok(answer) if answer.achieved.state == State::Committed => Some(cell::value(&answer.reply)),
         _ => None,
     });
@@ -221,14 +221,14 @@ fn agreed(told: &[(u64, Answer)]) -> Option<String> {
 ///
 /// All nodes can return the winner before the loser is resolved. So this reads in the loser's
 /// session: a linearizable read waits until that session's writes are resolved.
-fn superseded(stage: &Stage, cut_off: &Session) -> Result<(), Failure> {
+fn superseded(demo: &DemoCluster, isolated: &Session) -> Result<(), Failure> {
     output::print(format_args!("superseded writes (quartet conflicts KEY):"))?;
-    let mut reader = stage.session(LEFT, PATIENCE).in_session(cut_off);
+    let mut reader = demo.session(LEFT, TIMEOUT).in_session(isolated);
     for key in all_keys() {
         match reader.read(Level::Linearizable, &[b"CONFLICTS", key.as_bytes()])?.reply {
             Reply::Error(text) => return output::print(format_args!("  {text}")),
-            told => {
-                for lost in Superseded::read(&told).unwrap_or_default() {
+            replies => {
+                for lost in Superseded::read(&replies).unwrap_or_default() {
                     let (write, by) = (&lost.write, conflicts::winner(&lost.by));
                     output::print(format_args!("  {key:<15} {write} of {} lost to {by}", lost.operation))?;
                 }

@@ -4,7 +4,7 @@
 //! A previous node may still be exiting, because its `dev` was just killed or is stopping it. `dev`
 //! waits for such a node. For any other process it reports the process and how to stop it.
 
-use super::cluster::{DevError, PAUSE, STOP_LIMIT};
+use super::cluster::{DevError, POLL_INTERVAL, STOP_TIMEOUT};
 use super::plan::NodePlan;
 use socket2::{Domain, Socket, Type};
 use std::io::{Read, Write};
@@ -13,36 +13,36 @@ use std::time::{Duration, Instant};
 
 /// A killed process holds its data directory and ports briefly. A node that still responds after
 /// this time is not exiting.
-const GRACE: Duration = Duration::from_secs(1);
-const ANSWER_LIMIT: Duration = Duration::from_millis(500);
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
+const PING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Waits until a node can start.
 ///
 /// # Errors
 /// Another process uses the node's data directory or a port. The message names it.
 pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let used = used_port(node);
         match server::holder(&node.data) {
             None if used.is_none() => return Ok(()),
-            None if begun.elapsed() >= GRACE || !node.data.exists() => {
+            None if started.elapsed() >= GRACE_PERIOD || !node.data.exists() => {
                 let (port, error) = used.expect("a port is in use");
                 return Err(DevError(format!(
                     "cannot use port {port} for node {} ({error}); stop the process that uses it, or choose other ports with --port and another directory with --data",
                     node.id
                 )));
             }
-            Some(holder) if begun.elapsed() >= STOP_LIMIT || (begun.elapsed() >= GRACE && answers(node)) => {
-                return Err(DevError(runs_already(node, holder.process)));
+            Some(holder) if started.elapsed() >= STOP_TIMEOUT || (started.elapsed() >= GRACE_PERIOD && responds(node)) => {
+                return Err(DevError(already_running(node, holder.process)));
             }
-            _ => std::thread::sleep(PAUSE),
+            _ => std::thread::sleep(POLL_INTERVAL),
         }
     }
 }
 
 /// The process ID of a node that was started manually, with the command that `dev` prints.
-pub(super) fn by_hand(node: &NodePlan) -> Option<u32> {
+pub(super) fn manual_process(node: &NodePlan) -> Option<u32> {
     let process = server::holder(&node.data)?.process?;
     (parent_dev(process) == Some(None)).then_some(process)
 }
@@ -67,19 +67,19 @@ pub fn check_port(address: SocketAddr) -> std::io::Result<()> {
 }
 
 /// Whether a node responds to commands. An exiting node does not.
-fn answers(node: &NodePlan) -> bool {
-    let ask = || -> std::io::Result<usize> {
+fn responds(node: &NodePlan) -> bool {
+    let ping = || -> std::io::Result<usize> {
         let address: SocketAddr = node.resp.parse().map_err(std::io::Error::other)?;
-        let mut stream = TcpStream::connect_timeout(&address, ANSWER_LIMIT)?;
-        stream.set_read_timeout(Some(ANSWER_LIMIT))?;
+        let mut stream = TcpStream::connect_timeout(&address, PING_TIMEOUT)?;
+        stream.set_read_timeout(Some(PING_TIMEOUT))?;
         stream.write_all(b"PING\r\n")?;
         stream.read(&mut [0; 16])
     };
-    ask().is_ok_and(|bytes| bytes > 0)
+    ping().is_ok_and(|bytes| bytes > 0)
 }
 
-fn runs_already(node: &NodePlan, process: Option<u32>) -> String {
-    let folder = node.data.display();
+fn already_running(node: &NodePlan, process: Option<u32>) -> String {
+    let dir = node.data.display();
     match process.map(|process| (process, parent_dev(process))) {
         Some((_, Some(Some(dev)))) => {
             format!(
@@ -93,9 +93,9 @@ fn runs_already(node: &NodePlan, process: Option<u32>) -> String {
             )
         }
         Some((process, None)) => {
-            format!("node {}: process {process} is using the data directory {folder}; stop it first", node.id)
+            format!("node {}: process {process} is using the data directory {dir}; stop it first", node.id)
         }
-        None => format!("node {}: another process is using the data directory {folder}; stop it first", node.id),
+        None => format!("node {}: another process is using the data directory {dir}; stop it first", node.id),
     }
 }
 

@@ -20,10 +20,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// How long to wait for an already running cluster to become ready.
-const PATIENCE: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for `dev` to stop. It kills its nodes before this, if necessary.
-const STOP_LIMIT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(50);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     let plan = plan(arguments)?;
@@ -32,16 +32,16 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
             return Err(DevError(format!("the cluster in {} is already running", plan.data.display())).into());
         }
         let addresses: Vec<String> = plan.node_plans().into_iter().map(|node| node.resp).collect();
-        let absent = wait::until_serving(&addresses, plan.password.as_deref(), PATIENCE, false)?;
+        let absent = wait::until_serving(&addresses, plan.password.as_deref(), READY_TIMEOUT, false)?;
         let first = plan.node_plans().into_iter().map(|node| node.id).find(|id| !absent.contains(id));
-        output::say(format_args!(
+        output::eprint(format_args!(
             "the cluster in {} is already running with its original options",
             plan.data.display()
         ));
         return announce(&plan, first.unwrap_or(1), arguments, true).map(|()| Exit::Done);
     }
-    output::say(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
-    let line = described_by(&plan, arguments)?;
+    output::eprint(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
+    let line = spawn_background(&plan, arguments)?;
     match arguments.json {
         true => output::print_json(line.trim_end())?,
         false => announce(&plan, first_of(&line), arguments, true)?,
@@ -51,17 +51,17 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
 
 /// Extracts the first running node from the JSON description.
 fn first_of(line: &str) -> u64 {
-    let described: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
-    described["nodes"][0]["id"].as_u64().unwrap_or(1)
+    let description: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
+    description["nodes"][0]["id"].as_u64().unwrap_or(1)
 }
 
 /// Starts the second `dev`, and returns its JSON description of the cluster.
-fn described_by(plan: &Plan, arguments: &Dev) -> Result<String, Failure> {
+fn spawn_background(plan: &Plan, arguments: &Dev) -> Result<String, Failure> {
     let log = plan.data.join("dev.log");
     let cannot = |error| Failure::bad_input(format!("cannot write {}: {error}", log.display()));
     std::fs::create_dir_all(&plan.data).map_err(cannot)?;
     let errors = OpenOptions::new().create(true).append(true).open(&log).map_err(cannot)?;
-    let said_before = errors.metadata().map_err(cannot)?.len();
+    let log_offset = errors.metadata().map_err(cannot)?.len();
     let mut command = Command::new(&plan.program);
     command.args(["dev", "--json", "--background", "--data"]).arg(&plan.data);
     command.args(["--nodes", &plan.nodes.to_string(), "--port", &plan.port.to_string()]).args(&plan.flags);
@@ -77,47 +77,47 @@ fn described_by(plan: &Plan, arguments: &Dev) -> Result<String, Failure> {
     if line.is_empty() {
         // The second `dev` has exited, and its log has the reason.
         let _ended = process.wait();
-        return Err(Failure::bad_input(last_words(&log, said_before)));
+        return Err(Failure::bad_input(last_log_line(&log, log_offset)));
     }
     Ok(line)
 }
 
 /// The last line of the log after this offset.
-fn last_words(log: &Path, from: u64) -> String {
+fn last_log_line(log: &Path, from: u64) -> String {
     let bytes = std::fs::read(log).unwrap_or_default();
-    let said =
+    let text =
         String::from_utf8_lossy(&bytes[bytes.len().min(usize::try_from(from).unwrap_or(usize::MAX))..])
             .into_owned();
-    match said.trim().lines().last() {
+    match text.trim().lines().last() {
         Some(line) => line.strip_prefix("quartet: ").unwrap_or(line).to_owned(),
         None => format!("the cluster did not start; see {}", log.display()),
     }
 }
 
 pub(super) fn stop(arguments: &Dev) -> Result<Exit, Failure> {
-    let folder = arguments.data.display();
+    let dir = arguments.data.display();
     let Some(pid) = lock::running(&arguments.data)? else {
-        output::say(format_args!("no cluster is running in {folder}"));
+        output::eprint(format_args!("no cluster is running in {dir}"));
         return Ok(Exit::Done);
     };
     let process = Pid::from_raw(pid).filter(|_| pid > 0);
-    let told = process.map(|process| kill_process(process, Signal::TERM));
-    if let Some(Err(error)) = told {
+    let result = process.map(|process| kill_process(process, Signal::TERM));
+    if let Some(Err(error)) = result {
         return Err(Failure::bad_input(format!("cannot stop process {pid}: {error}")));
     }
-    let end = Instant::now() + STOP_LIMIT;
+    let end = Instant::now() + STOP_TIMEOUT;
     while lock::running(&arguments.data)?.is_some() {
         if Instant::now() >= end {
-            let sentence = format!(
-                "process {pid} has not stopped the cluster in {folder} after {} s",
-                STOP_LIMIT.as_secs()
+            let message = format!(
+                "process {pid} has not stopped the cluster in {dir} after {} s",
+                STOP_TIMEOUT.as_secs()
             );
-            return Err(Failure::new(Exit::Unknown, sentence));
+            return Err(Failure::new(Exit::Unknown, message));
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
-    output::say(format_args!(
-        "stopped the cluster in {folder}; `quartet dev` restarts it with its data"
+    output::eprint(format_args!(
+        "stopped the cluster in {dir}; `quartet dev` restarts it with its data"
     ));
     Ok(Exit::Done)
 }

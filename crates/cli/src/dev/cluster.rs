@@ -4,7 +4,7 @@
 //! Dropping a `Cluster` kills its running nodes. Each node has its own process group, so Ctrl-C in
 //! a terminal reaches only `dev`, which then stops the nodes gracefully.
 
-use super::layout::{self, Remembered};
+use super::layout::{self, Layout};
 use super::availability;
 use super::plan::{NodePlan, Plan};
 use crate::connect::view::View;
@@ -20,10 +20,10 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 /// The time that a node has to stop before it is killed.
-pub(super) const STOP_LIMIT: Duration = Duration::from_secs(20);
+pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout of one status request.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
-pub(super) const PAUSE: Duration = Duration::from_millis(20);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why a cluster cannot start or is not ready, as a message that names the next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,13 +53,13 @@ struct Node {
 
 /// A node that exited on its own.
 #[derive(Debug)]
-pub struct Death {
+pub struct NodeExit {
     /// The id of the node.
     pub id: u64,
     /// The exit status.
     pub status: ExitStatus,
     /// The last line of its log, or the log's path.
-    pub last_words: String,
+    pub last_log_line: String,
 }
 
 impl Cluster {
@@ -70,7 +70,7 @@ impl Cluster {
     /// The directory holds another cluster, a process cannot be started, or other processes use the
     /// ports or data directories of more nodes than the cluster can spare.
     pub fn start(plan: Plan) -> Result<Cluster, DevError> {
-        let settled = layout::settle(&plan.data, Some(plan.nodes), Some(plan.port))?;
+        let resolved = layout::resolve(&plan.data, Some(plan.nodes), Some(plan.port))?;
         let mut cluster = Cluster { nodes: Vec::with_capacity(plan.nodes), plan, left_out: Vec::new() };
         for node in cluster.plan.node_plans() {
             if let Err(why) = availability::wait_until_free(&node) {
@@ -80,11 +80,11 @@ impl Cluster {
         }
         let free: Vec<u64> = cluster.ids().into_iter().filter(|id| !cluster.is_left_out(*id)).collect();
         if let Some((_, why)) = cluster.left_out.first()
-            && !cluster.can_do_with(&free)
+            && !cluster.can_serve_with(&free)
         {
             return Err(why.clone());
         }
-        layout::remember(&cluster.plan.data, Remembered { ..settled })?;
+        layout::save(&cluster.plan.data, Layout { ..resolved })?;
         for id in free {
             cluster.restart(id)?;
         }
@@ -102,14 +102,14 @@ impl Cluster {
 
     /// Whether the cluster can serve with only these nodes. An existing cluster needs a majority;
     /// bootstrap needs all nodes.
-    fn can_do_with(&self, ids: &[u64]) -> bool {
+    fn can_serve_with(&self, ids: &[u64]) -> bool {
         ids.len() > self.nodes.len() / 2 && ids.iter().all(|id| self.node(*id).data.join("identity").exists())
     }
 
     /// Whether the cluster can serve with the running nodes.
-    pub fn can_go_on(&self) -> bool {
+    pub fn can_serve(&self) -> bool {
         let running: Vec<u64> = self.ids().into_iter().filter(|id| self.pid(*id).is_some()).collect();
-        self.can_do_with(&running)
+        self.can_serve_with(&running)
     }
 
     /// The plan of the cluster.
@@ -124,7 +124,7 @@ impl Cluster {
 
     /// One node's addresses and paths.
     pub fn node(&self, id: u64) -> &NodePlan {
-        &self.nodes[place(id)].plan
+        &self.nodes[index(id)].plan
     }
 
     /// The RESP addresses of all nodes.
@@ -134,7 +134,7 @@ impl Cluster {
 
     /// The process ID of a running node.
     pub fn pid(&self, id: u64) -> Option<u32> {
-        self.nodes[place(id)].process.as_ref().map(Child::id)
+        self.nodes[index(id)].process.as_ref().map(Child::id)
     }
 
     /// Starts a stopped node.
@@ -142,7 +142,7 @@ impl Cluster {
     /// # Errors
     /// The process cannot be started, or its log file cannot be written.
     pub fn restart(&mut self, id: u64) -> Result<(), DevError> {
-        let node = &mut self.nodes[place(id)];
+        let node = &mut self.nodes[index(id)];
         assert!(node.process.is_none(), "node {id} is already running");
         let words = self.plan.words(&node.plan);
         let mut command = Command::new(&words[0]);
@@ -168,21 +168,21 @@ impl Cluster {
     }
 
     /// Returns the nodes that have exited on their own since the last call.
-    pub fn deaths(&mut self) -> Vec<Death> {
-        let mut deaths = Vec::new();
+    pub fn exits(&mut self) -> Vec<NodeExit> {
+        let mut exits = Vec::new();
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
             if let Ok(Some(status)) = process.try_wait() {
                 node.process = None;
                 // A killed process cannot log the reason.
-                let last_words = match status.signal() {
+                let last_log_line = match status.signal() {
                     Some(_) => format!("its log is {}", node.plan.log.display()),
-                    None => last_words(&node.plan.log),
+                    None => last_log_line(&node.plan.log),
                 };
-                deaths.push(Death { id: node.plan.id, status, last_words });
+                exits.push(NodeExit { id: node.plan.id, status, last_log_line });
             }
         }
-        deaths
+        exits
     }
 
     /// Returns the cluster status from this node.
@@ -190,21 +190,21 @@ impl Cluster {
     /// # Errors
     /// The node is unreachable, or its reply is not a status.
     pub fn view(&self, id: u64) -> Result<View, DevError> {
-        let asked = Connection::open(&self.node(id).resp, self.plan.password.as_deref(), ASK_LIMIT)
-            .and_then(|mut connection| connection.call(&[b"QUARTET", b"STATUS"], ASK_LIMIT));
-        let reply = asked.map_err(|error| DevError(error.to_string()))?;
+        let result = Connection::open(&self.node(id).resp, self.plan.password.as_deref(), STATUS_TIMEOUT)
+            .and_then(|mut connection| connection.call(&[b"QUARTET", b"STATUS"], STATUS_TIMEOUT));
+        let reply = result.map_err(|error| DevError(error.to_string()))?;
         View::from_reply(&reply).map_err(DevError)
     }
 
     /// Returns why the cluster is not ready, or `None` if each running node has a leader for every
     /// shard.
-    pub fn trouble(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<String> {
         let running: Vec<_> = self.nodes.iter().filter(|node| node.process.is_some()).collect();
         if running.is_empty() {
             return Some("no node is running".to_owned());
         }
         running.into_iter().find_map(|node| match self.view(node.plan.id) {
-            Ok(view) => view.trouble(node.plan.id),
+            Ok(view) => view.problem(node.plan.id),
             Err(error) => Some(format!("node {}: {error}", node.plan.id)),
         })
     }
@@ -214,7 +214,7 @@ impl Cluster {
     /// # Errors
     /// A node exited, or the wait timed out. The message has the reason.
     pub fn wait_until_serving(&mut self, limit: Duration) -> Result<(), DevError> {
-        self.wait_until(limit, Cluster::trouble)
+        self.wait_until(limit, Cluster::problem)
     }
 
     /// Waits until `problem` returns `None`.
@@ -224,27 +224,27 @@ impl Cluster {
     pub fn wait_until(
         &mut self,
         limit: Duration,
-        mut trouble: impl FnMut(&Cluster) -> Option<String>,
+        mut problem: impl FnMut(&Cluster) -> Option<String>,
     ) -> Result<(), DevError> {
         let end = Instant::now() + limit;
         loop {
-            if let Some(death) = self.deaths().first() {
+            if let Some(exit) = self.exits().first() {
                 return Err(DevError(format!(
                     "node {} exited ({}); {}",
-                    death.id, death.status, death.last_words
+                    exit.id, exit.status, exit.last_log_line
                 )));
             }
-            let Some(what) = trouble(self) else { return Ok(()) };
+            let Some(what) = problem(self) else { return Ok(()) };
             if Instant::now() >= end {
                 return Err(DevError(format!("timed out after {} s: {what}", limit.as_secs())));
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Kills a node (SIGKILL), as a crash would. Does nothing if the node is not running.
     pub fn kill(&mut self, id: u64) {
-        if let Some(mut process) = self.nodes[place(id)].process.take() {
+        if let Some(mut process) = self.nodes[index(id)].process.take() {
             // Both calls fail only if the process has exited.
             let _gone = process.kill();
             let _gone = process.wait();
@@ -271,18 +271,18 @@ impl Cluster {
     /// # Errors
     /// The node did not exit in time and was killed, or it exited with a failure.
     pub fn stopped(&mut self, id: u64) -> Result<(), DevError> {
-        let node = &mut self.nodes[place(id)];
+        let node = &mut self.nodes[index(id)];
         let Some(process) = &mut node.process else { return Ok(()) };
-        let end = Instant::now() + STOP_LIMIT;
+        let end = Instant::now() + STOP_TIMEOUT;
         let status = loop {
             match process.try_wait() {
                 Ok(Some(status)) => break status,
-                Ok(None) if Instant::now() < end => std::thread::sleep(PAUSE),
+                Ok(None) if Instant::now() < end => std::thread::sleep(POLL_INTERVAL),
                 Ok(None) => {
                     self.kill(id);
                     return Err(DevError(format!(
                         "node {id} did not stop within {} s and was killed; its data is safe",
-                        STOP_LIMIT.as_secs()
+                        STOP_TIMEOUT.as_secs()
                     )));
                 }
                 Err(error) => return Err(DevError(format!("node {id}: {error}"))),
@@ -292,7 +292,7 @@ impl Cluster {
         match status.success() {
             true => Ok(()),
             false => {
-                Err(DevError(format!("node {id} exited with an error ({status}); {}", last_words(&node.plan.log))))
+                Err(DevError(format!("node {id} exited with an error ({status}); {}", last_log_line(&node.plan.log))))
             }
         }
     }
@@ -317,10 +317,10 @@ impl Cluster {
             self.ask_to_stop(id);
         }
         let absent = self.nodes.iter().filter(|node| node.process.is_none());
-        let by_hand: Vec<NodePlan> =
-            absent.filter(|node| end_by_hand(&node.plan)).map(|node| node.plan.clone()).collect();
+        let manual_process: Vec<NodePlan> =
+            absent.filter(|node| stop_manual_process(&node.plan)).map(|node| node.plan.clone()).collect();
         let mut ends: Vec<_> = ids.into_iter().map(|id| self.stopped(id)).collect();
-        ends.extend(by_hand.iter().map(availability::wait_until_free));
+        ends.extend(manual_process.iter().map(availability::wait_until_free));
         ends.into_iter().collect()
     }
 
@@ -351,18 +351,18 @@ impl Drop for Cluster {
     }
 }
 
-fn place(id: u64) -> usize {
+fn index(id: u64) -> usize {
     usize::try_from(id).expect("ids are small") - 1
 }
 
 /// Sends SIGTERM to a node that was restarted manually. Returns `false` if there is none.
-fn end_by_hand(node: &NodePlan) -> bool {
-    let process = availability::by_hand(node).and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
+fn stop_manual_process(node: &NodePlan) -> bool {
+    let process = availability::manual_process(node).and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
     process.is_some_and(|process| kill_process(process, Signal::TERM).is_ok())
 }
 
 /// The last line of a node's log.
-fn last_words(log: &Path) -> String {
+fn last_log_line(log: &Path) -> String {
     const BYTES: u64 = 600;
     let read = || -> std::io::Result<String> {
         let mut file = std::fs::File::open(log)?;

@@ -1,8 +1,8 @@
 //! Runs `dev` in the foreground. Messages go to stderr; stdout gets example commands, or one line
 //! of JSON.
 
-use super::cluster::{Cluster, Death, DevError};
-use super::plan::{Plan, shown};
+use super::cluster::{Cluster, NodeExit, DevError};
+use super::plan::{Plan, shell_quoted};
 use super::{background, layout, lock};
 use crate::arguments::Dev;
 use crate::terminal::exit::{Exit, Failure};
@@ -15,19 +15,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// The interval at which the processes are polled.
-const GLANCE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval between messages about why the cluster is not ready.
-const NEWS: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The line of `--json`.
 #[derive(Serialize)]
-struct Described {
+struct Description {
     cluster: String,
-    nodes: Vec<DescribedNode>,
+    nodes: Vec<NodeDescription>,
 }
 
 #[derive(Serialize)]
-struct DescribedNode {
+struct NodeDescription {
     id: u64,
     pid: u32,
     resp: String,
@@ -46,7 +46,7 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
     if arguments.stop {
         return background::stop(arguments);
     }
-    secret::warn_of_empty(arguments.requirepass_file.as_deref(), secret::REQUIREPASS);
+    secret::warn_if_empty(arguments.requirepass_file.as_deref(), secret::REQUIREPASS);
     if arguments.detach {
         return background::start(arguments);
     }
@@ -66,37 +66,37 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
             .map_err(|error| Failure::bad_input(format!("cannot install signal handlers: {error}")))?;
     }
     let plan = plan(arguments)?;
-    output::say(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
+    output::eprint(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
     let mut cluster = Cluster::start(plan)?;
     // An earlier `dev` in this directory may have been exiting until now.
-    let _presence = lock::take(&cluster.plan().data)?;
+    let _lock = lock::take(&cluster.plan().data)?;
     for (id, why) in cluster.left_out() {
-        output::say(format_args!("{why}; continuing without node {id}"));
+        output::eprint(format_args!("{why}; continuing without node {id}"));
     }
     if !serves(&mut cluster, &stop)? {
         return stopped(cluster);
     }
     match arguments.json {
-        true => output::print_json(described(&cluster)?)?,
+        true => output::print_json(description(&cluster)?)?,
         false => announce(cluster.plan(), first_running(&cluster), arguments, false)?,
     }
     while !stop.load(Ordering::Relaxed) {
-        for death in cluster.deaths() {
-            report(&cluster, &death);
+        for exit in cluster.exits() {
+            report(&cluster, &exit);
         }
-        std::thread::sleep(GLANCE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     stopped(cluster)
 }
 
 pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     let nodes = arguments.nodes.map(|nodes| usize::try_from(nodes).expect("at most 10"));
-    let settled = layout::settle(&arguments.data, nodes, arguments.port)?;
+    let resolved = layout::resolve(&arguments.data, nodes, arguments.port)?;
     let program = std::env::current_exe()
         .map_err(|error| Failure::bad_input(format!("cannot locate the quartet executable: {error}")))?;
     let data = std::path::absolute(&arguments.data)
         .map_err(|error| Failure::bad_input(format!("{}: {error}", arguments.data.display())))?;
-    let mut plan = Plan::new(program, data, settled.nodes, settled.port);
+    let mut plan = Plan::new(program, data, resolved.nodes, resolved.port);
     plan.password =
         secret::from_file_or_environment(arguments.requirepass_file.as_deref(), secret::REQUIREPASS)?;
     for (flag, file) in [
@@ -133,43 +133,43 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
 
 /// Waits until the cluster is ready. Returns `false` if a signal interrupts the wait.
 fn serves(cluster: &mut Cluster, stop: &AtomicBool) -> Result<bool, Failure> {
-    let mut told = Instant::now();
+    let mut reported = Instant::now();
     while !stop.load(Ordering::Relaxed) {
-        for death in cluster.deaths() {
-            if !cluster.can_go_on() {
+        for exit in cluster.exits() {
+            if !cluster.can_serve() {
                 return Err(Failure::bad_input(format!(
                     "node {} did not start; {}",
-                    death.id, death.last_words
+                    exit.id, exit.last_log_line
                 )));
             }
-            report(cluster, &death);
+            report(cluster, &exit);
         }
-        let Some(trouble) = cluster.trouble() else { return Ok(true) };
-        if told.elapsed() >= NEWS {
-            told = Instant::now();
-            output::say(format_args!("waiting: {trouble}"));
+        let Some(problem) = cluster.problem() else { return Ok(true) };
+        if reported.elapsed() >= REPORT_INTERVAL {
+            reported = Instant::now();
+            output::eprint(format_args!("waiting: {problem}"));
         }
-        std::thread::sleep(GLANCE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(false)
 }
 
 /// Prints example commands for a ready cluster.
 pub(super) fn announce(plan: &Plan, first: u64, arguments: &Dev, is_detached: bool) -> Result<(), Failure> {
-    let program = shown(plan.program.as_os_str());
-    let stop = format!("{program} dev --stop --data {}", shown(plan.data.as_os_str()));
+    let program = shell_quoted(plan.program.as_os_str());
+    let stop = format!("{program} dev --stop --data {}", shell_quoted(plan.data.as_os_str()));
     match is_detached {
-        true => output::say(format_args!("the cluster is ready; to stop it: {stop}")),
-        false => output::say(format_args!("the cluster is ready; Ctrl-C stops it")),
+        true => output::eprint(format_args!("the cluster is ready; to stop it: {stop}")),
+        false => output::eprint(format_args!("the cluster is ready; Ctrl-C stops it")),
     }
     if !plan.verbose {
-        output::say(format_args!("logs are in {}", plan.data.join("node-*.log").display()));
+        output::eprint(format_args!("logs are in {}", plan.data.join("node-*.log").display()));
     }
-    output::say(format_args!("try:"));
-    for line in lines_to_paste(plan, first, &program, arguments.requirepass_file.as_deref()) {
+    output::eprint(format_args!("try:"));
+    for line in example_commands(plan, first, &program, arguments.requirepass_file.as_deref()) {
         output::print(format_args!("  {line}"))?;
     }
-    output::say(format_args!(
+    output::eprint(format_args!(
         "the last command injects a fault; `fault heal` removes it, and `fault --help` lists others"
     ));
     Ok(())
@@ -181,7 +181,7 @@ fn first_running(cluster: &Cluster) -> u64 {
 }
 
 /// Commands that can be pasted unchanged, even if the cluster has a password.
-fn lines_to_paste(plan: &Plan, first: u64, program: &str, password_file: Option<&Path>) -> Vec<String> {
+fn example_commands(plan: &Plan, first: u64, program: &str, password_file: Option<&Path>) -> Vec<String> {
     let nodes = plan.node_plans();
     let last = nodes.len();
     let first = nodes.iter().find(|node| node.id == first).unwrap_or(&nodes[0]);
@@ -190,7 +190,7 @@ fn lines_to_paste(plan: &Plan, first: u64, program: &str, password_file: Option<
     let (password, flag) = match (password_file, &plan.password) {
         (Some(file), _) => {
             let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
-            let file = shown(file.as_os_str());
+            let file = shell_quoted(file.as_os_str());
             (Some(format!("\"$(head -n 1 {file} | tr -d '\\r')\"")), format!(" --requirepass-file {file}"))
         }
         (None, Some(_)) => (Some(format!("\"${}\"", secret::REQUIREPASS)), String::new()),
@@ -206,10 +206,10 @@ fn lines_to_paste(plan: &Plan, first: u64, program: &str, password_file: Option<
     ]
 }
 
-fn described(cluster: &Cluster) -> Result<String, Failure> {
+fn description(cluster: &Cluster) -> Result<String, Failure> {
     let nodes = cluster.ids().into_iter().filter_map(|id| {
         let node = cluster.node(id);
-        Some(DescribedNode {
+        Some(NodeDescription {
             id,
             pid: cluster.pid(id)?,
             resp: node.resp.clone(),
@@ -218,27 +218,27 @@ fn described(cluster: &Cluster) -> Result<String, Failure> {
             data: node.data.clone(),
         })
     });
-    let described =
-        Described { cluster: cluster.view(first_running(cluster))?.cluster, nodes: nodes.collect() };
-    Ok(serde_json::to_string(&described).expect("strings and numbers are valid JSON"))
+    let description =
+        Description { cluster: cluster.view(first_running(cluster))?.cluster, nodes: nodes.collect() };
+    Ok(serde_json::to_string(&description).expect("strings and numbers are valid JSON"))
 }
 
-fn report(cluster: &Cluster, death: &Death) {
-    let node = cluster.node(death.id);
-    output::say(format_args!("node {} exited ({}); {}", death.id, death.status, death.last_words));
-    if death.last_words.contains("quartet rebuild") {
-        output::say(format_args!("to reset its data directory first: {}", cluster.plan().rebuild_line(node)));
+fn report(cluster: &Cluster, exit: &NodeExit) {
+    let node = cluster.node(exit.id);
+    output::eprint(format_args!("node {} exited ({}); {}", exit.id, exit.status, exit.last_log_line));
+    if exit.last_log_line.contains("quartet rebuild") {
+        output::eprint(format_args!("to reset its data directory first: {}", cluster.plan().rebuild_line(node)));
     }
-    output::say(format_args!("to start it again: {}", cluster.plan().restart_line(node)));
+    output::eprint(format_args!("to start it again: {}", cluster.plan().restart_line(node)));
 }
 
 fn stopped(mut cluster: Cluster) -> Result<Exit, Failure> {
-    output::say(format_args!("stopping"));
+    output::eprint(format_args!("stopping"));
     match cluster.stop_all() {
         Ok(()) => Ok(Exit::Done),
         // The cluster is down as requested, and the data is safe.
         Err(error) => {
-            output::say(format_args!("{error}"));
+            output::eprint(format_args!("{error}"));
             Ok(Exit::Done)
         }
     }
@@ -251,11 +251,11 @@ mod tests {
     #[test]
     fn example_commands_use_the_password_without_printing_it() {
         let mut plan = Plan::new("quartet", "/d", 3, 7001);
-        let plain = lines_to_paste(&plan, 1, "quartet", None);
+        let plain = example_commands(&plan, 1, "quartet", None);
         assert_eq!(plain[1], "curl http://127.0.0.1:7101/kvs/greeting");
         assert_eq!(plain[3], "quartet fault --at 127.0.0.1:7001 isolate 3");
         plan.password = Some("sesame".to_owned());
-        let of_file = lines_to_paste(&plan, 1, "quartet", Some(Path::new("/my pass")));
+        let of_file = example_commands(&plan, 1, "quartet", Some(Path::new("/my pass")));
         assert_eq!(
             of_file[..3],
             [
@@ -264,7 +264,7 @@ mod tests {
                 "quartet status --at 127.0.0.1:7001 --requirepass-file '/my pass'",
             ]
         );
-        let of_environment = lines_to_paste(&plan, 1, "quartet", None);
+        let of_environment = example_commands(&plan, 1, "quartet", None);
         assert!(of_environment[0].starts_with("REDISCLI_AUTH=\"$QUARTET_REQUIREPASS\" redis-cli "));
         assert!(of_file.iter().chain(&of_environment).all(|line| !line.contains("sesame")));
     }

@@ -11,19 +11,19 @@ const DEFAULT_PORT: u16 = 7001;
 
 /// The contents of `dev.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Remembered {
+pub(super) struct Layout {
     pub(super) nodes: usize,
     pub(super) port: u16,
 }
 
-fn path(folder: &Path) -> PathBuf {
-    folder.join("dev.json")
+fn path(dir: &Path) -> PathBuf {
+    dir.join("dev.json")
 }
 
 /// Returns the stored layout of this directory, or the requested one for a new cluster.
-pub(super) fn settle(folder: &Path, nodes: Option<usize>, port: Option<u16>) -> Result<Remembered, DevError> {
-    let path = path(folder);
-    let before: Remembered = match text::read(&path) {
+pub(super) fn resolve(dir: &Path, nodes: Option<usize>, port: Option<u16>) -> Result<Layout, DevError> {
+    let path = path(dir);
+    let before: Layout = match text::read(&path) {
         Ok(text) => serde_json::from_str(&text).map_err(|error| {
             DevError(format!(
                 "{} is damaged ({error}); move the directory away, or choose another with --data",
@@ -31,23 +31,23 @@ pub(super) fn settle(folder: &Path, nodes: Option<usize>, port: Option<u16>) -> 
             ))
         })?,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Ok(Remembered {
+            return Ok(Layout {
                 nodes: nodes.unwrap_or(DEFAULT_NODES),
                 port: port.unwrap_or(DEFAULT_PORT),
             });
         }
         Err(error) => return Err(DevError(format!("cannot read {}: {error}", path.display()))),
     };
-    let folder = folder.display();
+    let dir = dir.display();
     if nodes.is_some_and(|nodes| nodes != before.nodes) {
         return Err(DevError(format!(
-            "{folder} holds a cluster of {} nodes: start it with --nodes {}, or choose another directory with --data",
+            "{dir} holds a cluster of {} nodes: start it with --nodes {}, or choose another directory with --data",
             before.nodes, before.nodes
         )));
     }
     if port.is_some_and(|port| port != before.port) {
         return Err(DevError(format!(
-            "{folder} holds a cluster at port {}: start it with --port {}, or choose another directory with --data",
+            "{dir} holds a cluster at port {}: start it with --port {}, or choose another directory with --data",
             before.port, before.port
         )));
     }
@@ -55,10 +55,10 @@ pub(super) fn settle(folder: &Path, nodes: Option<usize>, port: Option<u16>) -> 
 }
 
 /// Writes `dev.json`.
-pub(super) fn remember(folder: &Path, remembered: Remembered) -> Result<(), DevError> {
-    let text = serde_json::to_string(&remembered).expect("two numbers are valid JSON");
-    let path = path(folder);
-    std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, text + "\n")).map_err(|error| {
+pub(super) fn save(dir: &Path, layout: Layout) -> Result<(), DevError> {
+    let text = serde_json::to_string(&layout).expect("two numbers are valid JSON");
+    let path = path(dir);
+    std::fs::create_dir_all(dir).and_then(|()| std::fs::write(&path, text + "\n")).map_err(|error| {
         DevError(format!("cannot write {}: {error}; choose another directory with --data", path.display()))
     })
 }
@@ -69,15 +69,15 @@ mod tests {
 
     #[test]
     fn an_existing_cluster_restarts_only_with_its_stored_layout() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path();
-        assert_eq!(settle(path, None, None).unwrap(), Remembered { nodes: 3, port: 7001 });
-        remember(path, Remembered { nodes: 5, port: 8001 }).unwrap();
-        assert_eq!(settle(path, None, None).unwrap(), Remembered { nodes: 5, port: 8001 });
-        assert!(settle(path, Some(5), Some(8001)).is_ok());
-        assert!(settle(path, Some(3), None).unwrap_err().to_string().contains("--nodes 5"));
-        assert!(settle(path, None, Some(7001)).unwrap_err().to_string().contains("--port 8001"));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path();
+        assert_eq!(resolve(path, None, None).unwrap(), Layout { nodes: 3, port: 7001 });
+        save(path, Layout { nodes: 5, port: 8001 }).unwrap();
+        assert_eq!(resolve(path, None, None).unwrap(), Layout { nodes: 5, port: 8001 });
+        assert!(resolve(path, Some(5), Some(8001)).is_ok());
+        assert!(resolve(path, Some(3), None).unwrap_err().to_string().contains("--nodes 5"));
+        assert!(resolve(path, None, Some(7001)).unwrap_err().to_string().contains("--port 8001"));
         std::fs::write(path.join("dev.json"), "{").unwrap();
-        assert!(settle(path, None, None).is_err());
+        assert!(resolve(path, None, None).is_err());
     }
 }

@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 const NAME: &str = "dev.lock";
 /// How long to wait for the lock. A check holds it briefly, and a `dev` whose nodes have exited
 /// slightly longer.
-const MOMENT: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(20);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The lock on a directory, held until this value is dropped or the process exits.
 #[derive(Debug)]
-pub(super) struct Presence {
+pub(super) struct DirLock {
     _lock: File,
 }
 
@@ -25,38 +25,38 @@ pub(super) struct Presence {
 ///
 /// # Errors
 /// Another `dev` is running in the directory, or it is not writable.
-pub(super) fn take(folder: &Path) -> Result<Presence, DevError> {
+pub(super) fn take(dir: &Path) -> Result<DirLock, DevError> {
     let cannot = |error| {
-        DevError(format!("cannot write {}: {error}; choose another directory with --data", folder.display()))
+        DevError(format!("cannot write {}: {error}; choose another directory with --data", dir.display()))
     };
-    std::fs::create_dir_all(folder).map_err(cannot)?;
+    std::fs::create_dir_all(dir).map_err(cannot)?;
     let mut options = OpenOptions::new();
     let mut lock =
-        options.create(true).truncate(false).write(true).open(folder.join(NAME)).map_err(cannot)?;
-    let end = Instant::now() + MOMENT;
+        options.create(true).truncate(false).write(true).open(dir.join(NAME)).map_err(cannot)?;
+    let end = Instant::now() + LOCK_TIMEOUT;
     loop {
         match lock.try_lock() {
             Ok(()) => break,
-            Err(TryLockError::WouldBlock) if Instant::now() < end => std::thread::sleep(PAUSE),
+            Err(TryLockError::WouldBlock) if Instant::now() < end => std::thread::sleep(POLL_INTERVAL),
             Err(TryLockError::WouldBlock) => {
                 return Err(DevError(format!(
                     "the cluster in {} is already running; stop it with `quartet dev --stop`, or choose another directory with --data",
-                    folder.display()
+                    dir.display()
                 )));
             }
             Err(TryLockError::Error(error)) => return Err(cannot(error)),
         }
     }
     lock.set_len(0).and_then(|()| write!(lock, "{}", std::process::id())).map_err(cannot)?;
-    Ok(Presence { _lock: lock })
+    Ok(DirLock { _lock: lock })
 }
 
 /// Returns the ID of the `dev` process that is running in this directory, if any.
 ///
 /// # Errors
 /// The directory exists but cannot be read.
-pub(super) fn running(folder: &Path) -> Result<Option<i32>, DevError> {
-    let path = folder.join(NAME);
+pub(super) fn running(dir: &Path) -> Result<Option<i32>, DevError> {
+    let path = dir.join(NAME);
     let cannot = |error| DevError(format!("cannot read {}: {error}", path.display()));
     let lock = match File::open(&path) {
         Ok(lock) => lock,
@@ -83,13 +83,13 @@ mod tests {
 
     #[test]
     fn the_lock_is_exclusive_until_released() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("new");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("new");
         assert_eq!(running(&path).unwrap(), None);
-        let presence = take(&path).unwrap();
+        let lock = take(&path).unwrap();
         assert_eq!(running(&path).unwrap(), Some(std::process::id() as i32));
         assert!(take(&path).unwrap_err().to_string().contains("--stop"));
-        drop(presence);
+        drop(lock);
         assert_eq!(running(&path).unwrap(), None);
         take(&path).unwrap();
     }

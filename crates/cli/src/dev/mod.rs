@@ -21,7 +21,7 @@ mod parent;
 mod plan;
 mod lock;
 
-pub use cluster::{Cluster, Death, DevError};
+pub use cluster::{Cluster, NodeExit, DevError};
 pub use availability::check_port;
 pub use plan::{Host, NodePlan, Plan};
 

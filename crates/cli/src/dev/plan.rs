@@ -147,12 +147,12 @@ impl Plan {
 
     /// The shell command that starts this node manually.
     pub fn restart_line(&self, node: &NodePlan) -> String {
-        self.words(node).iter().map(|word| shown(word)).collect::<Vec<_>>().join(" ")
+        self.words(node).iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" ")
     }
 
     /// The shell command that resets this node's damaged data directory.
     pub(super) fn rebuild_line(&self, node: &NodePlan) -> String {
-        format!("{} rebuild {}", shown(self.program.as_os_str()), shown(node.data.as_os_str()))
+        format!("{} rebuild {}", shell_quoted(self.program.as_os_str()), shell_quoted(node.data.as_os_str()))
     }
 }
 
@@ -164,7 +164,7 @@ impl NodePlan {
 }
 
 /// Quotes an argument for a shell.
-pub(super) fn shown(word: &std::ffi::OsStr) -> String {
+pub(super) fn shell_quoted(word: &std::ffi::OsStr) -> String {
     let text = Path::new(word).display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=+@%".contains(c);
     if !text.is_empty() && text.chars().all(plain) {

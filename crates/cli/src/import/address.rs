@@ -9,7 +9,7 @@ use std::net::Ipv6Addr;
 
 /// The environment variable with the password, where the URL has none.
 const PASSWORD: &str = "REDISCLI_AUTH";
-const USUAL_PORT: u16 = 6379;
+const DEFAULT_PORT: u16 = 6379;
 
 /// Where a server is, and how to log in.
 #[derive(Clone, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(crate) fn parse(url: &str) -> Result<Address, String> {
     let (at, database) = place.split_once('/').unwrap_or((place, ""));
     let (host, port) = match at.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, port.parse().map_err(|_| form())?),
-        _ => (at, USUAL_PORT),
+        _ => (at, DEFAULT_PORT),
     };
     // Messages show the host, so it must not be a query or a login that lacks its `@`.
     let is_ipv6 =

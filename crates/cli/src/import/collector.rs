@@ -1,6 +1,6 @@
 //! Collects the elements of one collection into parts, and emits each part when it is full.
 
-use super::item::{Found, Subject, Take};
+use super::item::{ImportItem, Subject, Sink};
 use crate::terminal::exit::Failure;
 use crate::transfer::groups::{self, Group};
 use crate::transfer::{Content, Kind, Part};
@@ -15,28 +15,28 @@ const PART_WORDS: usize = 8_192;
 
 /// The key of a value that is being imported.
 #[derive(Clone, Debug)]
-pub(super) struct Owner {
+pub(super) struct KeyInfo {
     pub(super) database: u64,
     pub(super) key: Bytes,
     pub(super) expires_at_ms: Option<u64>,
 }
 
-impl Owner {
+impl KeyInfo {
     pub(super) fn subject(&self) -> Subject<'_> {
         Subject::new(self.database, &self.key)
     }
 
-    pub(super) fn part(&self, number: u64, content: Content) -> Found {
-        let Owner { database, key, expires_at_ms } = self.clone();
-        Found::Part(Part { database, key, number, expires_at_ms, content, line: None })
+    pub(super) fn part(&self, number: u64, content: Content) -> ImportItem {
+        let KeyInfo { database, key, expires_at_ms } = self.clone();
+        ImportItem::Part(Part { database, key, number, expires_at_ms, content, line: None })
     }
 }
 
 /// A collection that is being read. Without a key, its elements are dropped.
-pub(super) struct Gather<'a, 'b> {
-    owner: Option<Owner>,
+pub(super) struct Collector<'a, 'b> {
+    owner: Option<KeyInfo>,
     kind: Kind,
-    take: &'a mut Take<'b>,
+    sink: &'a mut Sink<'b>,
     flat: Vec<Bytes>,
     bytes: usize,
     number: u64,
@@ -47,12 +47,12 @@ pub(super) struct Gather<'a, 'b> {
     counters: Option<Counters>,
 }
 
-impl<'a, 'b> Gather<'a, 'b> {
-    pub(super) fn new(owner: Option<Owner>, kind: Kind, take: &'a mut Take<'b>) -> Gather<'a, 'b> {
-        Gather {
+impl<'a, 'b> Collector<'a, 'b> {
+    pub(super) fn new(owner: Option<KeyInfo>, kind: Kind, sink: &'a mut Sink<'b>) -> Collector<'a, 'b> {
+        Collector {
             owner,
             kind,
-            take,
+            sink,
             flat: Vec::new(),
             bytes: 0,
             number: 0,
@@ -63,42 +63,42 @@ impl<'a, 'b> Gather<'a, 'b> {
         }
     }
 
-    fn pass_on(&mut self) -> Result<(), Failure> {
+    fn emit(&mut self) -> Result<(), Failure> {
         let Some(owner) = &self.owner else { return Ok(()) };
         if self.flat.is_empty() {
             return Ok(());
         }
         self.bytes = 0;
-        let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
+        let Some(content) = Content::of_flat(self.kind, std::mem::sink(&mut self.flat)) else {
             let left = owner.subject().left("a score is not a number, so the remaining members were skipped");
             self.owner = None;
-            return (self.take)(left);
+            return (self.sink)(left);
         };
-        let expiries = Content::Expiries(std::mem::take(&mut self.expiries));
+        let expiries = Content::Expiries(std::mem::sink(&mut self.expiries));
         for content in [content, expiries].into_iter().filter(|content| content.len() > 0) {
             self.number += 1;
-            (self.take)(owner.part(self.number, content))?;
+            (self.sink)(owner.part(self.number, content))?;
         }
         Ok(())
     }
 
     /// Emits the remaining parts, and an issue for skipped elements.
     pub(super) fn end(mut self) -> Result<(), Failure> {
-        self.pass_on()?;
+        self.emit()?;
         let Some(owner) = &self.owner else { return Ok(()) };
         let groups = (!self.groups.is_empty()).then_some(Content::Groups(self.groups));
         for content in groups.into_iter().chain(self.counters.map(Content::Counters)) {
             self.number += 1;
-            (self.take)(owner.part(self.number, content))?;
+            (self.sink)(owner.part(self.number, content))?;
         }
         if self.too_long > 0 {
-            (self.take)(Found::Left(owner.subject().too_long(self.too_long)))?;
+            (self.sink)(ImportItem::Issue(owner.subject().too_long(self.too_long)))?;
         }
         Ok(())
     }
 }
 
-impl Elements for Gather<'_, '_> {
+impl Elements for Collector<'_, '_> {
     type Error = Failure;
 
     fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Failure> {
@@ -120,7 +120,7 @@ impl Elements for Gather<'_, '_> {
                 self.flat.push(bytes);
             }
         }
-        if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.pass_on() } else { Ok(()) }
+        if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.emit() } else { Ok(()) }
     }
 
     fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Failure> {
@@ -134,7 +134,7 @@ impl Elements for Gather<'_, '_> {
         self.bytes += pieces.iter().map(Bytes::len).sum::<usize>();
         self.flat.extend([Bytes::from(id.to_string()), Bytes::from(pieces.len().to_string())]);
         self.flat.extend(pieces);
-        if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.pass_on() } else { Ok(()) }
+        if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.emit() } else { Ok(()) }
     }
 
     fn end_entries(&mut self, counters: Counters) {
@@ -150,7 +150,7 @@ impl Elements for Gather<'_, '_> {
 
     fn skip_producers(&mut self) -> Result<(), Failure> {
         let Some(owner) = &self.owner else { return Ok(()) };
-        (self.take)(owner.subject().has_producers())
+        (self.sink)(owner.subject().has_producers())
     }
 
     fn has_pairs(&self) -> bool {
@@ -162,7 +162,7 @@ impl Elements for Gather<'_, '_> {
         let why = format!(
             "skipped a packed block of {bytes} bytes (the limit is {MAX_IMPORT_PACKED_BYTES}); import from the running server with --from-redis"
         );
-        (self.take)(owner.subject().left(&why))
+        (self.sink)(owner.subject().left(&why))
     }
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {

@@ -13,61 +13,61 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 /// The connection.
-pub(super) struct Server {
+pub(super) struct Connection {
     address: Address,
     /// The connect, read and write timeout.
-    patience: Duration,
+    timeout: Duration,
     stream: TcpStream,
     inbox: BytesMut,
     decoder: ReplyDecoder,
 }
 
 /// Why a pipeline has no replies.
-pub(super) enum Lost {
+pub(super) enum RequestError {
     /// The connection is unusable.
     Connection(Failure),
     /// A reply contains a string that exceeds the size limit. The connection was reopened.
     TooLong,
 }
 
-impl Server {
+impl Connection {
     /// Connects, authenticates and selects the database.
-    pub(super) fn open(address: &Address, patience: Duration) -> Result<Server, Failure> {
-        let lost = |why: &str| lost(address, why);
-        let sockets = address.at.to_socket_addrs().map_err(|error| lost(&error.to_string()))?;
+    pub(super) fn open(address: &Address, timeout: Duration) -> Result<Connection, Failure> {
+        let connection_error = |why: &str| connection_error(address, why);
+        let sockets = address.at.to_socket_addrs().map_err(|error| connection_error(&error.to_string()))?;
         let mut why = "the host name has no address".to_owned();
         for socket in sockets {
-            match TcpStream::connect_timeout(&socket, patience) {
+            match TcpStream::connect_timeout(&socket, timeout) {
                 Ok(stream) => {
                     let set = stream
                         .set_nodelay(true)
-                        .and_then(|()| stream.set_read_timeout(Some(patience)))
-                        .and_then(|()| stream.set_write_timeout(Some(patience)));
-                    set.map_err(|error| lost(&error.to_string()))?;
+                        .and_then(|()| stream.set_read_timeout(Some(timeout)))
+                        .and_then(|()| stream.set_write_timeout(Some(timeout)));
+                    set.map_err(|error| connection_error(&error.to_string()))?;
                     let (inbox, decoder) = (BytesMut::new(), ReplyDecoder::default());
-                    let mut server = Server { address: address.clone(), patience, stream, inbox, decoder };
-                    server.greet()?;
+                    let mut server = Connection { address: address.clone(), timeout, stream, inbox, decoder };
+                    server.handshake()?;
                     return Ok(server);
                 }
                 Err(error) => why = error.to_string(),
             }
         }
-        Err(lost(&why))
+        Err(connection_error(&why))
     }
 
-    fn greet(&mut self) -> Result<(), Failure> {
-        let mut greeting = Vec::new();
+    fn handshake(&mut self) -> Result<(), Failure> {
+        let mut setup = Vec::new();
         if let Some(password) = self.address.secret() {
             let mut words = vec![Bytes::from_static(b"AUTH")];
             words.extend(self.address.user.clone().map(Bytes::from));
             words.push(Bytes::from(password));
-            greeting.push(words);
+            setup.push(words);
         }
         // A user who may only read may not run SELECT.
         if let Some(database @ 1..) = self.address.database {
-            greeting.push(words(&[b"SELECT", database.to_string().as_bytes()]));
+            setup.push(words(&[b"SELECT", database.to_string().as_bytes()]));
         }
-        for reply in self.try_all(&greeting).map_err(|why| lost(&self.address, &why.told()))? {
+        for reply in self.try_all(&setup).map_err(|why| connection_error(&self.address, &why.message()))? {
             if let Reply::Error(text) = reply {
                 let text = client::core::without_arguments(&text);
                 return Err(self.rejection(text));
@@ -92,8 +92,8 @@ impl Server {
     }
 
     /// Selects a database, also for later connections. Returns the server's reply.
-    pub(super) fn select(&mut self, database: u64) -> Result<Reply, Lost> {
-        let reply = self.ask(words(&[b"SELECT", database.to_string().as_bytes()]))?;
+    pub(super) fn select(&mut self, database: u64) -> Result<Reply, RequestError> {
+        let reply = self.send(words(&[b"SELECT", database.to_string().as_bytes()]))?;
         if !reply.is_error() {
             self.address.database = Some(database);
         }
@@ -101,58 +101,58 @@ impl Server {
     }
 
     /// Sends one command and returns its reply.
-    pub(super) fn ask(&mut self, question: Vec<Bytes>) -> Result<Reply, Lost> {
-        Ok(self.ask_all(&[question])?.pop().expect("one reply per command"))
+    pub(super) fn send(&mut self, request: Vec<Bytes>) -> Result<Reply, RequestError> {
+        Ok(self.send_all(&[request])?.pop().expect("one reply per command"))
     }
 
     /// Sends a pipeline and returns the replies in order.
-    pub(super) fn ask_all(&mut self, questions: &[Vec<Bytes>]) -> Result<Vec<Reply>, Lost> {
-        self.try_all(questions).map_err(|why| match why {
-            Why::TooLong => match Server::open(&self.address, self.patience) {
+    pub(super) fn send_all(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, RequestError> {
+        self.try_all(requests).map_err(|why| match why {
+            IoFailure::TooLong => match Connection::open(&self.address, self.timeout) {
                 Ok(server) => {
                     *self = server;
-                    Lost::TooLong
+                    RequestError::TooLong
                 }
-                Err(failure) => Lost::Connection(failure),
+                Err(failure) => RequestError::Connection(failure),
             },
-            why => Lost::Connection(lost(&self.address, &why.told())),
+            why => RequestError::Connection(connection_error(&self.address, &why.message())),
         })
     }
 
-    fn try_all(&mut self, questions: &[Vec<Bytes>]) -> Result<Vec<Reply>, Why> {
+    fn try_all(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, IoFailure> {
         let mut out = BytesMut::new();
-        for question in questions {
-            let words = question.iter().cloned().map(Reply::Bulk).collect();
+        for request in requests {
+            let words = request.iter().cloned().map(Reply::Bulk).collect();
             encode(&Reply::Array(words), Version::Resp2, &mut out);
         }
-        self.stream.write_all(&out).map_err(|error| Why::of(&error))?;
-        let mut replies = Vec::with_capacity(questions.len());
+        self.stream.write_all(&out).map_err(|error| IoFailure::of(&error))?;
+        let mut replies = Vec::with_capacity(requests.len());
         let mut buffer = [0; 16 * 1024];
-        while replies.len() < questions.len() {
+        while replies.len() < requests.len() {
             match self.decoder.decode(&mut self.inbox) {
                 Ok(Some(reply)) => replies.push(reply),
                 Ok(None) => match self.stream.read(&mut buffer) {
-                    Ok(0) => return Err(Why::Told("it closed the connection".to_owned())),
+                    Ok(0) => return Err(IoFailure::Other("it closed the connection".to_owned())),
                     Ok(count) => self.inbox.extend_from_slice(&buffer[..count]),
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                    Err(error) => return Err(Why::of(&error)),
+                    Err(error) => return Err(IoFailure::of(&error)),
                 },
-                Err(DecodeError::Size) => return Err(Why::TooLong),
-                Err(_) => return Err(Why::Told("it does not use the Redis protocol".to_owned())),
+                Err(DecodeError::Size) => return Err(IoFailure::TooLong),
+                Err(_) => return Err(IoFailure::Other("it does not use the Redis protocol".to_owned())),
             }
         }
         Ok(replies)
     }
 }
 
-enum Why {
+enum IoFailure {
     TooLong,
-    Told(String),
+    Other(String),
 }
 
-impl Why {
-    fn of(error: &std::io::Error) -> Why {
-        Why::Told(match error.kind() {
+impl IoFailure {
+    fn of(error: &std::io::Error) -> IoFailure {
+        IoFailure::Other(match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => {
                 "timed out; increase --deadline".to_owned()
             }
@@ -160,14 +160,14 @@ impl Why {
         })
     }
 
-    fn told(self) -> String {
+    fn message(self) -> String {
         match self {
-            Why::TooLong => "its reply is too long".to_owned(),
-            Why::Told(why) => why,
+            IoFailure::TooLong => "its reply is too long".to_owned(),
+            IoFailure::Other(why) => why,
         }
     }
 }
 
-fn lost(address: &Address, why: &str) -> Failure {
+fn connection_error(address: &Address, why: &str) -> Failure {
     Failure::new(Exit::Unreachable, format!("cannot read from the source server {}: {why}", address.at))
 }

@@ -6,7 +6,7 @@
 //! | `--db N`, or `/N` in the URL | N | 0, or `--into-db` |
 //! | `--into-db` alone | the first with keys; others are listed | `--into-db` |
 
-use super::item::Remark;
+use super::item::Issue;
 use super::report::Report;
 use crate::transfer::Part;
 use proto::database::Database;
@@ -58,7 +58,7 @@ impl Databases {
         } else {
             "Quartet has databases 0 to 15"
         };
-        report.add(Remark::misfit(format!(
+        report.add(Issue::unsupported(format!(
             "database {database}: skipped {keys} keys, because {why}; import them with --db {database} (or /{database} in the URL) and --into-db"
         )));
     }
@@ -68,11 +68,11 @@ impl Databases {
         self.list_skipped(report);
         let Some(only) = self.only.filter(|_| !self.has_imported) else { return };
         report.add(match self.first {
-            Some(other) => Remark::mistake(format!(
+            Some(other) => Issue::invalid(format!(
                 "the input has no keys in database {only}, but has some in database {other}; --db chooses the source, and --into-db the target"
             )),
             // RDB and live sources do not emit the keys of other databases.
-            None => Remark::notice(format!(
+            None => Issue::notice(format!(
                 "warning: no keys were found in database {only} of the source; --db (or /{only} in the URL) chooses the source, and --into-db the target"
             )),
         });

@@ -4,7 +4,7 @@
 //! which also shows whether commands follow. For a pipe the preamble's own declaration decides.
 
 use super::aof::{self, manifest};
-use super::item::{Found, Remark, Take};
+use super::item::{ImportItem, Issue, Sink};
 use super::report::Report;
 use super::{lines, rdb};
 use crate::terminal::exit::Failure;
@@ -49,30 +49,30 @@ impl Input {
         if path.is_dir() || manifest::is_manifest(path) {
             let files = manifest::files(path)?;
             for omitted in files.omitted()? {
-                report.add(Remark::misfit(format!(
+                report.add(Issue::unsupported(format!(
                     "{} was not imported: it is newer than the files that the manifest lists; stop the server and copy the AOF directory again",
                     name(&omitted)
                 )));
             }
             let open = |path: &Path| {
-                Ok((name(path), buffered(File::open(path).map_err(|error| unread(path, &error))?)))
+                Ok((name(path), buffered(File::open(path).map_err(|error| read_error(path, &error))?)))
             };
             return files.current.iter().map(|path| open(path)).collect::<Result<_, _>>().map(Input::Aof);
         }
         if let Some(manifest) = manifest::with_other_parts(path) {
-            report.add(Remark::misfit(format!(
+            report.add(Issue::unsupported(format!(
                 "{} is only one file of an AOF, and the others were not read; import {} instead",
                 name(path),
                 name(&manifest)
             )));
         }
-        let unread = |error| unread(path, &error);
-        let mut file = File::open(path).map_err(unread)?;
+        let read_error = |error| read_error(path, &error);
+        let mut file = File::open(path).map_err(read_error)?;
         let mut head = Vec::new();
         // A pipe can be read only once.
-        if file.metadata().map_err(unread)?.is_file() {
+        if file.metadata().map_err(read_error)?.is_file() {
             read_up_to(&mut file, rdb::HEAD_BYTES, &mut head)?;
-            file.rewind().map_err(unread)?;
+            file.rewind().map_err(read_error)?;
         }
         if !rdb::is_rdb(&head) {
             return Input::of_pipe(buffered(file));
@@ -80,13 +80,13 @@ impl Input {
         let mut from = BufReader::with_capacity(BUFFER_BYTES, file);
         let mut count = 0;
         rdb::read(&mut from, None, &mut |found| {
-            count += u64::from(matches!(found, Found::Part(part) if part.number == 1));
+            count += u64::from(matches!(found, ImportItem::Part(part) if part.number == 1));
             progress.show(format_args!("{} checked", progress::keys(count)));
             Ok(())
         })
         .map_err(|failure| nothing_imported(&name(path), failure))?;
         let trailer = trailer(&mut from)?;
-        from.rewind().map_err(unread)?;
+        from.rewind().map_err(read_error)?;
         Ok(match trailer {
             Trailer::Commands => Input::Aof(vec![(name(path), Box::new(from))]),
             Trailer::Nothing | Trailer::Unknown => Input::Rdb(Box::new(from)),
@@ -111,27 +111,27 @@ impl Input {
     }
 
     /// Reads the whole input. Keys of databases other than `only` may be skipped.
-    pub(super) fn read(self, only: Option<u64>, take: &mut Take<'_>) -> Result<(), Failure> {
+    pub(super) fn read(self, only: Option<u64>, sink: &mut Sink<'_>) -> Result<(), Failure> {
         match self {
-            Input::Lines(from) => lines::read(from, take),
+            Input::Lines(from) => lines::read(from, sink),
             Input::Rdb(mut from) => {
-                let end = rdb::read(&mut from, only, take)?;
+                let end = rdb::read(&mut from, only, sink)?;
                 let what = match trailer(&mut from)? {
                     Trailer::Nothing => return Ok(()),
                     Trailer::Commands => "commands, which were not applied; import the AOF from a file",
                     Trailer::Unknown => "unknown data, which was not imported",
                 };
-                take(Found::Left(Remark::mistake(format!(
+                sink(ImportItem::Issue(Issue::invalid(format!(
                     "the RDB file ends at byte {end}, and is followed by {what}"
                 ))))
             }
             Input::Aof(files) => {
                 let mut replay = aof::Replay::default();
                 for (name, from) in files {
-                    aof::read(&name, from, &mut replay, take)
+                    aof::read(&name, from, &mut replay, sink)
                         .map_err(|failure| nothing_imported(&name, failure))?;
                 }
-                replay.finish(take)
+                replay.finish(sink)
             }
         }
     }
@@ -163,13 +163,13 @@ pub(super) fn name(path: &Path) -> String {
     redact_url(&path.to_string_lossy()).to_string()
 }
 
-pub(super) fn unread(path: &Path, error: &io::Error) -> Failure {
+pub(super) fn read_error(path: &Path, error: &io::Error) -> Failure {
     Failure::bad_input(format!("cannot read {}: {error}", name(path)))
 }
 
 fn nothing_imported(name: &str, failure: Failure) -> Failure {
     Failure {
-        sentence: failure.sentence.map(|why| format!("{name}: {why}; nothing was imported")),
+        message: failure.message.map(|why| format!("{name}: {why}; nothing was imported")),
         ..failure
     }
 }

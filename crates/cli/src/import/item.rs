@@ -10,19 +10,19 @@ use proto::limits::MAX_VALUE_BYTES;
 
 /// One item from a source.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Found {
+pub(crate) enum ImportItem {
     Part(Part),
     /// The source code of a function library.
     Library(Bytes),
-    Left(Remark),
+    Issue(Issue),
 }
 
 /// Receives items. An error stops the source.
-pub(crate) type Take<'a> = dyn FnMut(Found) -> Result<(), Failure> + 'a;
+pub(crate) type Sink<'a> = dyn FnMut(ImportItem) -> Result<(), Failure> + 'a;
 
 /// A problem to report at the end of the import.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Remark {
+pub(crate) struct Issue {
     pub(crate) exit: Exit,
     /// The affected data, the reason, and the next step.
     pub(crate) text: String,
@@ -42,48 +42,48 @@ impl<'a> Subject<'a> {
         Subject { line: None, database, key }
     }
 
-    pub(crate) fn remark(self, exit: Exit, why: &str) -> Remark {
+    pub(crate) fn issue(self, exit: Exit, why: &str) -> Issue {
         let line = self.line.map(|line| format!("line {line}: ")).unwrap_or_default();
         let database =
             if self.database > 0 { format!(" in database {}", self.database) } else { String::new() };
-        Remark { exit, text: format!("{line}{}{database}: {why}", quoted(self.key)) }
+        Issue { exit, text: format!("{line}{}{database}: {why}", quoted(self.key)) }
     }
 
     /// The key, or some of it, was not imported.
-    pub(crate) fn left(self, why: &str) -> Found {
-        Found::Left(self.remark(Exit::Refused, why))
+    pub(crate) fn left(self, why: &str) -> ImportItem {
+        ImportItem::Issue(self.issue(Exit::Rejected, why))
     }
 
     /// Elements of the collection do not fit.
-    pub(crate) fn too_long(self, elements: u64) -> Remark {
+    pub(crate) fn too_long(self, elements: u64) -> Issue {
         let why = format!("skipped {elements} elements longer than {MAX_VALUE_BYTES} bytes");
-        self.remark(Exit::Refused, &why)
+        self.issue(Exit::Rejected, &why)
     }
 
     /// The key has a type that Quartet does not have.
-    pub(crate) fn foreign(self, kind: &str) -> Found {
+    pub(crate) fn foreign(self, kind: &str) -> ImportItem {
         self.left(&format!("skipped: Quartet does not support type {kind}"))
     }
 
     /// The stream has records of idempotent producers.
-    pub(crate) fn has_producers(self) -> Found {
+    pub(crate) fn has_producers(self) -> ImportItem {
         self.left("imported without its records of XADD IDMP, which Quartet does not support")
     }
 }
 
-impl Remark {
+impl Issue {
     /// Something that the user should know, and that does not change the exit code.
-    pub(crate) fn notice(text: String) -> Remark {
-        Remark { exit: Exit::Done, text }
+    pub(crate) fn notice(text: String) -> Issue {
+        Issue { exit: Exit::Done, text }
     }
 
     /// Input that the user has to correct.
-    pub(crate) fn mistake(text: String) -> Remark {
-        Remark { exit: Exit::BadInput, text }
+    pub(crate) fn invalid(text: String) -> Issue {
+        Issue { exit: Exit::BadInput, text }
     }
 
     /// Data that Quartet does not support or could not read.
-    pub(crate) fn misfit(text: String) -> Remark {
-        Remark { exit: Exit::Refused, text }
+    pub(crate) fn unsupported(text: String) -> Issue {
+        Issue { exit: Exit::Rejected, text }
     }
 }

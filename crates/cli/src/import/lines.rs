@@ -7,7 +7,7 @@
 //! JSON escapes line endings inside strings as `\n` or `\r`, so either byte ends a line, whichever
 //! editor saved the file.
 
-use super::item::{Found, Remark, Subject, Take};
+use super::item::{ImportItem, Issue, Subject, Sink};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::text;
 use crate::transfer::line::Line;
@@ -17,30 +17,30 @@ use proto::limits::MAX_IMPORT_LINE_BYTES;
 use std::io::{self, BufRead, Read};
 
 /// Reads all lines.
-pub(crate) fn read(mut from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
-    if !text::is_utf16(from.fill_buf().map_err(unread)?) {
-        return read_utf8(from, take);
+pub(crate) fn read(mut from: impl BufRead, sink: &mut Sink<'_>) -> Result<(), Failure> {
+    if !text::is_utf16(from.fill_buf().map_err(read_error)?) {
+        return read_utf8(from, sink);
     }
     // In UTF-16 a CR or LF byte may not be a line ending, so the whole input is read at once.
     let mut bytes = Vec::new();
-    from.take(MAX_IMPORT_LINE_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(unread)?;
+    from.take(MAX_IMPORT_LINE_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(read_error)?;
     if bytes.len() > MAX_IMPORT_LINE_BYTES {
         return Err(Failure::bad_input("the file is too large to read as UTF-16; save it as UTF-8"));
     }
-    read_utf8(&*text::utf8(&bytes), take)
+    read_utf8(&*text::utf8(&bytes), sink)
 }
 
-fn unread(error: io::Error) -> Failure {
+fn read_error(error: io::Error) -> Failure {
     Failure::bad_input(format!("cannot read the input: {error}"))
 }
 
-fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
+fn read_utf8(from: impl BufRead, sink: &mut Sink<'_>) -> Result<(), Failure> {
     let mut lines = Lines { from, number: 0, ends_in_cr: false };
     let mut bytes = Vec::new();
     // The database, key, type and part number of the previous line.
     let mut before: Option<(u64, Bytes, Kind, u64)> = None;
     // The issue to report if the line that the last part announced is missing.
-    let mut incomplete: Option<Remark> = None;
+    let mut incomplete: Option<Issue> = None;
     while let Some(fits) = lines.next(&mut bytes)? {
         let text = if lines.number == 1 { text::utf8(&bytes) } else { (&bytes[..]).into() };
         if fits && text.trim_ascii().is_empty() {
@@ -54,12 +54,12 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
         let found = part.and_then(|(line, more)| {
             let part = match line {
                 Line::Part(part) => part,
-                Line::Library(source) => return Ok(Found::Library(source)),
+                Line::Library(source) => return Ok(ImportItem::Library(source)),
             };
             let this = (part.database, part.key.clone(), part.content.kind().of_key(), part.number);
-            let goes_on = before.take().is_some_and(|(db, key, kind, number)| (db, key, kind, number + 1) == this);
-            cut = incomplete.take().filter(|_| !goes_on);
-            if part.number > 1 && !goes_on {
+            let continues = before.take().is_some_and(|(db, key, kind, number)| (db, key, kind, number + 1) == this);
+            cut = incomplete.take().filter(|_| !continues);
+            if part.number > 1 && !continues {
                 return Err(format!(
                     "part {} of {} does not follow part {}; keep the lines of a key together and in order",
                     part.number,
@@ -69,22 +69,22 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
             }
             before = Some(this);
             incomplete = more.then(|| missing_continuation(&part, lines.number));
-            Ok(Found::Part(Part { line: Some(lines.number), ..part }))
+            Ok(ImportItem::Part(Part { line: Some(lines.number), ..part }))
         });
-        cut.map_or(Ok(()), |remark| take(Found::Left(remark)))?;
-        take(
-            found.unwrap_or_else(|why| Found::Left(Remark::mistake(format!("line {}: {why}", lines.number)))),
+        cut.map_or(Ok(()), |issue| sink(ImportItem::Issue(issue)))?;
+        sink(
+            found.unwrap_or_else(|why| ImportItem::Issue(Issue::invalid(format!("line {}: {why}", lines.number)))),
         )?;
     }
-    incomplete.map_or(Ok(()), |remark| take(Found::Left(remark)))
+    incomplete.map_or(Ok(()), |issue| sink(ImportItem::Issue(issue)))
 }
 
-fn missing_continuation(part: &Part, line: u64) -> Remark {
+fn missing_continuation(part: &Part, line: u64) -> Issue {
     let why = format!(
         "the key is incomplete, because its part {} is missing; import it again from a complete export, without --keep-existing",
         part.number + 1
     );
-    Subject { line: Some(line), database: part.database, key: &part.key }.remark(Exit::BadInput, &why)
+    Subject { line: Some(line), database: part.database, key: &part.key }.issue(Exit::BadInput, &why)
 }
 
 /// A line reader that holds one line in memory.
@@ -107,12 +107,12 @@ impl<R: BufRead> Lines<R> {
             let ready = match self.from.fill_buf() {
                 Ok(ready) => ready,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return Err(unread(error)),
+                Err(error) => return Err(read_error(error)),
             };
             let Some(first) = ready.first() else {
                 return Ok((!fits || !line.is_empty()).then_some(fits));
             };
-            if std::mem::take(&mut self.ends_in_cr) && *first == b'\n' {
+            if std::mem::sink(&mut self.ends_in_cr) && *first == b'\n' {
                 self.from.consume(1);
                 continue;
             }
@@ -143,9 +143,9 @@ mod tests {
         let from = BufReader::with_capacity(3, bytes);
         read(from, &mut |found| {
             all.push(match found {
-                Found::Part(part) => format!("{} {:?} {}", part.line.unwrap(), part.key, part.number),
-                Found::Library(_) => "library".to_owned(),
-                Found::Left(remark) => remark.text,
+                ImportItem::Part(part) => format!("{} {:?} {}", part.line.unwrap(), part.key, part.number),
+                ImportItem::Library(_) => "library".to_owned(),
+                ImportItem::Issue(issue) => issue.text,
             });
             Ok(())
         })
@@ -188,15 +188,15 @@ mod tests {
         let part = |key: &str, number: u64, more: bool| {
             format!(r#"{{"key":"{key}","type":"list","part":{number},"more":{more},"value":["v"]}}"#) + "\n"
         };
-        let remarks = |lines: &[&str]| -> Vec<String> {
+        let issues = |lines: &[&str]| -> Vec<String> {
             all(lines.concat().as_bytes()).into_iter().filter(|line| line.starts_with("line ")).collect()
         };
         let (first, last, other) = (part("a", 1, true), part("a", 2, false), part("b", 1, false));
-        assert!(remarks(&[&first, "\n", &last, &other]).is_empty());
+        assert!(issues(&[&first, "\n", &last, &other]).is_empty());
         for next in ["", &other, &last[..20], &part("a", 1, false)] {
-            let remarks = remarks(&[&first, next]);
-            let named = remarks.last().expect(next);
-            assert!(named.starts_with("line 1: \"a\": the key is incomplete"), "{remarks:?}");
+            let issues = issues(&[&first, next]);
+            let named = issues.last().expect(next);
+            assert!(named.starts_with("line 1: \"a\": the key is incomplete"), "{issues:?}");
         }
     }
 

@@ -5,13 +5,13 @@
 //! states. SCAN may return a key twice; it is then written twice.
 
 use super::address::Address;
-use super::item::{Found, Remark, Subject, Take};
-use super::collector::Owner;
-use super::connection::{Lost, Server};
+use super::item::{ImportItem, Issue, Subject, Sink};
+use super::collector::KeyInfo;
+use super::connection::{RequestError, Connection};
 use crate::terminal::exit::{Exit, Failure};
 use crate::connect::reply::text_of;
 use crate::transfer::pages::{Pages, expiries};
-use crate::transfer::{Kind, Unread, groups, is_unknown_command, libraries, now_ms, words};
+use crate::transfer::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
 use crate::connect::view::View;
 use client::{Bytes, Reply};
 use proto::limits::{MAX_IMPORT_DATABASES, MAX_VALUE_BYTES};
@@ -20,11 +20,11 @@ use std::time::Duration;
 /// The COUNT of each SCAN.
 const PAGE: &[u8] = b"512";
 /// Strings are read in pipelines of about this size.
-const TOGETHER_BYTES: usize = 4 * 1024 * 1024;
+const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
 
 /// A server whose keys are read.
-pub(super) struct Running {
-    server: Server,
+pub(super) struct LiveSource {
+    server: Connection,
     /// Whether the URL names no database.
     reads_all: bool,
     /// Whether the server may support hash field expiry, as Redis does since 7.4.
@@ -35,22 +35,22 @@ pub(super) struct Running {
 }
 
 /// A string that is to be read.
-struct Wanted {
+struct PendingString {
     key: Bytes,
     expires_at_ms: Option<u64>,
     bytes: usize,
 }
 
-impl Running {
-    pub(super) fn open(address: &Address, patience: Duration) -> Result<Running, Failure> {
-        let server = Server::open(address, patience)?;
+impl LiveSource {
+    pub(super) fn open(address: &Address, timeout: Duration) -> Result<LiveSource, Failure> {
+        let server = Connection::open(address, timeout)?;
         let reads_all = address.database.is_none();
-        Ok(Running { server, reads_all, has_expiring_fields: true, has_expiry_times: true })
+        Ok(LiveSource { server, reads_all, has_expiring_fields: true, has_expiry_times: true })
     }
 
     /// The id of the cluster, if the server is a node of Quartet.
     pub(super) fn cluster(&mut self) -> Result<Option<String>, Failure> {
-        let reply = self.ask(words(&[b"QUARTET", b"STATUS"]))?;
+        let reply = self.send(words(&[b"QUARTET", b"STATUS"]))?;
         if let Reply::Error(text) = &reply
             && text.starts_with("NOAUTH")
         {
@@ -59,14 +59,14 @@ impl Running {
         Ok(View::from_reply(&reply).ok().map(|view| view.cluster))
     }
 
-    pub(super) fn read(&mut self, take: &mut Take<'_>) -> Result<(), Failure> {
+    pub(super) fn read(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {
         let is_shard = self.info(b"cluster")?.is_ok_and(|info| info.contains("cluster_enabled:1"));
         if is_shard && self.cluster()?.is_none() {
             let text = "the server is one node of a cluster and has only its own keys; import each primary";
-            take(Found::Left(Remark::notice(text.to_owned())))?;
+            sink(ImportItem::Issue(Issue::notice(text.to_owned())))?;
         }
-        self.libraries(take)?;
-        self.database(take)?;
+        self.libraries(sink)?;
+        self.database(sink)?;
         if !self.reads_all {
             return Ok(());
         }
@@ -79,24 +79,24 @@ impl Running {
                     why = text;
                     break;
                 }
-                _ => self.database(take)?,
+                _ => self.database(sink)?,
             }
         }
-        self.list_unread_databases(&why, take)
+        self.list_unread_databases(&why, sink)
     }
 
     /// A section of INFO, or the server's error.
     fn info(&mut self, section: &[u8]) -> Result<Result<String, String>, Failure> {
-        let reply = self.ask(words(&[b"INFO", section]))?;
+        let reply = self.send(words(&[b"INFO", section]))?;
         let text = text_of(&reply).unwrap_or_default();
         Ok(if reply.is_error() { Err(text) } else { Ok(text) })
     }
 
     /// Lists the databases after the selected one that have keys.
-    fn list_unread_databases(&mut self, why: &str, take: &mut Take<'_>) -> Result<(), Failure> {
+    fn list_unread_databases(&mut self, why: &str, sink: &mut Sink<'_>) -> Result<(), Failure> {
         let last = self.server.database();
         let Ok(keyspace) = self.info(b"keyspace")? else {
-            return take(Found::Left(Remark::misfit(format!(
+            return sink(ImportItem::Issue(Issue::unsupported(format!(
                 "databases above {last} could not be checked for keys ({why}); grant +select or +info, or end the URL with /0 to import only database 0"
             ))));
         };
@@ -106,16 +106,16 @@ impl Running {
         };
         keyspace.lines().filter_map(count).filter(|(database, _)| *database > last).try_for_each(
             |(database, keys)| {
-                take(Found::Left(Remark::misfit(format!(
+                sink(ImportItem::Issue(Issue::unsupported(format!(
                     "database {database}: skipped {keys} keys: {why}"
                 ))))
             },
         )
     }
 
-    fn libraries(&mut self, take: &mut Take<'_>) -> Result<(), Failure> {
-        match libraries::sources(self.ask(words(libraries::LIST))?) {
-            Ok(sources) => sources.into_iter().try_for_each(|source| take(Found::Library(source))),
+    fn libraries(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        match libraries::sources(self.send(words(libraries::LIST))?) {
+            Ok(sources) => sources.into_iter().try_for_each(|source| sink(ImportItem::Library(source))),
             // Redis has functions since 7.0.
             Err(why) if is_unknown_command(&why) => Ok(()),
             Err(why) => {
@@ -123,23 +123,23 @@ impl Running {
                     "function libraries, if there are any, were not imported ({why}); grant +function|list"
                 );
                 // A URL with a database requests only its keys, and those are complete.
-                take(Found::Left(if self.reads_all { Remark::misfit(text) } else { Remark::notice(text) }))
+                sink(ImportItem::Issue(if self.reads_all { Issue::unsupported(text) } else { Issue::notice(text) }))
             }
         }
     }
 
     /// Reads the keys of the selected database.
-    fn database(&mut self, take: &mut Take<'_>) -> Result<(), Failure> {
+    fn database(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {
         let mut cursor = Bytes::from_static(b"0");
         loop {
-            let reply = self.ask(vec![
+            let reply = self.send(vec![
                 Bytes::from_static(b"SCAN"),
                 cursor,
                 Bytes::from_static(b"COUNT"),
                 Bytes::from_static(PAGE),
             ])?;
             let (next, keys) = page(reply)?;
-            self.keys(&keys, take)?;
+            self.keys(&keys, sink)?;
             if next == "0" {
                 return Ok(());
             }
@@ -147,30 +147,30 @@ impl Running {
         }
     }
 
-    fn ask(&mut self, question: Vec<Bytes>) -> Result<Reply, Failure> {
-        self.server.ask(question).map_err(failure_of)
+    fn send(&mut self, request: Vec<Bytes>) -> Result<Reply, Failure> {
+        self.server.send(request).map_err(failure_of)
     }
 
-    fn keys(&mut self, keys: &[Bytes], take: &mut Take<'_>) -> Result<(), Failure> {
+    fn keys(&mut self, keys: &[Bytes], sink: &mut Sink<'_>) -> Result<(), Failure> {
         let expiry = if self.has_expiry_times { &b"PEXPIRETIME"[..] } else { b"PTTL" };
         let about = |key: &Bytes| [b"TYPE", expiry, b"STRLEN"].map(|command| words(&[command, key]));
-        let questions: Vec<Vec<Bytes>> = keys.iter().flat_map(about).collect();
+        let requests: Vec<Vec<Bytes>> = keys.iter().flat_map(about).collect();
         let asked_at_ms = now_ms();
-        let replies = self.server.ask_all(&questions).map_err(|lost| match lost {
-            Lost::Connection(failure) => failure,
-            Lost::TooLong => Failure::bad_input("the source server returned an oversized reply to a key type query"),
+        let replies = self.server.send_all(&requests).map_err(|request_error| match request_error {
+            RequestError::Connection(failure) => failure,
+            RequestError::TooLong => Failure::bad_input("the source server returned an oversized reply to a key type query"),
         })?;
         if self.has_expiry_times && replies.iter().skip(1).step_by(3).any(Reply::is_error) {
             self.has_expiry_times = false;
-            return self.keys(keys, take);
+            return self.keys(keys, sink);
         }
         let counted_from_ms = if self.has_expiry_times { 0 } else { asked_at_ms };
-        let mut strings: Vec<Wanted> = Vec::new();
+        let mut strings: Vec<PendingString> = Vec::new();
         for (key, replies) in keys.iter().zip(replies.chunks_exact(3)) {
             let [kind, ttl, length] = replies else { continue };
             let subject = Subject::new(self.server.database(), key);
             if let Some(Reply::Error(text)) = [kind, ttl].into_iter().find(|reply| reply.is_error()) {
-                take(subject.left(&format!("skipped: {text}")))?;
+                sink(subject.left(&format!("skipped: {text}")))?;
                 continue;
             }
             let (name, Reply::Int(ttl @ -1..)) = (text_of(kind).unwrap_or_default(), ttl) else { continue };
@@ -178,44 +178,44 @@ impl Running {
             match (Kind::named(&name), length) {
                 // The key was deleted after the scan.
                 (None, _) if name == "none" => {}
-                (None, _) => take(subject.foreign(&name))?,
+                (None, _) => sink(subject.foreign(&name))?,
                 (Some(Kind::String), Reply::Int(length)) => {
                     let bytes = usize::try_from(*length).unwrap_or_default();
                     if bytes > MAX_VALUE_BYTES {
                         let why = format!(
                             "skipped: its value has {bytes} bytes (the limit is {MAX_VALUE_BYTES})"
                         );
-                        take(subject.left(&why))?;
+                        sink(subject.left(&why))?;
                         continue;
                     }
-                    strings.push(Wanted { key: key.clone(), expires_at_ms, bytes });
-                    if strings.iter().map(|string| string.bytes).sum::<usize>() >= TOGETHER_BYTES {
-                        self.strings(std::mem::take(&mut strings), take)?;
+                    strings.push(PendingString { key: key.clone(), expires_at_ms, bytes });
+                    if strings.iter().map(|string| string.bytes).sum::<usize>() >= PIPELINE_BYTES {
+                        self.strings(std::mem::sink(&mut strings), sink)?;
                     }
                 }
-                (Some(kind), _) => self.collection(key, kind, expires_at_ms, take)?,
+                (Some(kind), _) => self.collection(key, kind, expires_at_ms, sink)?,
             }
         }
-        self.strings(strings, take)
+        self.strings(strings, sink)
     }
 
-    fn strings(&mut self, strings: Vec<Wanted>, take: &mut Take<'_>) -> Result<(), Failure> {
+    fn strings(&mut self, strings: Vec<PendingString>, sink: &mut Sink<'_>) -> Result<(), Failure> {
         let mut pages: Vec<Pages> =
             strings.iter().map(|string| Pages::of(string.key.clone(), Kind::String)).collect();
-        let questions: Vec<Vec<Bytes>> = pages.iter().filter_map(Pages::question).collect();
-        let replies = self.server.ask_all(&questions).map_err(|lost| match lost {
-            Lost::Connection(failure) => failure,
-            Lost::TooLong => {
+        let requests: Vec<Vec<Bytes>> = pages.iter().filter_map(Pages::request).collect();
+        let replies = self.server.send_all(&requests).map_err(|request_error| match request_error {
+            RequestError::Connection(failure) => failure,
+            RequestError::TooLong => {
                 Failure::bad_input("a string grew while it was read; run the import again")
             }
         })?;
         for ((string, pages), reply) in strings.into_iter().zip(&mut pages).zip(replies) {
-            let Wanted { key, expires_at_ms, .. } = string;
-            let owner = Owner { database: self.server.database(), key, expires_at_ms };
-            match pages.answered(reply) {
+            let PendingString { key, expires_at_ms, .. } = string;
+            let owner = KeyInfo { database: self.server.database(), key, expires_at_ms };
+            match pages.process_reply(reply) {
                 Ok(None) => {}
-                Ok(Some(content)) => take(owner.part(1, content))?,
-                Err(why) => take(unread(&owner, "its value", &why))?,
+                Ok(Some(content)) => sink(owner.part(1, content))?,
+                Err(why) => sink(read_error(&owner, "its value", &why))?,
             }
         }
         Ok(())
@@ -226,74 +226,74 @@ impl Running {
         key: &Bytes,
         kind: Kind,
         expires_at_ms: Option<u64>,
-        take: &mut Take<'_>,
+        sink: &mut Sink<'_>,
     ) -> Result<(), Failure> {
-        let owner = Owner { database: self.server.database(), key: key.clone(), expires_at_ms };
+        let owner = KeyInfo { database: self.server.database(), key: key.clone(), expires_at_ms };
         let mut pages = Pages::of(key.clone(), kind);
         let (mut number, mut expiries_error) = (0, None);
-        while let Some(question) = pages.question() {
-            let reply = match self.server.ask(question) {
+        while let Some(request) = pages.request() {
+            let reply = match self.server.send(request) {
                 Ok(reply) => reply,
-                Err(Lost::Connection(failure)) => return Err(failure),
-                Err(Lost::TooLong) => {
+                Err(RequestError::Connection(failure)) => return Err(failure),
+                Err(RequestError::TooLong) => {
                     let why =
                         "an element is too long to read, so it and the following elements were skipped";
-                    return take(owner.subject().left(why));
+                    return sink(owner.subject().left(why));
                 }
             };
-            let content = match pages.answered(reply) {
+            let content = match pages.process_reply(reply) {
                 Ok(Some(content)) => content,
                 Ok(None) => continue,
-                Err(why) => return take(unread(&owner, "its value", &why)),
+                Err(why) => return sink(read_error(&owner, "its value", &why)),
             };
-            let expiries = match expiries(key, &content, |question| self.ask_of_fields(question)) {
+            let expiries = match expiries(key, &content, |request| self.query_field_expiries(request)) {
                 Ok(expiries) => expiries,
-                Err(Unread::Failed(failure)) => return Err(failure),
-                Err(Unread::Rejected(why)) => {
+                Err(ReadError::Failed(failure)) => return Err(failure),
+                Err(ReadError::Rejected(why)) => {
                     expiries_error = Some(why);
                     None
                 }
             };
             for content in [content].into_iter().chain(expiries) {
                 number += 1;
-                take(owner.part(number, content))?;
+                sink(owner.part(number, content))?;
             }
         }
         if let Some(why) = expiries_error {
-            take(unread(&owner, "the expiries of its fields", &why))?;
+            sink(read_error(&owner, "the expiries of its fields", &why))?;
         }
         if kind != Kind::Stream {
             return Ok(());
         }
-        let state = match groups::read(key, &mut |question| self.ask(question)) {
+        let state = match groups::read(key, &mut |request| self.send(request)) {
             Ok(state) => state,
-            Err(Unread::Failed(failure)) => return Err(failure),
-            Err(Unread::Rejected(why)) => {
-                return take(unread(&owner, "its consumer groups and last ID", &why));
+            Err(ReadError::Failed(failure)) => return Err(failure),
+            Err(ReadError::Rejected(why)) => {
+                return sink(read_error(&owner, "its consumer groups and last ID", &why));
             }
         };
         for content in state.contents {
             number += 1;
-            take(owner.part(number, content))?;
+            sink(owner.part(number, content))?;
         }
-        if state.has_producers { take(owner.subject().has_producers()) } else { Ok(()) }
+        if state.has_producers { sink(owner.subject().has_producers()) } else { Ok(()) }
     }
 
     /// Queries field expiries, unless the server has already rejected the command as unknown.
-    fn ask_of_fields(&mut self, question: Vec<Bytes>) -> Result<Reply, Failure> {
+    fn query_field_expiries(&mut self, request: Vec<Bytes>) -> Result<Reply, Failure> {
         if !self.has_expiring_fields {
             return Ok(Reply::Nil);
         }
-        let reply = self.ask(question)?;
+        let reply = self.send(request)?;
         self.has_expiring_fields = !matches!(&reply, Reply::Error(text) if is_unknown_command(text));
         Ok(reply)
     }
 }
 
-fn failure_of(lost: Lost) -> Failure {
-    match lost {
-        Lost::Connection(failure) => failure,
-        Lost::TooLong => Failure::bad_input("a key is too long to be read; rename or delete it first"),
+fn failure_of(request_error: RequestError) -> Failure {
+    match request_error {
+        RequestError::Connection(failure) => failure,
+        RequestError::TooLong => Failure::bad_input("a key is too long to be read; rename or delete it first"),
     }
 }
 
@@ -305,7 +305,7 @@ fn is_beyond_last_database(error: &str) -> bool {
 }
 
 /// The issue for a part of a key that the server did not return.
-fn unread(owner: &Owner, what: &str, error: &str) -> Found {
+fn read_error(owner: &KeyInfo, what: &str, error: &str) -> ImportItem {
     let next = match error {
         _ if error.starts_with("NOPERM") => "grant the user this command, and import again",
         _ if error.starts_with("WRONGTYPE") => "it changed while it was read, so import again",
@@ -318,7 +318,7 @@ fn unread(owner: &Owner, what: &str, error: &str) -> Found {
 fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
     let read = match reply {
         Reply::Error(text) => {
-            return Err(Failure::new(Exit::Refused, format!("the source server rejected SCAN: {text}")));
+            return Err(Failure::new(Exit::Rejected, format!("the source server rejected SCAN: {text}")));
         }
         Reply::Array(items) => <[Reply; 2]>::try_from(items).ok(),
         _ => None,
@@ -351,9 +351,9 @@ mod tests {
 
     /// The replies of a server with a string, a hash and a module value. It supports field expiry,
     /// but not PEXPIRETIME.
-    fn answer(question: &str) -> Reply {
+    fn reply_to(request: &str) -> Reply {
         let page = |words| Reply::Array(vec![Reply::bulk("0"), texts(words)]);
-        match question {
+        match request {
             "AUTH sesame" | "SELECT 2" => Reply::OK,
             "SCAN 0 COUNT 512" => page(&["s", "gone", "h", "x"]),
             "TYPE s" => Reply::Status("string".to_owned()),
@@ -368,23 +368,23 @@ mod tests {
             "GET s" => Reply::bulk("v"),
             "HSCAN h 0 COUNT 256" => page(&["name", "ann", "code", "123"]),
             "HPEXPIRETIME h FIELDS 2 name code" => Reply::Array(vec![Reply::Int(-1), Reply::Int(5_000)]),
-            _ => Reply::error(format!("ERR unknown command {question}")),
+            _ => Reply::error(format!("ERR unknown command {request}")),
         }
     }
 
     /// The same replies, with PEXPIRETIME as in Redis 7.0 and later.
-    fn answer_with_times(question: &str) -> Reply {
-        match question {
+    fn reply_with_times(request: &str) -> Reply {
+        match request {
             "PEXPIRETIME h" => Reply::Int(4_102_444_800_000),
             "PEXPIRETIME gone" => Reply::Int(-2),
             "PEXPIRETIME s" | "PEXPIRETIME x" => Reply::Int(-1),
-            _ if question.starts_with("PTTL") => panic!("{question}"),
-            _ => answer(question),
+            _ if request.starts_with("PTTL") => panic!("{request}"),
+            _ => reply_to(request),
         }
     }
 
     /// Reads the parts and issues from a server that returns these replies.
-    fn read(answer: fn(&str) -> Reply) -> (Vec<Part>, Vec<String>) {
+    fn read(reply_to: fn(&str) -> Reply) -> (Vec<Part>, Vec<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let at = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
@@ -395,33 +395,33 @@ mod tests {
                 let mut out = BytesMut::new();
                 while let Some(words) = decoder.decode(&mut inbox).unwrap() {
                     let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
-                    encode(&answer(&words.join(" ")), Version::Resp2, &mut out);
+                    encode(&reply_to(&words.join(" ")), Version::Resp2, &mut out);
                 }
                 stream.write_all(&out).unwrap();
             }
         });
         let address = Address { at, user: None, password: Some("sesame".to_owned()), database: Some(2) };
-        let mut running = Running::open(&address, Duration::from_secs(30)).unwrap();
-        assert_eq!(running.cluster().unwrap(), None, "Redis is not a Quartet node");
-        let (mut parts, mut remarks) = (Vec::new(), Vec::new());
-        running
+        let mut live = LiveSource::open(&address, Duration::from_secs(30)).unwrap();
+        assert_eq!(live.cluster().unwrap(), None, "Redis is not a Quartet node");
+        let (mut parts, mut issues) = (Vec::new(), Vec::new());
+        live
             .read(&mut |found| {
                 match found {
-                    Found::Part(part) => parts.push(part),
-                    Found::Library(source) => panic!("{source:?}"),
-                    Found::Left(remark) => remarks.push(remark.text),
+                    ImportItem::Part(part) => parts.push(part),
+                    ImportItem::Library(source) => panic!("{source:?}"),
+                    ImportItem::Issue(issue) => issues.push(issue.text),
                 }
                 Ok(())
             })
             .unwrap();
-        drop(running);
+        drop(live);
         server.join().unwrap();
-        (parts, remarks)
+        (parts, issues)
     }
 
     #[test]
     fn a_running_server_is_read_with_the_expiries_of_fields() {
-        let (parts, remarks) = read(answer);
+        let (parts, issues) = read(reply_to);
         let [hash, expiries, string] = &parts[..] else { panic!("{parts:?}") };
         assert_eq!(
             hash.content,
@@ -430,23 +430,23 @@ mod tests {
         assert_eq!(expiries.content, Content::Expiries(vec![("code".into(), 5_000)]));
         assert!(hash.expires_at_ms.is_some_and(|at| at > now_ms() && at <= now_ms() + 60_000));
         assert_eq!((&string.content, string.expires_at_ms), (&Content::String("v".into()), None));
-        assert_eq!(remarks.len(), 1, "{remarks:?}");
-        assert!(remarks[0].contains("type ReJSON-RL"));
+        assert_eq!(issues.len(), 1, "{issues:?}");
+        assert!(issues[0].contains("type ReJSON-RL"));
     }
 
     #[test]
     fn expiries_of_fields_that_the_user_may_not_read_are_listed() {
-        let (parts, remarks) = read(|question| match question.starts_with("HPEXPIRETIME") {
+        let (parts, issues) = read(|request| match request.starts_with("HPEXPIRETIME") {
             true => Reply::error("NOPERM no permission"),
-            false => answer(question),
+            false => reply_to(request),
         });
         assert_eq!(parts.len(), 2, "{parts:?}");
-        assert!(remarks[0].starts_with("\"h\" in database 2: the expiries of its fields"), "{remarks:?}");
+        assert!(issues[0].starts_with("\"h\" in database 2: the expiries of its fields"), "{issues:?}");
     }
 
     #[test]
     fn expiry_times_are_preserved_exactly() {
-        let (parts, _) = read(answer_with_times);
+        let (parts, _) = read(reply_with_times);
         let times: Vec<Option<u64>> = parts.iter().map(|part| part.expires_at_ms).collect();
         assert_eq!(times, [Some(4_102_444_800_000), Some(4_102_444_800_000), None]);
     }

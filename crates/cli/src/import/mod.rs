@@ -30,7 +30,7 @@ mod writers;
 pub(crate) use arguments::Import;
 
 use crate::terminal::exit::{Exit, Failure};
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::transfer::line::{self, Line};
 use crate::terminal::progress::{self, Progress};
 use crate::transfer::{Part, libraries, now_ms, quoted, words};
@@ -40,17 +40,17 @@ use client::Bytes;
 use client::blocking::Client;
 use client::core::{Access, Command};
 use databases::Databases;
-use item::{Found, Remark, Take};
+use item::{ImportItem, Issue, Sink};
 use input::Input;
 use report::Report;
-use live::Running;
+use live::LiveSource;
 use stream_order::StreamOrder;
 use writers::Writers;
 
 /// The source of the keys.
 enum Source {
     Input(Input),
-    Running(Running),
+    Live(LiveSource),
 }
 
 pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
@@ -60,7 +60,7 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     client.execute(&["PING"])?;
     let mut report = Report::default();
     let (source, only) = match &arguments.from_redis {
-        Some(address) => (Source::Running(connect(address, arguments)?), address.database),
+        Some(address) => (Source::Live(connect(address, arguments)?), address.database),
         None => {
             (Source::Input(Input::open(arguments.file.as_deref(), &mut progress, &mut report)?), arguments.db)
         }
@@ -68,12 +68,12 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     let writers = Writers::start(&client, arguments.keep_existing);
     let (mut databases, mut order) = (Databases::new(only, arguments.into_db), StreamOrder::default());
     let mut count = 0;
-    let mut take = |found: Found| {
+    let mut sink = |found: ImportItem| {
         let part: Part = match found {
-            Found::Part(part) => part,
-            Found::Library(source) => return load(&client, source, arguments.keep_existing, &mut report),
-            Found::Left(remark) => {
-                report.add(remark);
+            ImportItem::Part(part) => part,
+            ImportItem::Library(source) => return load(&client, source, arguments.keep_existing, &mut report),
+            ImportItem::Issue(issue) => {
+                report.add(issue);
                 return Ok(());
             }
         };
@@ -88,20 +88,20 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
         order.add(Part { database: u64::from(database), ..part }, &mut |part| writers.write(part))
     };
     let read = match source {
-        Source::Input(input) => input.read(only, &mut take),
-        Source::Running(mut running) => running.read(&mut take),
+        Source::Input(input) => input.read(only, &mut sink),
+        Source::Live(mut live) => live.read(&mut sink),
     };
     let read = read.and_then(|()| order.finish(&mut |part| writers.write(part)));
     databases.finish(&mut report);
     let (written, end) = writers.end();
     report.join(written);
-    report.tell(&mut progress, read.and(end))
+    report.print(&mut progress, read.and(end))
 }
 
-fn connect(address: &Address, arguments: &Import) -> Result<Running, Failure> {
-    let mut running = Running::open(address, arguments.access.deadline)?;
-    if let Some(cluster) = running.cluster()? {
-        let reply = connect::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
+fn connect(address: &Address, arguments: &Import) -> Result<LiveSource, Failure> {
+    let mut live = LiveSource::open(address, arguments.access.deadline)?;
+    if let Some(cluster) = live.cluster()? {
+        let reply = connect::send(&arguments.access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;
         if View::from_reply(&reply).is_ok_and(|view| view.cluster == cluster) {
             return Err(Failure::bad_input(format!(
                 "{} is a node of the target cluster, and a cluster cannot be imported into itself",
@@ -109,7 +109,7 @@ fn connect(address: &Address, arguments: &Import) -> Result<Running, Failure> {
             )));
         }
     }
-    Ok(running)
+    Ok(live)
 }
 
 /// Loads a function library into the cluster.
@@ -126,9 +126,9 @@ fn load(client: &Client, source: Bytes, keeps_existing: bool, report: &mut Repor
         {
             report.kept += 1;
         }
-        Err(error) if writers::ends_all(&error) => return Err(error.into()),
+        Err(error) if writers::is_fatal(&error) => return Err(error.into()),
         Err(error) => {
-            report.add(Remark::misfit(format!("skipped function library {name}: {}", error.message)))
+            report.add(Issue::unsupported(format!("skipped function library {name}: {}", error.message)))
         }
     }
     Ok(())
@@ -137,24 +137,24 @@ fn load(client: &Client, source: Bytes, keeps_existing: bool, report: &mut Repor
 /// Reads a file of any format, for the fuzz targets. Checks that every item round-trips through the
 /// export format and can be converted to commands.
 pub(crate) fn read_all(bytes: &[u8]) {
-    let take: &mut Take<'_> = &mut |found| {
+    let sink: &mut Sink<'_> = &mut |found| {
         let mut text = Vec::new();
         let written = match found {
-            Found::Part(part) => {
+            ImportItem::Part(part) => {
                 commands::of(&part.key, part.content.clone(), part.number == 1);
                 line::write(&part, &mut text);
                 Line::Part(Part { line: None, ..part })
             }
-            Found::Library(source) => {
+            ImportItem::Library(source) => {
                 line::write_library(&source, &mut text);
                 Line::Library(source)
             }
-            Found::Left(_) => return Ok(()),
+            ImportItem::Issue(_) => return Ok(()),
         };
         assert_eq!(line::read(&text), Ok(written));
         Ok(())
     };
     let _rejected =
-        Input::of_pipe(std::io::Cursor::new(bytes.to_vec())).and_then(|input| input.read(None, take));
+        Input::of_pipe(std::io::Cursor::new(bytes.to_vec())).and_then(|input| input.read(None, sink));
     let _rejected = aof::manifest::parse(bytes);
 }

@@ -18,7 +18,7 @@ type Next<'a> = dyn FnMut(Part) -> Result<(), Failure> + 'a;
 
 /// Holds back the current stream. Parts of other keys pass through.
 pub(super) struct StreamOrder {
-    most_bytes: usize,
+    max_bytes: usize,
     held: Held,
 }
 
@@ -36,7 +36,7 @@ struct Held {
 
 impl Default for StreamOrder {
     fn default() -> StreamOrder {
-        StreamOrder { most_bytes: MAX_IMPORT_HELD_BYTES, held: Held::default() }
+        StreamOrder { max_bytes: MAX_IMPORT_HELD_BYTES, held: Held::default() }
     }
 }
 
@@ -52,7 +52,7 @@ impl StreamOrder {
             Content::Stream(entries) => {
                 held.last = entries.last().and_then(|(id, _)| StreamId::parse(id, 0)).unwrap_or(held.last);
                 held.bytes += part.content.weight_bytes();
-                if held.bytes <= self.most_bytes {
+                if held.bytes <= self.max_bytes {
                     held.entries.push(part);
                 } else {
                     held.spill(&part).map_err(file_failed)?;
@@ -65,7 +65,7 @@ impl StreamOrder {
 
     /// Emits the held stream, if there is one.
     pub(super) fn finish(&mut self, next: &mut Next<'_>) -> Result<(), Failure> {
-        let Held { groups, entries, file, last, counters, .. } = std::mem::take(&mut self.held);
+        let Held { groups, entries, file, last, counters, .. } = std::mem::sink(&mut self.held);
         let counters = counters.or_else(|| counters_of_pending(&groups, last));
         let mut number = 0;
         let mut next = |part: Part| {
@@ -138,17 +138,17 @@ mod tests {
         let string = (1, Content::String("v".into()));
         let expected =
             [(1, group.clone()), (2, entry("1-0")), (3, entry("2-0")), (4, counters), string.clone()];
-        for most_bytes in [0, entry("1-0").weight_bytes(), usize::MAX] {
-            let (mut order, mut written) = (StreamOrder { most_bytes, held: Held::default() }, Vec::new());
+        for max_bytes in [0, entry("1-0").weight_bytes(), usize::MAX] {
+            let (mut order, mut written) = (StreamOrder { max_bytes, held: Held::default() }, Vec::new());
             for read in [(1, entry("1-0")), (2, entry("2-0")), (3, group.clone()), string.clone()] {
                 let mut next = |part| {
                     written.push(part);
                     Ok(())
                 };
                 order.add(part(read), &mut next).unwrap();
-                assert!(order.held.entries.len() * entry("1-0").weight_bytes() <= most_bytes);
+                assert!(order.held.entries.len() * entry("1-0").weight_bytes() <= max_bytes);
             }
-            assert_eq!(written, expected.clone().map(part), "{most_bytes}");
+            assert_eq!(written, expected.clone().map(part), "{max_bytes}");
         }
     }
 }

@@ -76,7 +76,7 @@ impl Writers {
         });
         let start = |_| {
             let (lane, parts) = sync_channel(QUEUE);
-            let lane_of = Lane { shared: shared.clone(), report: Report::default(), passed: None };
+            let lane_of = Lane { shared: shared.clone(), report: Report::default(), skipped_key: None };
             (lane, std::thread::spawn(move || lane_of.run(&parts)))
         };
         let (lanes, threads) = (0..LANES).map(start).unzip();
@@ -119,7 +119,7 @@ impl Writers {
 
 /// Returns the error that aborted the import. Only the first caller gets its message.
 fn ended(waiting: &mut Waiting) -> Failure {
-    waiting.end.take().unwrap_or(Failure { exit: Exit::Unreachable, sentence: None })
+    waiting.end.take().unwrap_or(Failure { exit: Exit::Unreachable, message: None })
 }
 
 fn weight_bytes(part: &Part) -> usize {
@@ -130,7 +130,7 @@ struct Lane {
     shared: Arc<Shared>,
     report: Report,
     /// The key whose remaining parts are skipped.
-    passed: Option<Bytes>,
+    skipped_key: Option<Bytes>,
 }
 
 /// The outcome of writing a part.
@@ -154,34 +154,34 @@ impl Lane {
     }
 
     fn take(&mut self, part: Part) {
-        if part.number > 1 && self.passed.as_ref() == Some(&part.key) {
+        if part.number > 1 && self.skipped_key.as_ref() == Some(&part.key) {
             return;
         }
         let (key, is_first) = (part.key.clone(), part.number == 1);
         let subject = Subject { line: part.line, database: part.database, key: &key };
-        self.passed = None;
+        self.skipped_key = None;
         match self.write(part, subject) {
-            Ok(Written::Whole) => self.report.taken += u64::from(is_first),
+            Ok(Written::Whole) => self.report.imported += u64::from(is_first),
             Ok(Written::Kept) => {
                 self.report.kept += 1;
-                self.passed = Some(key);
+                self.skipped_key = Some(key);
             }
-            Err(error) if ends_all(&error) => {
+            Err(error) if is_fatal(&error) => {
                 let mut failure = Failure::from(error);
                 let next = match self.shared.keeps_existing {
                     false => "run the same import again, which rewrites every key",
                     true => "a collection may be incomplete, so import again without --keep-existing",
                 };
-                failure.sentence =
-                    failure.sentence.map(|why| format!("{why}; keys already written remain; {next}"));
+                failure.message =
+                    failure.message.map(|why| format!("{why}; keys already written remain; {next}"));
                 let mut waiting = self.shared.waiting();
                 if !std::mem::replace(&mut waiting.has_ended, true) {
                     waiting.end = Some(failure);
                 }
             }
             Err(error) => {
-                self.report.add(subject.remark(error.kind.into(), &error.message));
-                self.passed = Some(key);
+                self.report.add(subject.issue(error.kind.into(), &error.message));
+                self.skipped_key = Some(key);
             }
         }
     }
@@ -198,7 +198,7 @@ impl Lane {
         if let Content::String(value) = content {
             return target.set(value, self.shared.keeps_existing);
         }
-        if number == 1 && !target.make_room(self.shared.keeps_existing)? {
+        if number == 1 && !target.prepare(self.shared.keeps_existing)? {
             return Ok(Written::Kept);
         }
         let (steps, too_long) = commands::of(&target.key, content, number == 1);
@@ -247,7 +247,7 @@ impl Target {
     }
 
     /// Deletes the key before the first part of a collection. Returns `false` if it must be kept.
-    fn make_room(&self, keeps_existing: bool) -> Result<bool, Error> {
+    fn prepare(&self, keeps_existing: bool) -> Result<bool, Error> {
         if keeps_existing {
             let is_there = Command::new(vec![word("EXISTS"), self.key.clone()], 1, Access::Read)?;
             return Ok(!self.client.perform(is_there)?.truth()?);
@@ -293,7 +293,7 @@ fn word(text: &'static str) -> Bytes {
 }
 
 /// Whether the next keys would fail as well.
-pub(super) fn ends_all(error: &Error) -> bool {
+pub(super) fn is_fatal(error: &Error) -> bool {
     match error.kind {
         ErrorKind::Invalid => false,
         ErrorKind::Refused => ["OOM", "DISKFULL"].iter().any(|word| error.message.starts_with(word)),

@@ -1,7 +1,7 @@
 //! The arguments of `run`. They are defined here because `--each` takes a request.
 
 use super::line::{self, Line};
-use crate::connect::access::{Access, Safety};
+use crate::connect::access::{Access, DurabilityOptions};
 use clap::Args;
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ pub(crate) struct Run {
     #[arg(long, value_name = "FILE")]
     pub(crate) record: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) safety: Safety,
+    pub(crate) durability: DurabilityOptions,
     #[command(flatten)]
     pub(crate) access: Access,
 }

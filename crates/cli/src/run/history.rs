@@ -9,7 +9,7 @@
 //! nodes' logs have them.
 
 use super::line::{Action, Line, Request};
-use super::record::{Asked, End, Record};
+use super::record::{SentRequest, Outcome, Record};
 use super::script::Script;
 use crate::terminal::exit::Failure;
 use crate::connect::reply::text_of;
@@ -42,7 +42,7 @@ impl History {
         mut session: PinnedSession,
     ) -> Result<(History, Instant), Failure> {
         let file = File::create(path).map_err(|error| cannot_write(path, &error))?;
-        let begun = Instant::now();
+        let started = Instant::now();
         let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let begun_ns = u64::try_from(since_1970.as_nanos()).unwrap_or_default();
         let file = BufWriter::new(file);
@@ -52,7 +52,7 @@ impl History {
             _ => None,
         });
         for key in requests.collect::<BTreeSet<&str>>() {
-            let sent = begun.elapsed();
+            let sent = started.elapsed();
             let read = match session.read(Level::Linearizable, &[b"GET", key.as_bytes()]) {
                 Ok(read) => read,
                 // The key holds no string, and the run's requests will get the same error.
@@ -62,17 +62,17 @@ impl History {
             if let Some(value) = text_of(&read.reply) {
                 let mut seen = Seen::invoked("before the run", OpName::Set, key, history.at(sent));
                 seen.value = Some(value);
-                (seen.status, seen.return_ns) = (Status::Ok, Some(history.at(begun.elapsed())));
+                (seen.status, seen.return_ns) = (Status::Ok, Some(history.at(started.elapsed())));
                 seen.version = Some(read.achieved.version.0);
                 history.write(&seen)?;
             }
         }
-        Ok((history, begun))
+        Ok((history, started))
     }
 
     /// Adds a request and its outcome.
     pub(super) fn add(&mut self, record: &Record) -> Result<(), Failure> {
-        let Some(Asked { request, sent, took, .. }) = &record.asked else { return Ok(()) };
+        let Some(SentRequest { request, sent, took, .. }) = &record.sent_request else { return Ok(()) };
         let lives = self.unknown.entry(record.name.clone()).or_default();
         let client =
             if *lives == 0 { record.name.clone() } else { format!("{}, life {}", record.name, *lives + 1) };
@@ -102,7 +102,7 @@ fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
 }
 
 /// The line of a request, without its times.
-fn seen(client: String, request: &Request, end: &End) -> Seen {
+fn seen(client: String, request: &Request, end: &Outcome) -> Seen {
     let op = match request.action {
         Action::Set(_) => OpName::Set,
         Action::Get => OpName::Get,
@@ -116,17 +116,17 @@ fn seen(client: String, request: &Request, end: &End) -> Seen {
     match end {
         // Each node that received the write may have accepted it as a separate operation. Only one
         // of them takes effect, and it need not be the acknowledged one.
-        End::Answered { was_resent: true, .. } if op != OpName::Get && request.level.is_weak() => {}
-        End::Answered { value, was_there, achieved, dots, .. } => {
+        Outcome::Replied { was_resent: true, .. } if op != OpName::Get && request.level.is_weak() => {}
+        Outcome::Replied { value, existed, achieved, dots, .. } => {
             seen.status = Status::Ok;
             if op == OpName::Get {
                 seen.value.clone_from(value);
             }
-            seen.swapped = *was_there;
+            seen.swapped = *existed;
             fill_in(&mut seen, achieved, dots, op);
         }
-        End::Failed { kind: ErrorKind::Unknown, .. } => {}
-        End::Failed { .. } | End::Malformed(_) => seen.status = Status::Fail,
+        Outcome::Failed { kind: ErrorKind::Unknown, .. } => {}
+        Outcome::Failed { .. } | Outcome::Malformed(_) => seen.status = Status::Fail,
     }
     seen
 }

@@ -30,7 +30,7 @@ use client::blocking::{PinnedAnswer, PinnedSession};
 use client::{Error, Reply};
 use history::History;
 use line::{Action, Line, Request};
-use record::{Asked, End, Record};
+use record::{SentRequest, Outcome, Record};
 use report::Report;
 use script::Script;
 use std::sync::mpsc::{self, SyncSender};
@@ -42,28 +42,28 @@ const RESULTS: usize = 1_024;
 pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     let access = &arguments.access;
     let options = connect::options(access)?;
-    let (places, _) = pinned_session::places(access)?;
+    let (places, _) = pinned_session::nodes(access)?;
     let scripts = script::read(arguments, places.len())?;
     let name = pinned_session::random_name();
     let session = |home: usize, number: usize| {
         PinnedSession::new(places.clone(), home % places.len(), format!("{name}-{number}"), options.clone())
     };
-    let (mut history, begun) = match &arguments.record {
+    let (mut history, started) = match &arguments.record {
         Some(file) => {
-            let (history, begun) = History::begin(file, &scripts, session(0, 0))?;
-            (Some(history), begun)
+            let (history, started) = History::begin(file, &scripts, session(0, 0))?;
+            (Some(history), started)
         }
         None => (None, Instant::now()),
     };
-    let (tell, told) = mpsc::sync_channel(RESULTS);
+    let (sender, receiver) = mpsc::sync_channel(RESULTS);
     for (index, script) in scripts.into_iter().enumerate() {
-        let session = session(index, index + 1).that_stays(arguments.pin).with_acks(arguments.safety.acks);
-        let tell = tell.clone();
-        std::thread::spawn(move || play(script, session, begun, &tell));
+        let session = session(index, index + 1).that_stays(arguments.pin).with_acks(arguments.durability.acks);
+        let sender = sender.clone();
+        std::thread::spawn(move || run_client(script, session, started, &sender));
     }
-    drop(tell);
+    drop(sender);
     let mut records: Vec<Record> = Vec::new();
-    for record in told {
+    for record in receiver {
         match arguments.json {
             true => output::print_json(record.json())?,
             false => output::print(format_args!("{}", record.result_line()))?,
@@ -76,63 +76,63 @@ pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     if let Some(history) = history {
         history.end()?;
     }
-    conclude(&mut records, arguments.json)?;
+    print_summary(&mut records, arguments.json)?;
     Ok(report::exit(&records))
 }
 
 /// Runs one client from its first line to its last.
-fn play(script: Script, mut session: PinnedSession, begun: Instant, tell: &SyncSender<Record>) {
+fn run_client(script: Script, mut session: PinnedSession, started: Instant, sender: &SyncSender<Record>) {
     for (number, line) in script.lines {
-        let (asked, end) = match line {
-            Err(why) => (None, End::Malformed(why)),
+        let (sent_request, end) = match line {
+            Err(why) => (None, Outcome::Malformed(why)),
             Ok(Line::Sleep(time)) => {
                 std::thread::sleep(time);
                 continue;
             }
             Ok(Line::Request(request)) => {
-                let (id, sent) = (session.next_id(), begun.elapsed());
+                let (id, sent) = (session.next_id(), started.elapsed());
                 let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
                 let sent_at_ms = u64::try_from(since_1970.as_millis()).unwrap_or_default();
-                let answered = ask(&mut session, &request);
-                let took = begun.elapsed() - sent;
-                let end = answered.unwrap_or_else(|error| End::Failed {
+                let replied = send(&mut session, &request);
+                let took = started.elapsed() - sent;
+                let end = replied.unwrap_or_else(|error| Outcome::Failed {
                     node: session.place().node,
                     kind: error.kind,
                     // Not escaped, because it may be written as JSON.
                     error: format!("{}: {}", error.kind, error.message),
                 });
-                (Some(Asked { id, request, sent, sent_at_ms, took }), end)
+                (Some(SentRequest { id, request, sent, sent_at_ms, took }), end)
             }
         };
         let (client, name) = (script.client.clone(), script.name.clone());
-        if tell.send(Record { client, name, line: number, asked, end }).is_err() {
+        if sender.send(Record { client, name, line: number, sent_request, end }).is_err() {
             return;
         }
     }
 }
 
-fn ask(session: &mut PinnedSession, request: &Request) -> Result<End, Error> {
+fn send(session: &mut PinnedSession, request: &Request) -> Result<Outcome, Error> {
     let (key, level) = (request.key.as_bytes(), request.level);
     let PinnedAnswer { reply, achieved, dots, was_resent } = match &request.action {
         Action::Set(value) => session.write(level, &[b"SET", key, value.as_bytes()])?,
         Action::Get => session.read(level, &[b"GET", key])?,
         Action::Delete => session.write(level, &[b"DEL", key])?,
     };
-    let (value, was_there) = match &request.action {
+    let (value, existed) = match &request.action {
         Action::Set(value) => (Some(value.clone()), None),
         Action::Get => (text_of(&reply), None),
         Action::Delete => (None, Some(reply == Reply::Int(1))),
     };
-    Ok(End::Answered { node: session.place().node, value, was_there, achieved, dots, was_resent })
+    Ok(Outcome::Replied { node: session.place().node, value, existed, achieved, dots, was_resent })
 }
 
 /// Prints the request log, in the order of sending, and the report.
-fn conclude(records: &mut [Record], json: bool) -> Result<(), Failure> {
+fn print_summary(records: &mut [Record], json: bool) -> Result<(), Failure> {
     let report = Report::of(records);
     if json {
         return output::print_json(report.json());
     }
-    records.sort_by_key(|record| record.asked.as_ref().map(|asked| asked.sent));
+    records.sort_by_key(|record| record.sent_request.as_ref().map(|sent_request| sent_request.sent));
     output::print_lines(format_args!("\nrequests, in the order in which they were sent:"))?;
     for line in records.iter().filter_map(Record::log_line) {
         output::print(format_args!("{line}"))?;

@@ -17,13 +17,13 @@ pub(crate) struct Record {
     /// The number of the line, from 1.
     pub(crate) line: usize,
     /// The request. A malformed line has none.
-    pub(crate) asked: Option<Asked>,
-    pub(crate) end: End,
+    pub(crate) sent_request: Option<SentRequest>,
+    pub(crate) end: Outcome,
 }
 
 /// A request that was sent.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Asked {
+pub(crate) struct SentRequest {
     pub(crate) id: String,
     pub(crate) request: Request,
     /// The time of sending, since the run began.
@@ -36,13 +36,13 @@ pub(crate) struct Asked {
 /// The outcome of a line. `node` is the last node that the client contacted, which may have
 /// forwarded the request.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum End {
+pub(crate) enum Outcome {
     /// The node replied. `value` is the value that was read or set, and `None` if a get found no
     /// key. `existed` is set for a delete.
-    Answered {
+    Replied {
         node: u64,
         value: Option<String>,
-        was_there: Option<bool>,
+        existed: Option<bool>,
         achieved: Achieved,
         dots: Vec<String>,
         was_resent: bool,
@@ -79,35 +79,35 @@ struct Object<'a> {
 impl Record {
     /// The level of the request.
     pub(crate) fn level(&self) -> Option<Level> {
-        self.asked.as_ref().map(|asked| asked.request.level)
+        self.sent_request.as_ref().map(|sent_request| sent_request.request.level)
     }
 
     pub(crate) fn is_ok(&self) -> bool {
-        matches!(self.end, End::Answered { .. })
+        matches!(self.end, Outcome::Replied { .. })
     }
 
     /// The location of the line, as `name:line`.
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         format!("{}:{}", self.name, self.line)
     }
 
     pub(crate) fn json(&self) -> String {
-        let request = self.asked.as_ref().map(|asked| &asked.request);
+        let request = self.sent_request.as_ref().map(|sent_request| &sent_request.request);
         let achieved = match &self.end {
-            End::Answered { achieved, .. } => Some(achieved),
-            End::Failed { .. } | End::Malformed(_) => None,
+            Outcome::Replied { achieved, .. } => Some(achieved),
+            Outcome::Failed { .. } | Outcome::Malformed(_) => None,
         };
         let (node, value, error) = match &self.end {
-            End::Answered { node, value, .. } => (Some(*node), value.as_deref(), None),
-            End::Failed { node, error, .. } => {
+            Outcome::Replied { node, value, .. } => (Some(*node), value.as_deref(), None),
+            Outcome::Failed { node, error, .. } => {
                 (Some(*node), request.and_then(Request::value), Some(error.clone()))
             }
-            End::Malformed(error) => (None, None, Some(format!("{}: {error}", self.place()))),
+            Outcome::Malformed(error) => (None, None, Some(format!("{}: {error}", self.location()))),
         };
         let object = Object {
             client: &self.client,
             line: self.line,
-            id: self.asked.as_ref().map(|asked| &*asked.id),
+            id: self.sent_request.as_ref().map(|sent_request| &*sent_request.id),
             node,
             level: self.level().map(Level::name),
             op: request.map(Request::op),
@@ -117,7 +117,7 @@ impl Record {
             error,
             version: achieved.map(|achieved| achieved.version.to_string()),
             as_of: achieved.map(|achieved| achieved.as_of.to_string()),
-            ms: self.asked.as_ref().map(|asked| ms(asked.took)),
+            ms: self.sent_request.as_ref().map(|sent_request| ms(sent_request.took)),
             name: &self.name,
             state: achieved.map(|achieved| achieved.state.name()),
             dot: achieved.and_then(|achieved| achieved.dot.as_deref()),
@@ -127,54 +127,54 @@ impl Record {
 
     /// Location, level, request, result, write time of the value, request ID.
     pub(crate) fn result_line(&self) -> String {
-        let Some(asked) = &self.asked else { return format!("{}  {}", self.place(), self.answer()) };
-        let request = match asked.request.value() {
-            Some(value) => format!("set {} ::: {value}", asked.request.key),
-            None => format!("{} {}", asked.request.op(), asked.request.key),
+        let Some(sent_request) = &self.sent_request else { return format!("{}  {}", self.location(), self.result()) };
+        let request = match sent_request.request.value() {
+            Some(value) => format!("set {} ::: {value}", sent_request.request.key),
+            None => format!("{} {}", sent_request.request.op(), sent_request.request.key),
         };
         let written = self.written().unwrap_or_else(|| "-".to_owned());
-        [&*self.place(), asked.request.level.name(), &request, &self.answer(), &written, &asked.id].join("  ")
+        [&*self.location(), sent_request.request.level.name(), &request, &self.result(), &written, &sent_request.id].join("  ")
     }
 
     /// The write time of the value that was set or read, if known. The version of a tentative reply
     /// is that of the underlying committed value.
     fn written(&self) -> Option<String> {
-        let (End::Answered { achieved, .. }, Some(asked)) = (&self.end, &self.asked) else { return None };
+        let (Outcome::Replied { achieved, .. }, Some(sent_request)) = (&self.end, &self.sent_request) else { return None };
         match achieved.state {
             State::Committed if achieved.version > Timestamp::ZERO => Some(time::utc(achieved.version)),
-            _ if achieved.dot.is_some() => Some(time::utc_ms(asked.sent_at_ms)),
+            _ if achieved.dot.is_some() => Some(time::utc_ms(sent_request.sent_at_ms)),
             _ => None,
         }
     }
 
     /// Send time, request ID, location, node, request, latency.
     pub(crate) fn log_line(&self) -> Option<String> {
-        let asked = self.asked.as_ref()?;
+        let sent_request = self.sent_request.as_ref()?;
         let node = match &self.end {
-            End::Answered { node, .. } | End::Failed { node, .. } => *node,
-            End::Malformed(_) => return None,
+            Outcome::Replied { node, .. } | Outcome::Failed { node, .. } => *node,
+            Outcome::Malformed(_) => return None,
         };
         Some(format!(
             "+{:.3} ms  {}  {}  node {node}  {} {} {}  {:.3} ms  {}",
-            ms(asked.sent),
-            asked.id,
-            self.place(),
-            asked.request.level,
-            asked.request.op(),
-            asked.request.key,
-            ms(asked.took),
+            ms(sent_request.sent),
+            sent_request.id,
+            self.location(),
+            sent_request.request.level,
+            sent_request.request.op(),
+            sent_request.request.key,
+            ms(sent_request.took),
             if self.is_ok() { "ok" } else { "failed" },
         ))
     }
 
-    fn answer(&self) -> String {
+    fn result(&self) -> String {
         let (answer, achieved) = match &self.end {
-            End::Answered { was_there: Some(true), achieved, .. } => ("deleted".to_owned(), achieved),
-            End::Answered { value: Some(_), achieved, .. } if self.is_set() => ("ok".to_owned(), achieved),
-            End::Answered { value: Some(value), achieved, .. } => (format!("{value:?}"), achieved),
-            End::Answered { value: None, achieved, .. } => ("absent".to_owned(), achieved),
-            End::Failed { error, .. } => return format!("failed: {error}"),
-            End::Malformed(error) => return format!("malformed: {error}"),
+            Outcome::Replied { existed: Some(true), achieved, .. } => ("deleted".to_owned(), achieved),
+            Outcome::Replied { value: Some(_), achieved, .. } if self.is_set() => ("ok".to_owned(), achieved),
+            Outcome::Replied { value: Some(value), achieved, .. } => (format!("{value:?}"), achieved),
+            Outcome::Replied { value: None, achieved, .. } => ("absent".to_owned(), achieved),
+            Outcome::Failed { error, .. } => return format!("failed: {error}"),
+            Outcome::Malformed(error) => return format!("malformed: {error}"),
         };
         match &achieved.dot {
             Some(dot) => format!("{answer}, tentative as {dot}"),
@@ -184,7 +184,7 @@ impl Record {
     }
 
     fn is_set(&self) -> bool {
-        self.asked.as_ref().is_some_and(|asked| asked.request.value().is_some())
+        self.sent_request.as_ref().is_some_and(|sent_request| sent_request.request.value().is_some())
     }
 }
 
@@ -198,9 +198,9 @@ mod tests {
     use super::*;
     use crate::run::line::Action;
 
-    fn answered(action: Action, value: Option<&str>, achieved: Achieved) -> Record {
+    fn replied(action: Action, value: Option<&str>, achieved: Achieved) -> Record {
         let request = Request { level: Level::Causal, key: "k".to_owned(), action };
-        let asked = Asked {
+        let sent_request = SentRequest {
             id: "me-0:7".to_owned(),
             request,
             sent: Duration::from_micros(1_500),
@@ -208,17 +208,17 @@ mod tests {
             took: Duration::from_micros(250),
         };
         let (value, dots) = (value.map(str::to_owned), Vec::new());
-        let end = End::Answered { node: 2, value, was_there: None, achieved, dots, was_resent: false };
-        Record { client: "a.txt".to_owned(), name: "a.txt#2".to_owned(), line: 3, asked: Some(asked), end }
+        let end = Outcome::Replied { node: 2, value, existed: None, achieved, dots, was_resent: false };
+        Record { client: "a.txt".to_owned(), name: "a.txt#2".to_owned(), line: 3, sent_request: Some(sent_request), end }
     }
 
     fn read(value: Option<&str>) -> Record {
         let version = Timestamp::from_wall_ms(1_000);
-        answered(Action::Get, value, Achieved { version, as_of: Timestamp(9), ..Achieved::default() })
+        replied(Action::Get, value, Achieved { version, as_of: Timestamp(9), ..Achieved::default() })
     }
 
     fn malformed() -> Record {
-        Record { asked: None, end: End::Malformed("no".to_owned()), ..read(None) }
+        Record { sent_request: None, end: Outcome::Malformed("no".to_owned()), ..read(None) }
     }
 
     #[test]
@@ -256,10 +256,10 @@ mod tests {
             ..Achieved::default()
         };
         assert_eq!(
-            answered(Action::Set("v".to_owned()), Some("v"), achieved.clone()).result_line(),
+            replied(Action::Set("v".to_owned()), Some("v"), achieved.clone()).result_line(),
             "a.txt#2:3  causal  set k ::: v  ok, tentative as n2.0.1:5  2026-11-28 19:25:18.007 UTC  me-0:7"
         );
-        let read = answered(Action::Get, Some("v"), Achieved { dot: None, ..achieved });
+        let read = replied(Action::Get, Some("v"), Achieved { dot: None, ..achieved });
         assert!(read.result_line().ends_with("  \"v\", tentative  -  me-0:7"), "{}", read.result_line());
     }
 }

@@ -1,6 +1,6 @@
 //! Statistics of a run by level: requests, failures, and the latency of successful requests.
 
-use super::record::{End, Record, ms};
+use super::record::{Outcome, Record, ms};
 use crate::terminal::columns::columns;
 use crate::terminal::exit::Exit;
 use client::Level;
@@ -31,7 +31,7 @@ impl Report {
             let mine = || records.iter().filter(|record| record.level() == level);
             let mut took: Vec<f64> = mine()
                 .filter(|record| record.is_ok())
-                .filter_map(|record| record.asked.as_ref().map(|asked| ms(asked.took)))
+                .filter_map(|record| record.sent_request.as_ref().map(|sent_request| ms(sent_request.took)))
                 .collect();
             took.sort_by(f64::total_cmp);
             let failures = mine().filter(|record| !record.is_ok()).count();
@@ -49,8 +49,8 @@ impl Report {
 
     pub(crate) fn text(&self) -> String {
         let shown = |number: Option<f64>| number.map_or("-".to_owned(), |number| format!("{number:.3}"));
-        let asked = self.rows.iter().filter(|(_, row)| row.count > 0);
-        let cells = asked.map(|(name, row)| {
+        let sent_request = self.rows.iter().filter(|(_, row)| row.count > 0);
+        let cells = sent_request.map(|(name, row)| {
             vec![
                 (*name).to_owned(),
                 row.count.to_string(),
@@ -71,52 +71,52 @@ fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
 
 /// The exit code of the run: that of its most severe failure.
 pub(crate) fn exit(records: &[Record]) -> Exit {
-    let graveness = |exit: Exit| match exit {
+    let severity = |exit: Exit| match exit {
         Exit::Unknown => 4,
         Exit::Unreachable => 3,
-        Exit::Refused => 2,
+        Exit::Rejected => 2,
         Exit::BadInput => 1,
         _ => 0,
     };
     let exits = records.iter().map(|record| match &record.end {
-        End::Answered { .. } => Exit::Done,
-        End::Malformed(_) => Exit::BadInput,
-        End::Failed { kind, .. } => Exit::from(*kind),
+        Outcome::Replied { .. } => Exit::Done,
+        Outcome::Malformed(_) => Exit::BadInput,
+        Outcome::Failed { kind, .. } => Exit::from(*kind),
     });
-    exits.max_by_key(|&exit| graveness(exit)).unwrap_or(Exit::Done)
+    exits.max_by_key(|&exit| severity(exit)).unwrap_or(Exit::Done)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::run::line::{Action, Request};
-    use crate::run::record::Asked;
+    use crate::run::record::SentRequest;
     use client::{Achieved, ErrorKind};
     use std::time::Duration;
 
-    fn record(level: Level, took_ms: u64, end: End) -> Record {
+    fn record(level: Level, took_ms: u64, end: Outcome) -> Record {
         let request = Request { level, key: "k".to_owned(), action: Action::Get };
         let took = Duration::from_millis(took_ms);
-        let asked = Asked { id: String::new(), request, sent: Duration::ZERO, sent_at_ms: 0, took };
-        Record { client: String::new(), name: String::new(), line: 1, asked: Some(asked), end }
+        let sent_request = SentRequest { id: String::new(), request, sent: Duration::ZERO, sent_at_ms: 0, took };
+        Record { client: String::new(), name: String::new(), line: 1, sent_request: Some(sent_request), end }
     }
 
-    fn answered(level: Level, took_ms: u64) -> Record {
+    fn replied(level: Level, took_ms: u64) -> Record {
         let (achieved, dots) = (Achieved::default(), Vec::new());
-        let end = End::Answered { node: 1, value: None, was_there: None, achieved, dots, was_resent: false };
+        let end = Outcome::Replied { node: 1, value: None, existed: None, achieved, dots, was_resent: false };
         record(level, took_ms, end)
     }
 
     fn failed(kind: ErrorKind) -> Record {
-        record(Level::Causal, 5_000, End::Failed { node: 1, kind, error: String::new() })
+        record(Level::Causal, 5_000, Outcome::Failed { node: 1, kind, error: String::new() })
     }
 
     #[test]
     fn each_level_has_its_count_failures_and_times() {
-        let mut records: Vec<_> = (1..=200).map(|took_ms| answered(Level::Eventual, took_ms)).collect();
-        records.push(answered(Level::Causal, 7));
+        let mut records: Vec<_> = (1..=200).map(|took_ms| replied(Level::Eventual, took_ms)).collect();
+        records.push(replied(Level::Causal, 7));
         records.push(failed(ErrorKind::Behind));
-        records.push(Record { asked: None, ..failed(ErrorKind::Invalid) });
+        records.push(Record { sent_request: None, ..failed(ErrorKind::Invalid) });
         let report = Report::of(&records);
         let json: serde_json::Value = serde_json::from_str(&report.json()).unwrap();
         let row = |count, failures, p50, p99| serde_json::json!({"count": count, "failures": failures, "p50": p50, "p99": p99});
@@ -136,10 +136,10 @@ malformed  1      1         -        -
     #[test]
     fn the_most_severe_failure_sets_the_exit_code() {
         let malformed =
-            Record { asked: None, end: End::Malformed(String::new()), ..failed(ErrorKind::Invalid) };
+            Record { sent_request: None, end: Outcome::Malformed(String::new()), ..failed(ErrorKind::Invalid) };
         assert_eq!(exit(&[]), Exit::Done);
-        assert_eq!(exit(&[answered(Level::Causal, 1)]), Exit::Done);
-        assert_eq!(exit(&[malformed.clone(), answered(Level::Causal, 1)]), Exit::BadInput);
+        assert_eq!(exit(&[replied(Level::Causal, 1)]), Exit::Done);
+        assert_eq!(exit(&[malformed.clone(), replied(Level::Causal, 1)]), Exit::BadInput);
         assert_eq!(exit(&[failed(ErrorKind::NoQuorum), malformed]), Exit::Unreachable);
         assert_eq!(exit(&[failed(ErrorKind::Unknown), failed(ErrorKind::Behind)]), Exit::Unknown);
     }

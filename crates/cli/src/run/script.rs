@@ -40,14 +40,14 @@ pub(crate) fn read(arguments: &Run, nodes: usize) -> Result<Vec<Script>, Failure
             .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", redact_url(word))))?;
         scripts.push(of_file(word.clone(), &bytes));
     }
-    if let Some(place) = scripts.iter().position(|script| script.client == COMMAND_LINE) {
-        scripts[place] = of_words(&single);
+    if let Some(index) = scripts.iter().position(|script| script.client == COMMAND_LINE) {
+        scripts[index] = of_words(&single);
     }
     if scripts.is_empty() {
         let one = |number| Script::new(format!("client {number}"), Vec::new());
         scripts.extend((1..=nodes).map(one));
     }
-    name_apart(&mut scripts);
+    assign_unique_names(&mut scripts);
     for script in &mut scripts {
         let mut number = script.lines.last().map_or(0, |&(number, _)| number);
         for line in &arguments.each {
@@ -65,7 +65,7 @@ impl Script {
 }
 
 /// Numbers the clients of the same file.
-fn name_apart(scripts: &mut [Script]) {
+fn assign_unique_names(scripts: &mut [Script]) {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     for script in scripts.iter() {
         *seen.entry(script.client.clone()).or_default() += 1;
@@ -92,10 +92,10 @@ fn of_file(name: String, bytes: &[u8]) -> Script {
     // In concatenated files, any line may start with a byte order mark.
     let texts: Vec<&str> =
         lines.iter().map(|(_, line)| line.unwrap_or_default().trim_start_matches('\u{feff}')).collect();
-    let typed = spreadsheet::typed(&texts);
-    let parsed = lines.iter().zip(typed).filter_map(|((number, line), typed)| {
+    let normalized = spreadsheet::normalize(&texts);
+    let parsed = lines.iter().zip(normalized).filter_map(|((number, line), text)| {
         let request = match line {
-            Some(_) => line::parse(&typed).transpose()?,
+            Some(_) => line::parse(text.as_str()).transpose()?,
             None => Err("the line is not valid UTF-8; save the file in that encoding".to_owned()),
         };
         Some((*number, request))
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn clients_of_the_same_file_get_distinct_names() {
         let mut scripts = ["a", "b", "a"].map(|client| Script::new(client.to_owned(), Vec::new()));
-        name_apart(&mut scripts);
+        assign_unique_names(&mut scripts);
         assert_eq!(scripts.map(|script| script.name), ["a#1", "b", "a#2"]);
     }
 
@@ -160,8 +160,8 @@ mod tests {
     fn an_argument_with_a_comma_is_a_request_unless_it_is_a_file() {
         assert!(is_request("1, 2, k"));
         assert!(is_request("sleep 2") && !is_request("requests.txt"));
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("a,b");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("a,b");
         std::fs::write(&file, "").unwrap();
         assert!(!is_request(file.to_str().unwrap()));
     }

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 const FIRST: usize = 2;
 
 /// Converts the lines to the plain format.
-pub(super) fn typed(lines: &[&str]) -> Vec<String> {
+pub(super) fn normalize(lines: &[&str]) -> Vec<String> {
     // Excel may write a first line that declares the separator. It is not a row.
     let names_separator =
         |line: &str| line.strip_prefix("sep=").is_some_and(|rest| rest.chars().count() == 1);
@@ -22,7 +22,7 @@ pub(super) fn typed(lines: &[&str]) -> Vec<String> {
     let is_sheet = split.iter().all(|(_, cells)| cells.is_some());
     let rows: Vec<&[Cow<'_, str>]> = split.iter().filter_map(|(_, cells)| cells.as_deref()).collect();
     let is_padded = is_sheet && is_padded(&rows);
-    let typed = lines.iter().zip(&split).map(|(line, (separator, cells))| {
+    let normalized = lines.iter().zip(&split).map(|(line, (separator, cells))| {
         if line.chars().all(|letter| letter == *separator || letter.is_whitespace()) {
             return String::new();
         }
@@ -35,7 +35,7 @@ pub(super) fn typed(lines: &[&str]) -> Vec<String> {
         let rest = (!rest.is_empty()).then(|| Cow::Owned(rest.join(&separator.to_string())));
         cells.into_iter().chain(rest).collect::<Vec<_>>().join(",")
     });
-    typed.collect()
+    normalized.collect()
 }
 
 /// The separator after the first cell.
@@ -66,20 +66,20 @@ mod tests {
     use super::*;
     use crate::run::line::parse;
 
-    const TYPED: [&str; 4] = ["1, 1, color ::: red, or so", "3, 2, color", "", "4, 2, a;b"];
+    const PLAIN: [&str; 4] = ["1, 1, color ::: red, or so", "3, 2, color", "", "4, 2, a;b"];
 
     #[track_caller]
     fn means_the_same(saved: &[&str]) {
-        let read = typed(saved);
-        for (typed, read) in TYPED.iter().zip(&read) {
-            assert_eq!(parse(read), parse(typed), "{read:?}");
+        let read = normalize(saved);
+        for (plain, read) in PLAIN.iter().zip(&read) {
+            assert_eq!(parse(read), parse(plain), "{read:?}");
         }
-        assert!(read[TYPED.len()..].iter().all(|line| parse(line) == Ok(None)), "{read:?}");
+        assert!(read[PLAIN.len()..].iter().all(|line| parse(line) == Ok(None)), "{read:?}");
     }
 
     #[test]
     fn spreadsheets_write_the_same_requests_in_many_ways() {
-        means_the_same(&TYPED);
+        means_the_same(&PLAIN);
         means_the_same(&["1;1;color ::: red, or so", "3;2;color", "", "4;2;\"a;b\""]);
         means_the_same(&["1\t1\tcolor ::: red, or so", "3\t2\tcolor", "\t\t", "4\t2\ta;b", "\t\t"]);
         means_the_same(&["1,1,\"color ::: red, or so\"", "3,2,color", ",,", "4,2,a;b", ",,", ",,"]);
@@ -91,11 +91,11 @@ mod tests {
         ]);
         means_the_same(&["1, 1, color ::: red, or so", "3, 2, color,", ",,,", "4, 2, a;b,"]);
         assert_eq!(
-            typed(&["1,1,k ::: a,b", "1,2,k,"]),
+            normalize(&["1,1,k ::: a,b", "1,2,k,"]),
             ["1,1,k ::: a,b", "1,2,k"],
             "padded, without an empty row"
         );
-        assert_eq!(typed(&["sep=;", "1;1;k ::: a;", "1;2;k;"]), ["", "1,1,k ::: a", "1,2,k"]);
+        assert_eq!(normalize(&["sep=;", "1;1;k ::: a;", "1;2;k;"]), ["", "1,1,k ::: a", "1,2,k"]);
     }
 
     #[test]
@@ -103,10 +103,10 @@ mod tests {
         for line in
             ["1, 2, k,", "1, 1, \"k\" ::: \"v\"", "\t1,\t1,\tkey\t:::\tvalue", "1, 1, a\tb ::: c;d", "odd"]
         {
-            assert_eq!(parse(&typed(&[line])[0]), parse(line), "{line:?}");
+            assert_eq!(parse(&normalize(&[line])[0]), parse(line), "{line:?}");
         }
         // Quotes around a key are part of the key in each of these lines.
         let lines = ["1,1,\"k\" ::: \"v\"", "1,2,\"k\""];
-        assert_eq!(typed(&lines), lines);
+        assert_eq!(normalize(&lines), lines);
     }
 }

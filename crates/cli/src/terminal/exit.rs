@@ -25,11 +25,11 @@ pub enum Exit {
     /// Success.
     Done = 0,
     /// The key does not exist.
-    Absent = 1,
+    NotFound = 1,
     /// Invalid usage or input, or a node cannot start or continue.
     BadInput = 2,
     /// The request was rejected: a failed condition, a wrong type, or a memory or disk limit.
-    Refused = 3,
+    Rejected = 3,
     /// The write may have been applied, or may still be.
     Unknown = 4,
     /// No node or quorum is reachable, or no replica is recent enough. Nothing was applied, and a
@@ -38,7 +38,7 @@ pub enum Exit {
     /// The history violates its consistency level.
     Violation = 6,
     /// The check of the history was inconclusive.
-    Undecided = 7,
+    Inconclusive = 7,
 }
 
 impl Exit {
@@ -51,7 +51,7 @@ impl From<ErrorKind> for Exit {
     fn from(kind: ErrorKind) -> Exit {
         match kind {
             ErrorKind::Invalid => Exit::BadInput,
-            ErrorKind::Refused => Exit::Refused,
+            ErrorKind::Refused => Exit::Rejected,
             ErrorKind::Unknown => Exit::Unknown,
             ErrorKind::NoQuorum | ErrorKind::Behind | ErrorKind::Unreachable | ErrorKind::Closed => {
                 Exit::Unreachable
@@ -64,7 +64,7 @@ impl From<ErrorKind> for Exit {
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) exit: Exit,
-    pub(crate) sentence: Option<String>,
+    pub(crate) message: Option<String>,
 }
 
 impl From<rdb::Damaged> for Failure {
@@ -74,11 +74,11 @@ impl From<rdb::Damaged> for Failure {
 }
 
 impl Failure {
-    pub(crate) fn new(exit: Exit, sentence: impl Into<String>) -> Failure {
-        Failure { exit, sentence: Some(sentence.into()) }
+    pub(crate) fn new(exit: Exit, message: impl Into<String>) -> Failure {
+        Failure { exit, message: Some(message.into()) }
     }
 
-    pub(crate) fn bad_input(sentence: impl Into<String>) -> Failure {
-        Failure::new(Exit::BadInput, sentence)
+    pub(crate) fn bad_input(message: impl Into<String>) -> Failure {
+        Failure::new(Exit::BadInput, message)
     }
 }

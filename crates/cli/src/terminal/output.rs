@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::process;
 
 /// Prints one message line to stderr. Write errors are ignored.
-pub(crate) fn say(line: fmt::Arguments<'_>) {
+pub(crate) fn eprint(line: fmt::Arguments<'_>) {
     let _gone = writeln!(io::stderr(), "{}", printable::message(&line.to_string()));
 }
 

@@ -37,9 +37,9 @@ impl Progress {
     }
 
     /// Prints a permanent message.
-    pub(crate) fn say(&mut self, line: fmt::Arguments<'_>) {
+    pub(crate) fn eprint(&mut self, line: fmt::Arguments<'_>) {
         self.wipe();
-        output::say(line);
+        output::eprint(line);
     }
 
     fn wipe(&mut self) {

@@ -5,7 +5,7 @@
 //! follow: the name, the number of pending entries, and for each entry the ID, the delivery time
 //! (in milliseconds since 1970) and the delivery count.
 
-use super::{Content, Unread, field, now_ms, words};
+use super::{Content, ReadError, field, now_ms, words};
 use crate::terminal::exit::Failure;
 use client::{Bytes, Reply};
 use proto::commands::number::parse_u64;
@@ -20,7 +20,7 @@ const PAGE: usize = 1_000;
 pub(crate) type Group = (Bytes, Vec<Bytes>);
 
 /// Sends a command to a server.
-type Ask<'a> = dyn FnMut(Vec<Bytes>) -> Result<Reply, Failure> + 'a;
+type SendCommand<'a> = dyn FnMut(Vec<Bytes>) -> Result<Reply, Failure> + 'a;
 
 fn text(value: impl ToString) -> Bytes {
     Bytes::from(value.to_string())
@@ -67,15 +67,15 @@ pub(crate) struct State {
 
 /// Reads the groups and counters of a stream from a server that speaks the Redis protocol. Call it
 /// after the entries were read, so that the counters cover them.
-pub(crate) fn read(key: &Bytes, ask: &mut Ask<'_>) -> Result<State, Unread> {
+pub(crate) fn read(key: &Bytes, send: &mut SendCommand<'_>) -> Result<State, ReadError> {
     let mut groups = Vec::new();
-    for group in list(&[b"XINFO", b"GROUPS", key], ask)? {
+    for group in list(&[b"XINFO", b"GROUPS", key], send)? {
         let name = field(&group, "name").ok_or_else(malformed)?;
         let last = id(&group, "last-delivered-id").ok_or_else(malformed)?;
-        let (read, consumers) = (count(&group, "entries-read"), consumers(key, &name, ask)?);
+        let (read, consumers) = (count(&group, "entries-read"), consumers(key, &name, send)?);
         groups.push(flat(rdb::Group { name, last, read, consumers }));
     }
-    let Some(info) = reply(&[b"XINFO", b"STREAM", key], ask)? else { return Ok(State::default()) };
+    let Some(info) = reply(&[b"XINFO", b"STREAM", key], send)? else { return Ok(State::default()) };
     let last = id(&info, "last-generated-id").ok_or_else(malformed)?;
     let more = count(&info, "entries-added").zip(id(&info, "max-deleted-entry-id"));
     let groups = (!groups.is_empty()).then_some(Content::Groups(groups));
@@ -85,14 +85,14 @@ pub(crate) fn read(key: &Bytes, ask: &mut Ask<'_>) -> Result<State, Unread> {
     })
 }
 
-fn consumers(key: &Bytes, group: &Bytes, ask: &mut Ask<'_>) -> Result<Vec<Consumer>, Unread> {
+fn consumers(key: &Bytes, group: &Bytes, send: &mut SendCommand<'_>) -> Result<Vec<Consumer>, ReadError> {
     let mut consumers: BTreeMap<Bytes, Vec<Pending>> = BTreeMap::new();
-    for consumer in list(&[b"XINFO", b"CONSUMERS", key, group], ask)? {
+    for consumer in list(&[b"XINFO", b"CONSUMERS", key, group], send)? {
         consumers.insert(field(&consumer, "name").ok_or_else(malformed)?, Vec::new());
     }
     let mut next = Some(StreamId::ZERO);
     while let Some(from) = next {
-        let page = list(&[b"XPENDING", key, group, &text(from), b"+", &text(PAGE)], ask)?;
+        let page = list(&[b"XPENDING", key, group, &text(from), b"+", &text(PAGE)], send)?;
         let now_ms = now_ms();
         next = None;
         for entry in &page {
@@ -117,16 +117,16 @@ fn consumers(key: &Bytes, group: &Bytes, ask: &mut Ask<'_>) -> Result<Vec<Consum
 }
 
 /// The reply to a command; `None` if the stream or group has been deleted meanwhile.
-fn reply(command: &[&[u8]], ask: &mut Ask<'_>) -> Result<Option<Reply>, Unread> {
-    match ask(words(command))? {
+fn reply(command: &[&[u8]], send: &mut SendCommand<'_>) -> Result<Option<Reply>, ReadError> {
+    match send(words(command))? {
         Reply::Error(text) if text.starts_with("ERR no such key") || text.starts_with("NOGROUP") => Ok(None),
-        Reply::Error(text) => Err(Unread::Rejected(text)),
+        Reply::Error(text) => Err(ReadError::Rejected(text)),
         reply => Ok(Some(reply)),
     }
 }
 
-fn list(command: &[&[u8]], ask: &mut Ask<'_>) -> Result<Vec<Reply>, Unread> {
-    match reply(command, ask)? {
+fn list(command: &[&[u8]], send: &mut SendCommand<'_>) -> Result<Vec<Reply>, ReadError> {
+    match reply(command, send)? {
         Some(Reply::Array(items)) => Ok(items),
         None | Some(Reply::NilArray) => Ok(Vec::new()),
         Some(_) => Err(malformed()),
@@ -141,8 +141,8 @@ fn count(map: &Reply, name: &str) -> Option<u64> {
     parse_u64(&field(map, name)?)
 }
 
-fn malformed() -> Unread {
-    Unread::Rejected("unexpected reply to XINFO or XPENDING".to_owned())
+fn malformed() -> ReadError {
+    ReadError::Rejected("unexpected reply to XINFO or XPENDING".to_owned())
 }
 
 #[cfg(test)]

@@ -58,17 +58,17 @@ pub(crate) fn write(part: &Part, out: &mut Vec<u8>) {
 
 /// Appends a part as a line. `more`: another line of the same key follows.
 pub(crate) fn write_marked(part: &Part, more: bool, out: &mut Vec<u8>) {
-    serde_json::to_writer(&mut *out, &Written { part, more })
+    serde_json::to_writer(&mut *out, &OutputLine { part, more })
         .expect("writing to memory cannot fail, and all keys are strings");
     out.push(b'\n');
 }
 
-struct Written<'a> {
+struct OutputLine<'a> {
     part: &'a Part,
     more: bool,
 }
 
-impl Serialize for Written<'_> {
+impl Serialize for OutputLine<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Part { database, key, number, expires_at_ms, content, line: _ } = self.part;
         let mut map = serializer.serialize_map(None)?;
@@ -97,17 +97,17 @@ impl Serialize for Written<'_> {
                 groups.iter().all(|(name, flat)| is_text(name) && flat.iter().all(is_text))
             }
         };
-        map.serialize_entry(if is_text { "value" } else { "value_base64" }, &Shown { content, is_text })?;
+        map.serialize_entry(if is_text { "value" } else { "value_base64" }, &OutputValue { content, is_text })?;
         map.end()
     }
 }
 
-struct Shown<'a> {
+struct OutputValue<'a> {
     content: &'a Content,
     is_text: bool,
 }
 
-impl Serialize for Shown<'_> {
+impl Serialize for OutputValue<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let shown = |bytes| shown(bytes, self.is_text);
         match self.content {
@@ -168,10 +168,10 @@ pub(crate) fn read(line: &[u8]) -> Result<Line, String> {
 
 /// Like [`read`], and returns whether the line announces another one of the same key.
 pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
-    let read: Read = serde_json::from_slice(line).map_err(|error| {
-        let told = error.to_string();
+    let read: InputLine = serde_json::from_slice(line).map_err(|error| {
+        let message = error.to_string();
         // The input is one line, so only the column is meaningful.
-        let what = told.split(" at line ").next().unwrap_or_default();
+        let what = message.split(" at line ").next().unwrap_or_default();
         format!("invalid export line: {what}, at column {}", error.column())
     })?;
     let (value, is_text) = match (read.value, read.value_base64) {
@@ -214,7 +214,7 @@ pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Read {
+struct InputLine {
     key: Option<String>,
     key_base64: Option<String>,
     db: Option<u64>,

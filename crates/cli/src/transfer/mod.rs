@@ -39,16 +39,16 @@ pub(crate) struct Part {
 
 /// Why a key could not be read from a server.
 #[derive(Debug)]
-pub(crate) enum Unread {
+pub(crate) enum ReadError {
     /// Nothing more can be read.
     Failed(Failure),
     /// The server returned this error, or a reply of an unknown form.
     Rejected(String),
 }
 
-impl From<Failure> for Unread {
-    fn from(failure: Failure) -> Unread {
-        Unread::Failed(failure)
+impl From<Failure> for ReadError {
+    fn from(failure: Failure) -> ReadError {
+        ReadError::Failed(failure)
     }
 }
 

@@ -6,14 +6,14 @@
 //! hash or sorted set throughout is returned at least once. List elements may be duplicated or
 //! missed.
 
-use super::{Content, Kind, Unread, is_unknown_command};
+use super::{Content, Kind, ReadError, is_unknown_command};
 use crate::terminal::exit::Failure;
 use client::{Bytes, Reply};
 use proto::stream_id::StreamId;
 
 /// Elements of the first part.
 const FIRST_ELEMENTS: usize = 256;
-const MOST_ELEMENTS: usize = 4_096;
+const MAX_ELEMENTS: usize = 4_096;
 /// The target size of a part, from which the number of elements is derived.
 const PART_BYTES: usize = 1024 * 1024;
 
@@ -22,13 +22,13 @@ const PART_BYTES: usize = 1024 * 1024;
 pub(crate) struct Pages {
     key: Bytes,
     kind: Kind,
-    place: Place,
+    position: Position,
     /// The number of elements in the next request.
     elements: usize,
 }
 
 #[derive(Debug)]
-enum Place {
+enum Position {
     /// A string, which is one part.
     Whole,
     /// An index of a list.
@@ -42,32 +42,32 @@ enum Place {
 
 impl Pages {
     pub(crate) fn of(key: Bytes, kind: Kind) -> Pages {
-        let place = match kind {
-            Kind::String => Place::Whole,
-            Kind::List => Place::Index(0),
-            Kind::Stream | Kind::Groups => Place::Entry(StreamId::ZERO),
-            Kind::Expiries | Kind::Counters => Place::End,
-            Kind::Set | Kind::Hash | Kind::SortedSet => Place::Cursor(Bytes::from_static(b"0")),
+        let position = match kind {
+            Kind::String => Position::Whole,
+            Kind::List => Position::Index(0),
+            Kind::Stream | Kind::Groups => Position::Entry(StreamId::ZERO),
+            Kind::Expiries | Kind::Counters => Position::End,
+            Kind::Set | Kind::Hash | Kind::SortedSet => Position::Cursor(Bytes::from_static(b"0")),
         };
-        Pages { key, kind, place, elements: FIRST_ELEMENTS }
+        Pages { key, kind, position, elements: FIRST_ELEMENTS }
     }
 
     /// The next request; `None` at the end of the key.
-    pub(crate) fn question(&self) -> Option<Vec<Bytes>> {
+    pub(crate) fn request(&self) -> Option<Vec<Bytes>> {
         let word = |text: &'static str| Bytes::from_static(text.as_bytes());
         let number = |number: usize| Bytes::from(number.to_string());
         let key = self.key.clone();
-        Some(match &self.place {
-            Place::End => return None,
-            Place::Whole => vec![word("GET"), key],
-            Place::Index(from) => {
+        Some(match &self.position {
+            Position::End => return None,
+            Position::Whole => vec![word("GET"), key],
+            Position::Index(from) => {
                 vec![word("LRANGE"), key, number(*from), number(from + self.elements - 1)]
             }
-            Place::Entry(from) => {
+            Position::Entry(from) => {
                 let from = Bytes::from(from.to_string());
                 vec![word("XRANGE"), key, from, word("+"), word("COUNT"), number(self.elements)]
             }
-            Place::Cursor(cursor) => {
+            Position::Cursor(cursor) => {
                 let scan = match self.kind {
                     Kind::Hash => "HSCAN",
                     Kind::SortedSet => "ZSCAN",
@@ -82,61 +82,61 @@ impl Pages {
     /// gone, a scan page was empty, or the request must be retried with fewer elements.
     ///
     /// The error is the server's, or reports an unexpected reply.
-    pub(crate) fn answered(&mut self, reply: Reply) -> Result<Option<Content>, String> {
-        let strange = || format!("unexpected reply for a key of type {:?}", self.kind);
-        let flat = match (&mut self.place, reply) {
-            (Place::Index(_) | Place::Entry(_), Reply::Error(text))
+    pub(crate) fn process_reply(&mut self, reply: Reply) -> Result<Option<Content>, String> {
+        let unexpected = || format!("unexpected reply for a key of type {:?}", self.kind);
+        let flat = match (&mut self.position, reply) {
+            (Position::Index(_) | Position::Entry(_), Reply::Error(text))
                 if text.contains(TOO_LARGE) && self.elements > 1 =>
             {
                 self.elements = self.elements.div_ceil(8);
                 return Ok(None);
             }
             (_, Reply::Error(text)) => return Err(text),
-            (Place::Whole, reply) => {
-                self.place = Place::End;
+            (Position::Whole, reply) => {
+                self.position = Position::End;
                 return match reply {
                     Reply::Nil => Ok(None),
-                    reply => Ok(Some(Content::String(bytes_of(reply).ok_or_else(strange)?))),
+                    reply => Ok(Some(Content::String(bytes_of(reply).ok_or_else(unexpected)?))),
                 };
             }
-            (Place::Entry(from), Reply::Array(items)) => {
+            (Position::Entry(from), Reply::Array(items)) => {
                 let is_last = items.len() < self.elements;
                 let entries: Vec<_> =
-                    items.into_iter().map(entry).collect::<Option<_>>().ok_or_else(strange)?;
+                    items.into_iter().map(entry).collect::<Option<_>>().ok_or_else(unexpected)?;
                 let last = entries.last().and_then(|(id, _)| StreamId::parse(id, 0));
                 match last.and_then(StreamId::next).filter(|_| !is_last) {
                     Some(next) => *from = next,
-                    None => self.place = Place::End,
+                    None => self.position = Position::End,
                 }
                 return Ok(Some(Content::Stream(entries)).filter(|content| content.len() > 0));
             }
-            (Place::Index(from), Reply::Array(items)) => {
+            (Position::Index(from), Reply::Array(items)) => {
                 *from += items.len();
                 if items.len() < self.elements {
-                    self.place = Place::End;
+                    self.position = Position::End;
                 }
                 items
             }
-            (Place::Cursor(cursor), Reply::Array(items)) => {
-                let [next, Reply::Array(items)] = <[Reply; 2]>::try_from(items).map_err(|_| strange())?
+            (Position::Cursor(cursor), Reply::Array(items)) => {
+                let [next, Reply::Array(items)] = <[Reply; 2]>::try_from(items).map_err(|_| unexpected())?
                 else {
-                    return Err(strange());
+                    return Err(unexpected());
                 };
-                *cursor = bytes_of(next).ok_or_else(strange)?;
+                *cursor = bytes_of(next).ok_or_else(unexpected)?;
                 if &cursor[..] == b"0" {
-                    self.place = Place::End;
+                    self.position = Position::End;
                 }
                 items
             }
-            _ => return Err(strange()),
+            _ => return Err(unexpected()),
         };
-        let flat: Vec<Bytes> = flat.into_iter().map(bytes_of).collect::<Option<_>>().ok_or_else(strange)?;
+        let flat: Vec<Bytes> = flat.into_iter().map(bytes_of).collect::<Option<_>>().ok_or_else(unexpected)?;
         if flat.is_empty() {
             return Ok(None);
         }
-        let content = Content::of_flat(self.kind, flat).ok_or_else(strange)?;
+        let content = Content::of_flat(self.kind, flat).ok_or_else(unexpected)?;
         let per_element = content.weight_bytes() / content.len();
-        self.elements = (PART_BYTES / per_element.max(1)).clamp(1, MOST_ELEMENTS);
+        self.elements = (PART_BYTES / per_element.max(1)).clamp(1, MAX_ELEMENTS);
         Ok(Some(content))
     }
 }
@@ -146,14 +146,14 @@ impl Pages {
 pub(crate) fn expiries(
     key: &Bytes,
     part: &Content,
-    ask: impl FnOnce(Vec<Bytes>) -> Result<Reply, Failure>,
-) -> Result<Option<Content>, Unread> {
+    send: impl FnOnce(Vec<Bytes>) -> Result<Reply, Failure>,
+) -> Result<Option<Content>, ReadError> {
     let Content::Hash(pairs) = part else { return Ok(None) };
     let fields = || pairs.iter().map(|(field, _)| field.clone());
     let head = ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), pairs.len().to_string().into()];
-    let times = match ask(head.into_iter().chain(fields()).collect())? {
+    let times = match send(head.into_iter().chain(fields()).collect())? {
         Reply::Array(times) => times,
-        Reply::Error(text) if !is_unknown_command(&text) => return Err(Unread::Rejected(text)),
+        Reply::Error(text) if !is_unknown_command(&text) => return Err(ReadError::Rejected(text)),
         _ => return Ok(None),
     };
     let expiring = fields().zip(times).filter_map(|(field, time)| match time {
@@ -189,8 +189,8 @@ fn bytes_of(reply: Reply) -> Option<Bytes> {
 mod tests {
     use super::*;
 
-    fn said(pages: &Pages) -> String {
-        let words = pages.question().unwrap_or_default();
+    fn request_text(pages: &Pages) -> String {
+        let words = pages.request().unwrap_or_default();
         words.iter().map(|word| std::str::from_utf8(word).unwrap()).collect::<Vec<_>>().join(" ")
     }
 
@@ -201,55 +201,55 @@ mod tests {
     #[test]
     fn scans_until_the_cursor_is_zero_even_over_empty_pages() {
         let mut pages = Pages::of("h".into(), Kind::Hash);
-        assert_eq!(said(&pages), "HSCAN h 0 COUNT 256");
+        assert_eq!(request_text(&pages), "HSCAN h 0 COUNT 256");
         let page =
             |cursor: &str, words: &[&str]| Reply::Array(vec![Reply::bulk(cursor.to_owned()), texts(words)]);
-        assert_eq!(pages.answered(page("7", &[])), Ok(None));
-        assert_eq!(said(&pages), "HSCAN h 7 COUNT 256");
+        assert_eq!(pages.process_reply(page("7", &[])), Ok(None));
+        assert_eq!(request_text(&pages), "HSCAN h 7 COUNT 256");
         let content = Content::Hash(vec![("f".into(), "v".into())]);
-        assert_eq!(pages.answered(page("0", &["f", "v"])), Ok(Some(content)));
-        assert_eq!(pages.question(), None);
+        assert_eq!(pages.process_reply(page("0", &["f", "v"])), Ok(Some(content)));
+        assert_eq!(pages.request(), None);
     }
 
     #[test]
     fn list_ranges_adapt_to_the_element_size() {
         let mut pages = Pages::of("l".into(), Kind::List);
-        assert_eq!(said(&pages), "LRANGE l 0 255");
-        let refusal = Reply::error(format!("ERR {TOO_LARGE} 67108864 bytes; ask for a part"));
-        assert_eq!(pages.answered(refusal), Ok(None));
-        assert_eq!(said(&pages), "LRANGE l 0 31");
+        assert_eq!(request_text(&pages), "LRANGE l 0 255");
+        let rejection = Reply::error(format!("ERR {TOO_LARGE} 67108864 bytes; ask for a part"));
+        assert_eq!(pages.process_reply(rejection), Ok(None));
+        assert_eq!(request_text(&pages), "LRANGE l 0 31");
         let long = "x".repeat(PART_BYTES / 2);
-        assert!(pages.answered(texts(&[&*long; 32])).unwrap().is_some());
-        assert_eq!(said(&pages), "LRANGE l 32 32");
-        assert!(pages.answered(texts(&["a"])).unwrap().is_some());
-        assert_eq!(said(&pages), "LRANGE l 33 4128");
-        assert!(pages.answered(texts(&["b"])).unwrap().is_some());
-        assert_eq!(pages.question(), None, "the last page was short");
+        assert!(pages.process_reply(texts(&[&*long; 32])).unwrap().is_some());
+        assert_eq!(request_text(&pages), "LRANGE l 32 32");
+        assert!(pages.process_reply(texts(&["a"])).unwrap().is_some());
+        assert_eq!(request_text(&pages), "LRANGE l 33 4128");
+        assert!(pages.process_reply(texts(&["b"])).unwrap().is_some());
+        assert_eq!(pages.request(), None, "the last page was short");
     }
 
     #[test]
     fn a_stream_is_imported_entry_by_entry() {
         let mut pages = Pages::of("s".into(), Kind::Stream);
-        assert_eq!(said(&pages), "XRANGE s 0-0 + COUNT 256");
+        assert_eq!(request_text(&pages), "XRANGE s 0-0 + COUNT 256");
         let entry = |id: usize| Reply::Array(vec![Reply::bulk(format!("{id}-0")), texts(&["f", "v"])]);
-        assert!(pages.answered(Reply::Array((1..=256).map(entry).collect())).unwrap().is_some());
-        assert_eq!(said(&pages), "XRANGE s 256-1 + COUNT 256");
+        assert!(pages.process_reply(Reply::Array((1..=256).map(entry).collect())).unwrap().is_some());
+        assert_eq!(request_text(&pages), "XRANGE s 256-1 + COUNT 256");
         let content = Content::Stream(vec![("300-0".into(), vec!["f".into(), "v".into()])]);
-        assert_eq!(pages.answered(Reply::Array(vec![entry(300)])), Ok(Some(content)));
-        assert_eq!(pages.question(), None);
+        assert_eq!(pages.process_reply(Reply::Array(vec![entry(300)])), Ok(Some(content)));
+        assert_eq!(pages.request(), None);
     }
 
     #[test]
     fn a_deleted_key_has_no_content_and_a_wrong_type_is_an_error() {
         let mut pages = Pages::of("k".into(), Kind::String);
         assert_eq!(
-            pages.answered(Reply::wrong_type()),
+            pages.process_reply(Reply::wrong_type()),
             Err(match Reply::wrong_type() {
                 Reply::Error(text) => text,
                 _ => unreachable!(),
             })
         );
-        assert_eq!(pages.answered(Reply::Nil), Ok(None));
-        assert_eq!(pages.question(), None);
+        assert_eq!(pages.process_reply(Reply::Nil), Ok(None));
+        assert_eq!(pages.request(), None);
     }
 }

@@ -105,7 +105,7 @@ fn one_disk_is_full_while_clients_do_not_read_and_another_node_is_killed() {
     cluster.wait_for_service();
     load.wait_for_ops(PROGRESS_OPS);
     load.finish_and_check();
-    assert!(cluster.deaths().is_empty(), "no node has exited");
+    assert!(cluster.exits().is_empty(), "no node has exited");
     drop(cluster);
     drop(disk);
 }

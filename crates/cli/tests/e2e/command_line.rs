@@ -99,7 +99,7 @@ fn several_keys(cluster: &TestCluster) {
     let output = cluster.quartet(&["get", "user:2", "nothing", "user:1"]);
     expect_exit(&output, 1);
     assert_eq!(stdout(&output), "user:2\tbob\nuser:1\tann\n");
-    assert!(stderr(&output).contains("\"nothing\" is absent"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("key \"nothing\" not found"), "{}", stderr(&output));
     let output = cluster.quartet(&["get", "--prefix", "user:"]);
     expect_exit(&output, 3);
     assert_eq!(sorted(&output, b'\n'), [&b"user:1\tann"[..], b"user:2\tbob", b"user:\xff*\todd"]);
@@ -177,7 +177,7 @@ fn unreachable_nodes_quorum_loss_and_bad_usage_have_exit_codes() {
     let output = quartet(&["get", "k", "--at", &closed, "--deadline", "300"]);
     expect_exit(&output, 5);
     assert!(stderr(&output).contains(&closed), "{}", stderr(&output));
-    assert!(stderr(&output).contains("`quartet dev` starts one"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("Start one with `quartet dev`"), "{}", stderr(&output));
     expect_exit(&quartet(&["wait", "--at", &closed, "--deadline", "300ms"]), 5);
     expect_exit(&quartet(&["get"]), 2);
     expect_exit(&quartet(&["get", "k", "--at", "nonsense"]), 2);
@@ -192,7 +192,7 @@ fn unreachable_nodes_quorum_loss_and_bad_usage_have_exit_codes() {
     // This is the HTTP port beside the right one. The command does not wait for its deadline.
     let output = quartet(&["get", "k", "--at", &cluster.node(1).http, "--deadline", "600s"]);
     expect_exit(&output, 5);
-    assert!(stderr(&output).contains("speaks HTTP"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("is an HTTP port"), "{}", stderr(&output));
     cluster.kill_all(&[2, 3]);
     let output = cluster.quartet(&["get", "k", "--deadline", "1500"]);
     expect_exit(&output, 5);
@@ -211,7 +211,7 @@ fn a_password_is_required_and_comes_from_a_file_or_the_environment() {
     for words in [&["put", "k", "v"][..], &["status"], &["fault"], &["run", "1, 2, k"]] {
         let output = cluster.quartet(words);
         expect_exit(&output, 2);
-        assert!(stderr(&output).contains("give it with --requirepass-file"), "{}", stderr(&output));
+        assert!(stderr(&output).contains("pass it with --requirepass-file"), "{}", stderr(&output));
     }
     let file = cluster.dir.path().join("password");
     std::fs::write(&file, "\u{feff}sesame\r\n").expect("a file");

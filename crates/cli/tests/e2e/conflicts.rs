@@ -136,7 +136,7 @@ fn conflicts_are_read_at_the_requested_level_and_session() {
     let output = cluster.quartet(&["conflicts", "k"]);
     expect_exit(&output, 0);
     assert_eq!(stdout(&output), "");
-    assert!(stderr(&output).contains("nothing of \"k\""), "{}", stderr(&output));
+    assert!(stderr(&output).contains("no superseded writes are recorded for \"k\""), "{}", stderr(&output));
     expect_exit(&cluster.quartet(&["conflicts", "k", "--consistency", "strong"]), 2);
     let mut redis = Connection::open(&cluster.node(1).resp, None, TIMEOUT).expect("a reply");
     let reply = redis.call(&[b"CONFLICTS@causal", b"k"], TIMEOUT).expect("a reply");

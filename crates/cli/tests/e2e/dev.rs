@@ -217,7 +217,7 @@ fn dev_reports_a_dead_node_with_its_restart_command_and_keeps_running() {
     let mut dev = Dev::start(dir.path(), &["--json"]);
     let description = dev.description();
     assert_eq!(description["nodes"].as_array().map(Vec::len), Some(2));
-    assert!(dev.wait_for_message(&format!("process {}, which was started by hand", node.id())));
+    assert!(dev.wait_for_message(&format!("process {}, which was started manually", node.id())));
     dev.signal(Signal::TERM);
     assert_eq!(dev.ends(), Some(0));
     assert!(node.wait().expect("it ends").success());
@@ -274,7 +274,7 @@ fn detached_dev_serves_when_the_command_returns_and_stops_on_request() {
     // A second call starts no second cluster, and a foreground `dev` in the directory fails.
     let output = dev(&["--detach"]);
     expect_exit(&output, 0);
-    assert!(stderr(&output).contains("runs already"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("already running"), "{}", stderr(&output));
     let output = dev(&[]);
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("--stop"), "{}", stderr(&output));
@@ -284,7 +284,7 @@ fn detached_dev_serves_when_the_command_returns_and_stops_on_request() {
     expect_exit(&output, 5);
     let output = dev(&["--stop"]);
     expect_exit(&output, 0);
-    assert!(stderr(&output).contains("no cluster runs"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("no cluster is running"), "{}", stderr(&output));
 
     // The command itself prints why the cluster cannot start, and not only the log.
     let _taken = std::net::TcpListener::bind(&at).expect("the port is free");

@@ -75,6 +75,6 @@ fn a_full_disk_rejects_writes_until_space_is_freed() {
     std::fs::remove_file(&ballast).expect("space returns");
     disk_is(&cluster, "ok");
     assert!(client.set("grows", "value", &options).expect("there is space"));
-    assert!(cluster.deaths().is_empty(), "no node has exited");
+    assert!(cluster.exits().is_empty(), "no node has exited");
     drop(cluster);
 }

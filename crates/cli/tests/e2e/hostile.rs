@@ -134,10 +134,10 @@ fn ten_thousand_bad_strings_at_three_ports_crash_nothing() {
         };
         throw(at, &bytes);
         if round % 1000 == 0 {
-            assert!(cluster.deaths().is_empty(), "a node died in round {round}");
+            assert!(cluster.exits().is_empty(), "a node died in round {round}");
         }
     }
-    assert!(cluster.deaths().is_empty(), "a node died");
+    assert!(cluster.exits().is_empty(), "a node died");
     cluster.wait_for_service();
     assert_eq!(client.get("good").expect("a read").as_deref(), Some(&b"kept"[..]));
     let limit = 400 * MIB;
@@ -194,7 +194,7 @@ fn announced_bytes_are_not_reserved_and_unread_replies_are_bounded() {
     // The limit for all replies. The clients requested 200 times as much; the rest waits in the
     // sockets. Replies from a shard that node 1 leads share one value and use almost no memory.
     assert!(grown < MAX_NODE_REPLY_BYTES as u64, "node 1 grew by {} MiB", grown / MIB);
-    assert!(cluster.deaths().is_empty(), "a node died");
+    assert!(cluster.exits().is_empty(), "a node died");
     drop((announcing, pipelining));
     cluster.wait_for_service();
 }

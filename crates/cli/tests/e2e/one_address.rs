@@ -26,7 +26,7 @@ fn start(cluster: &ManualCluster, nodes: u16) -> Vec<Node> {
     }
     cluster.until(0, "three voters", |status| has_voters(status, 3));
     until("the replicas are spread", || {
-        stdout(&run_admin(cluster, &["plan"])).contains("where it should be")
+        stdout(&run_admin(cluster, &["plan"])).contains("no replica moves are needed")
     });
     until("doctor finds nothing", || run_admin(cluster, &["doctor"]).status.success());
     all
@@ -67,7 +67,7 @@ fn administrative_commands_work_through_one_node() {
     assert_eq!(run_ok(&cluster, &["export"]).lines().count(), 60);
     assert_eq!(cluster.client(FOREIGN..FOREIGN + 1).execute(&["DBSIZE"]), Ok(Reply::Int(0)));
     until("wait reaches all nodes", || {
-        !stderr(&run_admin(&cluster, &["wait", "--settled"])).contains("not answer")
+        !stderr(&run_admin(&cluster, &["wait", "--settled"])).contains("unreachable")
     });
 
     let backups = cluster.dir.path().join("backups");
@@ -131,7 +131,7 @@ fn lost_shards_are_recovered_one_by_one_through_one_node() {
 
     let part = run_ok(&cluster, &["recover", "directory", "shard", &lost[0], "--force"]);
     assert!(part.contains(&format!("lost: node {}, node {},", pair[0], pair[1])), "{part}");
-    assert!(part.contains("still without a quorum: shard") && !part.contains("everything has"), "{part}");
+    assert!(part.contains("still without a quorum: shard") && !part.contains("all groups have"), "{part}");
     let rest = run_ok(&cluster, &["recover", "--force"]);
     assert!(rest.contains("done: ") && !rest.contains("still without"), "{rest}");
     until("doctor finds nothing", || run_admin(&cluster, &["doctor"]).status.success());

@@ -362,13 +362,13 @@ fn demo_levels_shows_each_level_on_each_side() {
     let pair = |left: &str, right: &str| (left.to_owned(), right.to_owned());
     for level in ["linearizable", "sequential"] {
         let (left, right) = row(&format!("{level} write"));
-        assert!(left == "taken" && (right == "NOQUORUM" || right == "UNKNOWN"), "{text}");
+        assert!(left == "accepted" && (right == "NOQUORUM" || right == "UNKNOWN"), "{text}");
     }
     assert_eq!(row("linearizable read"), pair("\"left\"", "NOQUORUM"));
     assert_eq!(row("sequential read, new session"), pair("\"left\"", "\"before\""));
     assert_eq!(row("sequential read, left's session"), pair("\"left\"", "BEHIND"));
     for level in ["causal", "eventual"] {
-        assert_eq!(row(&format!("{level} write")), pair("taken", "taken"));
+        assert_eq!(row(&format!("{level} write")), pair("accepted", "accepted"));
     }
     assert_eq!(row("causal read, own session"), pair("\"left\"", "\"right\""));
     assert_eq!(row("causal read, left's session"), pair("\"left\"", "BEHIND"));

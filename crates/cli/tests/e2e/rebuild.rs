@@ -36,9 +36,9 @@ fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
     cluster.restart(id).expect("the process starts");
     let end = Instant::now() + TIMEOUT;
     loop {
-        if let Some(death) = cluster.deaths().pop() {
-            assert!(death.id == id && death.status.code() == Some(2), "{death:?}");
-            return death.last_words;
+        if let Some(exit) = cluster.exits().pop() {
+            assert!(exit.id == id && exit.status.code() == Some(2), "{exit:?}");
+            return exit.last_log_line;
         }
         assert!(Instant::now() < end, "node {id} runs on a damaged log");
         std::thread::sleep(Duration::from_millis(20));
@@ -62,7 +62,7 @@ fn a_node_with_a_corrupt_wal_reports_the_position_and_is_rebuilt() {
 
     let done = run(Command::new(QUARTET).arg("rebuild").arg(&data), b"");
     expect_exit(&done, 0);
-    assert!(stderr(&done).contains("set aside"), "{}", stderr(&done));
+    assert!(stderr(&done).contains("once the node is rebuilt"), "{}", stderr(&done));
     let aside = std::fs::read_dir(&data).expect("a directory").flatten();
     let aside: Vec<_> =
         aside.filter(|entry| entry.file_name().to_string_lossy().starts_with("damaged-")).collect();
@@ -134,7 +134,7 @@ fn a_rolled_back_data_dir_is_rebuilt_automatically() {
     let end = Instant::now() + TIMEOUT;
     let log = cluster.node(3).log.clone();
     while !std::fs::read_to_string(&log).expect("a log").contains("rebuilt shard 0") {
-        assert!(Instant::now() < end && cluster.deaths().is_empty(), "the node is not rebuilt");
+        assert!(Instant::now() < end && cluster.exits().is_empty(), "the node is not rebuilt");
         std::thread::sleep(Duration::from_millis(50));
     }
     cluster.wait_for_service();

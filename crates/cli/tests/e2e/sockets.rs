@@ -204,7 +204,7 @@ fn excess_clients_get_an_error_and_the_node_survives(cluster: &mut TestCluster) 
             assert_eq!(web::get(&cluster.node(1).http, "/healthz").status, 200);
         }
     }
-    assert!(cluster.deaths().is_empty(), "the node lives");
+    assert!(cluster.exits().is_empty(), "the node lives");
     drop(crowd);
     until("there is room again", || Client::new(cluster).send_commands("PING", 1) == ["+PONG"]);
 }

@@ -191,7 +191,7 @@ fn an_export_of_all_types_imports_to_an_identical_cluster() {
     let imported = to.quartet(&["import", "--keep-existing", file]);
     expect_exit(&imported, 0);
     assert!(
-        stderr(&imported).contains("1 key imported, 3 there already and left alone"),
+        stderr(&imported).contains("1 key imported, 3 already existed and were kept"),
         "{}",
         stderr(&imported)
     );
@@ -228,7 +228,7 @@ fn mistakes(cluster: &TestCluster) {
     expect_exit(&output, 3);
     let told = stderr(&output);
     assert!(told.contains("line 1: ") && told.contains("line 4: \"long\": "), "{told}");
-    assert!(told.contains("2 keys imported, 1 had expired, 2 not taken"), "{told}");
+    assert!(told.contains("2 keys imported, 1 expired, 2 not imported"), "{told}");
     let output = cluster.quartet_with_input(&["import"], b"SET k v\n");
     expect_exit(&output, 2);
     let output = cluster.quartet(&["import", "/does/not/exist"]);
@@ -328,9 +328,9 @@ fn redis_data_is_imported_from_an_rdb_file_and_from_a_running_server() {
 
     // Users with few permissions. Each run has the URL's database, the exit code, and a message.
     for (permissions, database, code, message) in [
-        ("+@read", "/0", 0, "19 there already"),
+        ("+@read", "/0", 0, "19 already existed"),
         ("+@read", "", 3, "databases above 0 could not be checked"),
-        ("+@read +info +function|list", "", 3, "database 1: its 1 keys left out"),
+        ("+@read +info +function|list", "", 3, "database 1: skipped 1 keys"),
         ("+@read +select", "", 3, "function libraries, if there are any, were not imported"),
         ("+@read -xinfo", "/0", 3, "\"gaps\": its consumer groups and last ID could not be read"),
         ("+@read", "/1", 2, "grant the user this command"),

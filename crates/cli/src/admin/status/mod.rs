@@ -11,7 +11,7 @@ pub(crate) use table::faults;
 use crate::arguments::Status;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Kind};
+use crate::connect::{self, Retry};
 use crate::connect::reply::json_of;
 use crate::connect::view::View;
 use client::Reply;
@@ -23,8 +23,8 @@ const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 
 pub(crate) fn run(arguments: &Status) -> Result<Exit, Failure> {
     let colours = output::has_colours();
-    let look = || -> Result<String, Failure> {
-        let reply = connect::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
+    let fetch = || -> Result<String, Failure> {
+        let reply = connect::send(&arguments.access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;
         if let Reply::Error(text) = &reply {
             return Err(Failure::bad_input(text.as_str()));
         }
@@ -43,13 +43,13 @@ pub(crate) fn run(arguments: &Status) -> Result<Exit, Failure> {
         false => output::print_bytes(format!("{clear}{shown}\n").as_bytes()),
     };
     if !arguments.watch {
-        return print(look()?).map(|()| Exit::Done);
+        return print(fetch()?).map(|()| Exit::Done);
     }
     loop {
-        match look() {
+        match fetch() {
             Ok(shown) => print(shown)?,
             // Keep polling, so that the user sees when the node recovers.
-            Err(failure) => output::say(format_args!("{}", failure.sentence.unwrap_or_default())),
+            Err(failure) => output::eprint(format_args!("{}", failure.message.unwrap_or_default())),
         }
         std::thread::sleep(WATCH_INTERVAL);
     }

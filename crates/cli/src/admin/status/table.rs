@@ -6,106 +6,106 @@ use crate::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, Transfer
 use proto::printable::escape;
 
 /// The maximum number of leaderless shards shown without `--shards`.
-const SHOWN_SHARDS: usize = 8;
+const MAX_SHOWN_SHARDS: usize = 8;
 /// A link is shown as silent after this many milliseconds without traffic.
-const HEARD_MS: u64 = 1_000;
+const SILENT_AFTER_MS: u64 = 1_000;
 
 /// The severity of a line, which a terminal shows as a colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Tone {
+pub(super) enum Severity {
     Plain,
     Heading,
     /// The cluster is degraded but serving.
-    Wary,
+    Warning,
     /// Something does not work.
-    Bad,
+    Error,
 }
 
-pub(super) type Line = (Tone, String);
+pub(super) type Line = (Severity, String);
 
 /// All lines as one text.
 pub(super) fn shown(lines: &[Line], colours: bool) -> String {
-    let painted = lines.iter().map(|(tone, text)| (tone, escape(text))).map(|(tone, text)| match tone {
+    let painted = lines.iter().map(|(severity, text)| (severity, escape(text))).map(|(severity, text)| match severity {
         _ if !colours || text.is_empty() => text.into_owned(),
-        Tone::Plain => text.into_owned(),
-        Tone::Heading => format!("\u{1b}[1m{text}\u{1b}[0m"),
-        Tone::Wary => format!("\u{1b}[33m{text}\u{1b}[0m"),
-        Tone::Bad => format!("\u{1b}[31m{text}\u{1b}[0m"),
+        Severity::Plain => text.into_owned(),
+        Severity::Heading => format!("\u{1b}[1m{text}\u{1b}[0m"),
+        Severity::Warning => format!("\u{1b}[33m{text}\u{1b}[0m"),
+        Severity::Error => format!("\u{1b}[31m{text}\u{1b}[0m"),
     });
     painted.collect::<Vec<_>>().join("\n")
 }
 
 /// The lines of a status. `all` adds every shard, and the nodes' peer addresses.
 pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
-    let mut lines = about_the_node(view);
-    lines.push((Tone::Plain, String::new()));
-    let mut heads = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS"];
+    let mut lines = node_summary(view);
+    lines.push((Severity::Plain, String::new()));
+    let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS"];
     if all {
-        heads.insert(4, "PEER");
+        headers.insert(4, "PEER");
     }
     let rows = view.nodes.iter().map(|node| node_row(view, node, all)).collect();
-    let tones = view.nodes.iter().map(|node| match &*node.state {
-        "up" if node.via.is_none() => Tone::Plain,
-        "up" | "stopping" => Tone::Wary,
-        _ => Tone::Bad,
+    let severities = view.nodes.iter().map(|node| match &*node.state {
+        "up" if node.via.is_none() => Severity::Plain,
+        "up" | "stopping" => Severity::Warning,
+        _ => Severity::Error,
     });
-    lines.extend(table(&heads, rows, tones));
-    lines.push((Tone::Plain, String::new()));
+    lines.extend(table(&headers, rows, severities));
+    lines.push((Severity::Plain, String::new()));
     shards(view, all, &mut lines);
     lines
 }
 
-fn about_the_node(view: &View) -> Vec<Line> {
-    let mut lines = vec![(Tone::Plain, format!("cluster  {}", view.cluster))];
-    let (tone, ready) = if view.ready { (Tone::Plain, "serving") } else { (Tone::Bad, "not serving") };
-    lines.push((tone, format!("source   node {} (version {}), {ready}", view.node, view.version)));
+fn node_summary(view: &View) -> Vec<Line> {
+    let mut lines = vec![(Severity::Plain, format!("cluster  {}", view.cluster))];
+    let (severity, ready) = if view.ready { (Severity::Plain, "serving") } else { (Severity::Error, "not serving") };
+    lines.push((severity, format!("source   node {} (version {}), {ready}", view.node, view.version)));
     let limit =
         view.memory_limit_bytes.map_or("no limit".to_owned(), |limit| format!("limit {}", size(limit)));
     let (data, log) = (size(view.data_bytes), size(view.log.disk_bytes));
     lines.push((
-        Tone::Plain,
+        Severity::Plain,
         format!("storage  {data} of data ({limit}), {log} of WAL, {} fsyncs", view.log.syncs),
     ));
-    if view.undecided > 0 {
+    if view.unresolved > 0 {
         let text =
-            format!("pending  {} unresolved tentative writes, including {} hints", view.undecided, view.hints);
-        lines.push((Tone::Plain, text));
+            format!("pending  {} unresolved tentative writes, including {} hints", view.unresolved, view.hints);
+        lines.push((Severity::Plain, text));
     }
-    let trouble = match view.disk.as_str() {
+    let problem = match view.disk.as_str() {
         "low" => Some("nearly full: writes that grow the data are rejected"),
         "out" => Some("full: writes are rejected, reads continue"),
         "stalled" => Some("stalled now or recently: this node leads no shards until it recovers"),
         _ => None,
     };
-    if let Some(trouble) = trouble {
+    if let Some(problem) = problem {
         let free = view.disk_free_bytes.map_or(String::new(), |bytes| format!(", {} free", size(bytes)));
-        lines.push((Tone::Bad, format!("disk     {trouble}{free}")));
+        lines.push((Severity::Error, format!("disk     {problem}{free}")));
     }
     if view.clock == "disputed" {
         let text = "clocks   no majority agrees, so cluster time ignores them; synchronize the clocks";
-        lines.push((Tone::Wary, text.to_owned()));
+        lines.push((Severity::Warning, text.to_owned()));
     }
     if view.rebuilding > 0 {
         let text = format!(
             "rebuild  {} replicas are being rebuilt from other nodes, and do not participate yet",
             view.rebuilding
         );
-        lines.push((Tone::Wary, text));
+        lines.push((Severity::Warning, text));
     }
-    lines.extend(copies(view));
-    lines.extend(view.transfers.iter().filter(|transfer| transfer.outgoing).map(sends));
+    lines.extend(single_voter_warning(view));
+    lines.extend(view.transfers.iter().filter(|transfer| transfer.outgoing).map(snapshot_transfer));
     if view.moves_paused {
-        lines.push((Tone::Wary, "moves    paused; resume them with `quartet plan --resume`".to_owned()));
+        lines.push((Severity::Warning, "moves    paused; resume them with `quartet plan --resume`".to_owned()));
     }
     let FaultsView { cuts, delays, .. } = &view.faults;
     if !cuts.is_empty() || !delays.is_empty() {
-        lines.push((Tone::Wary, format!("faults   {}", faults(cuts, delays))));
+        lines.push((Severity::Warning, format!("faults   {}", faults(cuts, delays))));
     }
     lines
 }
 
 /// Describes an outgoing snapshot transfer and its remaining time.
-fn sends(transfer: &TransferView) -> Line {
+fn snapshot_transfer(transfer: &TransferView) -> Line {
     let TransferView { group, peer, bytes, of_bytes, running_ms, .. } = transfer;
     let what = group.checked_sub(1).map_or("the metadata group".to_owned(), |shard| format!("shard {shard}"));
     let amount = match of_bytes {
@@ -116,12 +116,12 @@ fn sends(transfer: &TransferView) -> Line {
         Some(all) => format!("about {}", size(*all)),
         None => "starting".to_owned(),
     };
-    (Tone::Plain, format!("snapshot {what} to node {peer}: {amount}"))
+    (Severity::Plain, format!("snapshot {what} to node {peer}: {amount}"))
 }
 
 /// Warns if shards have a single voter although the cluster has several nodes.
-fn copies(view: &View) -> Option<Line> {
-    let votes = |shard: &&ShardView| shard.replicas.len().saturating_sub(shard.followers.len());
+fn single_voter_warning(view: &View) -> Option<Line> {
+    let votes = |shard: &&ShardView| shard.replicas.len().saturating_sub(shard.learners.len());
     let alone = view.shards.iter().filter(|shard| votes(shard) == 1).count();
     let text = match view.nodes.len() {
         _ if alone == 0 => return None,
@@ -130,7 +130,7 @@ fn copies(view: &View) -> Option<Line> {
             .to_owned(),
         _ => format!("replicas {alone} shards still have a single voter; their other replicas are catching up"),
     };
-    Some((Tone::Wary, text))
+    Some((Severity::Warning, text))
 }
 
 /// Adds the shards: all, or those without a leader, or one line if each has one.
@@ -139,31 +139,31 @@ fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
     let leaderless = view.shards.iter().filter(|shard| !is_led(shard)).count();
     if !all && leaderless == 0 {
         let text = format!("{} shards, each with a leader; --shards shows them", view.shards.len());
-        lines.push((Tone::Plain, text));
+        lines.push((Severity::Plain, text));
         return;
     }
     if leaderless > 0 {
         let text =
             format!("{leaderless} of {} shards have no known leader on this node", view.shards.len());
-        lines.push((Tone::Bad, text));
+        lines.push((Severity::Error, text));
     }
     let chosen: Vec<&ShardView> = match all {
         true => view.shards.iter().collect(),
-        false => view.shards.iter().filter(|shard| !is_led(shard)).take(SHOWN_SHARDS).collect(),
+        false => view.shards.iter().filter(|shard| !is_led(shard)).take(MAX_SHOWN_SHARDS).collect(),
     };
-    let heads = ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "COMMITTED", "APPLIED", "LAG", "KEYS"];
+    let headers = ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "COMMITTED", "APPLIED", "LAG", "KEYS"];
     let rows = chosen.iter().map(|shard| shard_row(shard)).collect();
-    let tones = chosen.iter().map(|shard| if is_led(shard) { Tone::Plain } else { Tone::Bad });
-    lines.extend(table(&heads, rows, tones));
-    if !all && leaderless > SHOWN_SHARDS {
-        lines.push((Tone::Plain, format!("… and {} more; --shards shows all", leaderless - SHOWN_SHARDS)));
+    let severities = chosen.iter().map(|shard| if is_led(shard) { Severity::Plain } else { Severity::Error });
+    lines.extend(table(&headers, rows, severities));
+    if !all && leaderless > MAX_SHOWN_SHARDS {
+        lines.push((Severity::Plain, format!("… and {} more; --shards shows all", leaderless - MAX_SHOWN_SHARDS)));
     }
 }
 
 /// A table with a severity for each row.
-fn table(heads: &[&str], rows: Vec<Vec<String>>, tones: impl Iterator<Item = Tone>) -> Vec<Line> {
-    let text = columns(heads, rows);
-    std::iter::once(Tone::Heading).chain(tones).zip(text.lines().map(str::to_owned)).collect()
+fn table(headers: &[&str], rows: Vec<Vec<String>>, severities: impl Iterator<Item = Severity>) -> Vec<Line> {
+    let text = columns(headers, rows);
+    std::iter::once(Severity::Heading).chain(severities).zip(text.lines().map(str::to_owned)).collect()
 }
 
 /// Formats link faults: `1–2 cut, 1→3 cut, 2–3 10 ms`.
@@ -182,12 +182,12 @@ pub(crate) fn faults(cuts: &[Cut], delays: &[Delay]) -> String {
 }
 
 fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
-    let is_heard = node.heard_ms_ago.is_some_and(|ms| ms < HEARD_MS);
+    let is_active = node.heard_ms_ago.is_some_and(|ms| ms < SILENT_AFTER_MS);
     let state = match (node.heard_ms_ago, node.via) {
         (Some(ms), _) if node.state != "up" => format!("{} for {}", node.state, span(ms)),
         // Right after a node fails, the others briefly report it as relayed.
-        (_, Some(via)) if is_heard => format!("{} via node {via}", node.state),
-        (Some(ms), _) if !is_heard => format!("{}, no traffic for {}", node.state, span(ms)),
+        (_, Some(via)) if is_active => format!("{} via node {via}", node.state),
+        (Some(ms), _) if !is_active => format!("{}, no traffic for {}", node.state, span(ms)),
         _ => node.state.clone(),
     };
     let state = match node.clock_ahead_ms {
@@ -205,19 +205,19 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     if all {
         row.push(node.peer.clone());
     }
-    row.extend([node.leads.to_string(), hears(view, node)]);
+    row.extend([node.leads.to_string(), links(view, node)]);
     row
 }
 
 /// Lists the nodes that this node receives from, and how long the other links have been silent. An
 /// unreachable node has no such list.
-fn hears(view: &View, node: &NodeView) -> String {
+fn links(view: &View, node: &NodeView) -> String {
     if node.state != "up" && node.state != "stopping" {
         return "-".to_owned();
     }
     let others = view.nodes.iter().filter(|other| other.id != node.id);
     let each = others.map(|other| match node.hears.iter().find(|(id, _)| *id == other.id) {
-        Some(&(id, ms)) if ms < HEARD_MS => format!("{id}"),
+        Some(&(id, ms)) if ms < SILENT_AFTER_MS => format!("{id}"),
         Some(&(id, ms)) => format!("{id} (silent for {})", span(ms)),
         None => format!("{} (silent)", other.id),
     });
@@ -233,7 +233,7 @@ fn shard_row(shard: &ShardView) -> Vec<String> {
         replicas.join(","),
     ];
     let local = shard.local.as_ref();
-    let numbers = local.map(|local| [local.term, local.decided, local.applied, local.lag, local.keys]);
+    let numbers = local.map(|local| [local.term, local.committed, local.applied, local.lag, local.keys]);
     match numbers {
         Some(numbers) => row.extend(numbers.map(|number| number.to_string())),
         None => row.extend(["-"; 5].map(str::to_owned)),
@@ -325,12 +325,12 @@ SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS
         let view = view(30);
         let lines = render(&view, false);
         assert!(
-            lines.contains(&(Tone::Bad, "30 of 31 shards have no known leader on this node".to_owned()))
+            lines.contains(&(Severity::Error, "30 of 31 shards have no known leader on this node".to_owned()))
         );
-        let rows = lines.iter().filter(|(tone, text)| *tone == Tone::Bad && text.contains("none")).count();
+        let rows = lines.iter().filter(|(severity, text)| *severity == Severity::Error && text.contains("none")).count();
         assert_eq!((rows, lines.last().unwrap().1.as_str()), (8, "… and 22 more; --shards shows all"));
         assert!(lines.len() < 24, "it fits a terminal");
-        assert_eq!(view.trouble(1).unwrap(), "node 1 has no leader for shard 1");
+        assert_eq!(view.problem(1).unwrap(), "node 1 has no leader for shard 1");
         assert_eq!(view.leads(), [(1, 1), (2, 0)]);
     }
 

@@ -28,7 +28,7 @@ const SERVICE_LINKS: [&str; 3] = ["tcp://", "udp://", "sctp://"];
 
 /// A complete command line.
 #[derive(Debug)]
-pub(super) struct Given {
+pub(super) struct CommandLine {
     pub(super) words: Vec<OsString>,
     pub(super) sources: Sources,
 }
@@ -37,7 +37,7 @@ pub(super) struct Given {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sources {
     /// The name of each option, and its file and line or its variable.
-    places: Vec<(String, String)>,
+    locations: Vec<(String, String)>,
     /// Warnings about ignored variables.
     pub(crate) warnings: Vec<String>,
 }
@@ -46,44 +46,44 @@ impl Sources {
     /// Prefixes an error with the source of the option that it begins with.
     pub(crate) fn locate(&self, error: &str) -> String {
         let option = error.strip_prefix("--").and_then(|rest| rest.split([' ', ':', ',']).next());
-        match option.and_then(|name| self.place(name)) {
-            Some(place) => format!("{place}: {error}"),
+        match option.and_then(|name| self.location(name)) {
+            Some(location) => format!("{location}: {error}"),
             None => error.to_owned(),
         }
     }
 
-    fn place(&self, name: &str) -> Option<&str> {
-        self.places.iter().find(|(known, _)| known == name).map(|(_, place)| place.as_str())
+    fn location(&self, name: &str) -> Option<&str> {
+        self.locations.iter().find(|(known, _)| known == name).map(|(_, location)| location.as_str())
     }
 }
 
 /// The process's arguments, completed from the configuration file and the environment.
 pub(super) fn all(
-    mut said: Vec<OsString>,
+    mut args: Vec<OsString>,
     variable: impl Fn(&str) -> Option<OsString>,
-) -> Result<Given, String> {
+) -> Result<CommandLine, String> {
     let mut sources = Sources::default();
-    let is_started_by_dev = said.iter().any(|word| word == "--exit-with-parent");
-    if said.get(1).is_none_or(|command| command != START) || is_started_by_dev {
-        return Ok(Given { words: said, sources });
+    let is_started_by_dev = args.iter().any(|word| word == "--exit-with-parent");
+    if args.get(1).is_none_or(|command| command != START) || is_started_by_dev {
+        return Ok(CommandLine { words: args, sources });
     }
     let options = StartOption::all();
     let mut added = Vec::new();
-    if let Some(file) = config_path(&said) {
+    if let Some(file) = config_path(&args) {
         let file = Path::new(&file);
         let bytes = std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
-        let place = |line: usize| format!("{} line {line}", file.display());
-        let settings = config_file::parse(&bytes).map_err(|(line, why)| format!("{}: {why}", place(line)))?;
+        let location = |line: usize| format!("{} line {line}", file.display());
+        let settings = config_file::parse(&bytes).map_err(|(line, why)| format!("{}: {why}", location(line)))?;
         for setting in &settings {
-            let (name, place) = (&setting.name, place(setting.line));
-            let located = |why: String| format!("{place}: {why}");
+            let (name, location) = (&setting.name, location(setting.line));
+            let located = |why: String| format!("{location}: {why}");
             let option = options.iter().find(|option| option.name == *name).ok_or_else(|| {
                 located(format!("`quartet start` has no option --{name}; `quartet start --help` lists them"))
             })?;
-            if option.is_in(&said) {
+            if option.is_in(&args) {
                 continue;
             }
-            if let Some(first) = sources.place(name).filter(|_| !option.is_list()) {
+            if let Some(first) = sources.location(name).filter(|_| !option.is_list()) {
                 return Err(located(format!("{name} is already set in {first}; remove one of the two")));
             }
             for value in option.values(setting, variable("HOME")).map_err(located)? {
@@ -92,13 +92,13 @@ pub(super) fn all(
                 }
                 added.extend(option.words(&value).map_err(located)?);
             }
-            sources.places.push((name.clone(), place));
+            sources.locations.push((name.clone(), location));
         }
     }
-    for option in options.iter().filter(|option| !option.is_in(&said)) {
+    for option in options.iter().filter(|option| !option.is_in(&args)) {
         let name = environment_variable(&option.name);
         let value =
-            variable(&name).filter(|value| !value.is_empty() && sources.place(&option.name).is_none());
+            variable(&name).filter(|value| !value.is_empty() && sources.location(&option.name).is_none());
         let Some(value) = value else { continue };
         let value = value.into_string().map_err(|_| format!("{name} is not valid UTF-8"))?;
         if name.ends_with("_PORT") && SERVICE_LINKS.iter().any(|scheme| value.starts_with(scheme)) {
@@ -108,20 +108,20 @@ pub(super) fn all(
             continue;
         }
         added.extend(option.words(&value).map_err(|why| format!("{name}: {why}"))?);
-        sources.places.push((option.name.clone(), name));
+        sources.locations.push((option.name.clone(), name));
     }
-    said.splice(2..2, added);
-    Ok(Given { words: said, sources })
+    args.splice(2..2, added);
+    Ok(CommandLine { words: args, sources })
 }
 
 /// The environment variable for an option of `start`, which is named without its leading dashes.
 pub fn environment_variable(option: &str) -> String {
     format!("QUARTET_{}", option.to_uppercase().replace('-', "_"))
 }
-fn config_path(said: &[OsString]) -> Option<OsString> {
-    let at = said.iter().position(|word| word == CONFIG);
-    let joined = || said.iter().find_map(|word| word.to_str()?.strip_prefix("--config=").map(OsString::from));
-    at.and_then(|at| said.get(at + 1).cloned()).or_else(joined)
+fn config_path(args: &[OsString]) -> Option<OsString> {
+    let at = args.iter().position(|word| word == CONFIG);
+    let joined = || args.iter().find_map(|word| word.to_str()?.strip_prefix("--config=").map(OsString::from));
+    at.and_then(|at| args.get(at + 1).cloned()).or_else(joined)
 }
 
 /// Earlier releases kept quotes, comments and `~` in the path. If a node has its data there, it

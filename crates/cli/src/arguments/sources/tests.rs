@@ -5,18 +5,18 @@ use crate::arguments::{Command, Start};
 use clap::Parser;
 
 fn started(file: &[u8], words: &[&str], environment: &[(&str, &str)]) -> Result<Start, String> {
-    let directory = tempfile::tempdir().expect("a directory");
-    let path = directory.path().join("quartet.conf");
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("quartet.conf");
     std::fs::write(&path, file).expect("written");
     let config = format!("--config={}", path.display());
-    let said = ["quartet", "start", &config].into_iter().chain(words.iter().copied());
+    let args = ["quartet", "start", &config].into_iter().chain(words.iter().copied());
     let variable = |name: &str| {
         environment.iter().find(|(known, _)| *known == name).map(|(_, value)| OsString::from(value))
     };
-    let given = all(said.map(OsString::from).collect(), variable)?;
-    let parsed = Arguments::try_parse_from(given.words).expect("every added value was checked");
+    let command_line = all(args.map(OsString::from).collect(), variable)?;
+    let parsed = Arguments::try_parse_from(command_line.words).expect("every added value was checked");
     let Command::Start(start) = parsed.command else { panic!("another command") };
-    Ok(Start { sources: given.sources, ..start })
+    Ok(Start { sources: command_line.sources, ..start })
 }
 
 fn read(file: &str) -> Result<Start, String> {
@@ -41,7 +41,7 @@ fn the_command_line_overrides_the_file_and_the_file_overrides_the_environment() 
 
 #[test]
 fn comments_and_quotes_are_not_part_of_a_path() {
-    for (written, meant) in [
+    for (written, expected) in [
         ("d   # the fast disk", "d"),
         ("d\t#fast", "d"),
         ("\"d\"", "d"),
@@ -59,7 +59,7 @@ fn comments_and_quotes_are_not_part_of_a_path() {
         ("1_0", "1_0"),
         ("[d]", "[d]"),
     ] {
-        assert_eq!(read(&format!("data = {written}")).expect(written).data, Path::new(meant));
+        assert_eq!(read(&format!("data = {written}")).expect(written).data, Path::new(expected));
     }
 }
 
@@ -132,8 +132,8 @@ fn an_invalid_or_ambiguous_line_is_an_error_with_file_and_line() {
 
 #[test]
 fn data_at_a_path_that_was_misread_earlier_stops_the_start() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let data = format!("{}/d", directory.path().display());
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = format!("{}/d", dir.path().display());
     for rest in ["   # the fast disk", "\rshards = 2"] {
         let (file, legacy) = (format!("data = {data}{rest}"), format!("{data}{rest}"));
         std::fs::create_dir(&legacy).expect("created");

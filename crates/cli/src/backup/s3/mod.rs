@@ -179,9 +179,9 @@ impl Store {
             return self.put(key, &std::fs::read(path).map_err(|error| failed(path, &error))?);
         }
         let credentials = Some(&self.credentials);
-        let begun = self.transport.send(self.bucket.create_multipart_upload(credentials, key), &[], xml)?;
+        let started = self.transport.send(self.bucket.create_multipart_upload(credentials, key), &[], xml)?;
         let id =
-            element(&begun, "UploadId").ok_or_else(|| unexpected(&"a multipart upload has no UploadId"))?;
+            element(&started, "UploadId").ok_or_else(|| unexpected(&"a multipart upload has no UploadId"))?;
         let sent = self.upload_parts(key, &id, path, self.part_bytes.max(bytes.div_ceil(MAX_PARTS)));
         if sent.is_err() {
             // The parts would otherwise be stored and billed until a lifecycle rule removes them.
@@ -248,5 +248,5 @@ fn with_namespace(root: &str, text: &str) -> String {
 }
 
 fn unexpected(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(Exit::Refused, format!("the object store's response is not valid S3: {error}"))
+    Failure::new(Exit::Rejected, format!("the object store's response is not valid S3: {error}"))
 }

@@ -60,8 +60,8 @@ fn covers(entry: &str, url: &Url) -> bool {
         _ if entry == "*" => true,
         Some(Host::Domain(host)) => {
             let domain = entry.trim_start_matches('*').trim_matches('.');
-            let front = host.trim_end_matches('.').strip_suffix(domain);
-            front.is_some_and(|front| front.is_empty() || front.ends_with('.'))
+            let subdomain = host.trim_end_matches('.').strip_suffix(domain);
+            subdomain.is_some_and(|subdomain| subdomain.is_empty() || subdomain.ends_with('.'))
         }
         Some(Host::Ipv4(address)) => is_in_range(entry, address.into()),
         Some(Host::Ipv6(address)) => is_in_range(entry, address.into()),

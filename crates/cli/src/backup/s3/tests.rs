@@ -42,8 +42,8 @@ fn the_environment_selects_the_endpoint() {
 
 #[test]
 fn missing_credentials_fail_before_any_request() {
-    let refused = Store::new("shop", |_| None).err().and_then(|failure| failure.sentence);
-    assert!(refused.is_some_and(|text| text.contains("AWS_ACCESS_KEY_ID")));
+    let rejected = Store::new("shop", |_| None).err().and_then(|failure| failure.message);
+    assert!(rejected.is_some_and(|text| text.contains("AWS_ACCESS_KEY_ID")));
 }
 
 #[test]
@@ -77,13 +77,13 @@ fn throttling_honours_retry_after_and_gives_up_after_two_minutes() {
     let mock = failing(usize::MAX, 503, "Retry-After: 30\r\n", "SlowDown");
     let failure = mock.store(4).put("k", b"v").unwrap_err();
     assert_eq!(failure.exit, Exit::Unreachable);
-    assert!(failure.sentence.unwrap().contains("503 SlowDown"));
+    assert!(failure.message.unwrap().contains("503 SlowDown"));
     assert_eq!(mock.state().pauses, [Duration::from_secs(30); 4]);
 }
 
 #[test]
 fn permanent_errors_are_reported_at_once() {
-    for (status, headers, code, said) in [
+    for (status, headers, code, expected) in [
         (403, "", "AccessDenied", "403 AccessDenied: mock"),
         (404, "", "NoSuchBucket", "NoSuchBucket"),
         (501, "", "NotImplemented", "NotImplemented"),
@@ -99,7 +99,7 @@ fn permanent_errors_are_reported_at_once() {
         let mock = failing(1, status, headers, code);
         let failure = mock.store(4).list("").unwrap_err();
         assert!(
-            failure.exit == Exit::Refused && failure.sentence.as_ref().unwrap().contains(said),
+            failure.exit == Exit::Rejected && failure.message.as_ref().unwrap().contains(expected),
             "{failure:?}"
         );
     }
@@ -113,7 +113,7 @@ fn an_upload_follows_a_temporary_redirect_and_no_redirect_loop() {
     assert_eq!(target.state().objects["k"], b"v");
     assert!(target.state().requests[0].query.contains_key("X-Amz-Signature"));
     let mock = failing(usize::MAX, 307, "Location: /bucket/k\r\n", "TemporaryRedirect");
-    assert!(mock.store(4).get("k").unwrap_err().sentence.unwrap().contains("redirects"));
+    assert!(mock.store(4).get("k").unwrap_err().message.unwrap().contains("redirects"));
 }
 
 #[test]

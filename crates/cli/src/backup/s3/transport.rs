@@ -27,10 +27,10 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(20);
 const MAX_REDIRECTS: usize = 5;
 /// The connect timeout, and the timeout of each read or write.
-const CONNECT: Duration = Duration::from_secs(10);
-const SILENCE: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const IO_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a signature is valid.
-const SIGNED: Duration = Duration::from_secs(3600);
+const SIGNATURE_LIFETIME: Duration = Duration::from_secs(3600);
 /// Error codes that are transient regardless of the HTTP status. The last two mean that the body
 /// was damaged in transit.
 const TRANSIENT_CODES: [&str; 10] = [
@@ -111,7 +111,7 @@ impl Transport {
         action: &mut A,
         body: &[u8],
     ) -> Result<Response<Body>, Error> {
-        let (mut url, mut agent) = (action.sign(SIGNED), self.agent.clone());
+        let (mut url, mut agent) = (action.sign(SIGNATURE_LIFETIME), self.agent.clone());
         for _ in 0..=MAX_REDIRECTS {
             let response = exchange(&agent, &url, action, body)?;
             self.has_responded.set(true);
@@ -196,7 +196,7 @@ fn redirected<'a>(from: &Url, location: &str, action: &mut impl S3Action<'a>) ->
     };
     if target.path() == from.path() && (target.query().is_none() || signature(&target) == signature(from)) {
         action.headers_mut().insert("host", target[Position::BeforeHost..Position::AfterPort].to_owned());
-        target.set_query(action.sign(SIGNED).query());
+        target.set_query(action.sign(SIGNATURE_LIFETIME).query());
         action.headers_mut().remove("host");
     }
     Ok(target)
@@ -238,9 +238,9 @@ impl From<Error> for Failure {
                 Exit::Unreachable,
                 format!("the object store is unavailable: {why}; check AWS_ENDPOINT_URL, or try again later"),
             ),
-            Error::NotFound => Failure::new(Exit::Refused, "the object store returned 404 Not Found"),
+            Error::NotFound => Failure::new(Exit::Rejected, "the object store returned 404 Not Found"),
             Error::Permanent(why) => {
-                Failure::new(Exit::Refused, format!("the object store request failed: {why}"))
+                Failure::new(Exit::Rejected, format!("the object store request failed: {why}"))
             }
         }
     }
@@ -255,9 +255,9 @@ fn agent(url: &Url, proxies: &Proxies) -> Result<Agent, String> {
         .proxy(proxy)
         .max_redirects(0)
         .http_status_as_error(false)
-        .timeout_connect(Some(CONNECT))
-        .timeout_per_read(Some(SILENCE))
-        .timeout_per_write(Some(SILENCE));
+        .timeout_connect(Some(CONNECT_TIMEOUT))
+        .timeout_per_read(Some(IO_TIMEOUT))
+        .timeout_per_write(Some(IO_TIMEOUT));
     if needs_tls {
         let found = rustls_native_certs::load_native_certs().certs;
         if found.is_empty() {
@@ -330,7 +330,7 @@ mod tests {
         let bucket = Bucket::new("https://a.test".parse().unwrap(), UrlStyle::Path, "b", "r").unwrap();
         let credentials = Credentials::new("key", "secret");
         let mut action = bucket.get_object(Some(&credentials), "k");
-        let from = action.sign(SIGNED);
+        let from = action.sign(SIGNATURE_LIFETIME);
         let mut follow = |location: &str| redirected(&from, location, &mut action);
         let moved = follow(from.as_str().replace("a.test", "other.test").as_str()).unwrap();
         assert_eq!((moved.host_str(), moved.path()), (Some("other.test"), "/b/k"));

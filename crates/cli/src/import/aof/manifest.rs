@@ -2,7 +2,7 @@
 //! `file appendonly.aof.1.base.rdb seq 1 type b`.
 
 use crate::terminal::exit::Failure;
-use crate::import::input::{name, unread};
+use crate::import::input::{name, read_error};
 use bytes::BytesMut;
 use proto::resp::RequestDecoder;
 use std::ffi::OsStr;
@@ -33,8 +33,8 @@ impl Listed {
                 kind == "incr" && Some(sequence) > newest && listed().any(|(other, _, _)| other == aof)
             })
         };
-        let directory = directory_of(first);
-        let entries = std::fs::read_dir(directory).map_err(|error| unread(directory, &error))?;
+        let dir = parent_dir(first);
+        let entries = std::fs::read_dir(dir).map_err(|error| read_error(dir, &error))?;
         let mut omitted: Vec<PathBuf> = entries
             .flatten()
             .map(|entry| entry.path())
@@ -53,7 +53,7 @@ fn split_name(path: &Path) -> Option<(&str, u64, &str)> {
     Some((aof, sequence.parse().ok()?, kind))
 }
 
-fn directory_of(file: &Path) -> &Path {
+fn parent_dir(file: &Path) -> &Path {
     file.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
 }
 
@@ -72,22 +72,22 @@ pub(in crate::import) fn files(path: &Path) -> Result<Listed, Failure> {
             ))),
         };
     }
-    let text = std::fs::read(path).map_err(|error| unread(path, &error))?;
+    let text = std::fs::read(path).map_err(|error| read_error(path, &error))?;
     let names = parse(&text).map_err(|why| Failure::bad_input(format!("{}: {why}", name(path))))?;
     let beside = |names: Vec<PathBuf>| names.into_iter().map(|file| path.with_file_name(file)).collect();
     Ok(Listed { current: beside(names.current), history: beside(names.history) })
 }
 
-fn manifests(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let entries = std::fs::read_dir(directory).map_err(|error| unread(directory, &error))?;
+fn manifests(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let entries = std::fs::read_dir(dir).map_err(|error| read_error(dir, &error))?;
     Ok(entries.flatten().map(|entry| entry.path()).filter(|path| is_manifest(path)).collect())
 }
 
 /// The manifest beside this file that lists it together with other files that are not empty.
 pub(in crate::import) fn with_other_parts(file: &Path) -> Option<PathBuf> {
-    let directory = directory_of(file);
+    let dir = parent_dir(file);
     let is_it = |path: &PathBuf| path.file_name() == file.file_name();
-    manifests(directory).ok()?.into_iter().filter(|manifest| manifest.is_file()).find(|manifest| {
+    manifests(dir).ok()?.into_iter().filter(|manifest| manifest.is_file()).find(|manifest| {
         files(manifest).is_ok_and(|Listed { current: files, .. }| {
             files.iter().any(is_it) && files.iter().any(|path| !is_it(path) && has_content(path))
         })

@@ -14,7 +14,7 @@ mod values;
 
 pub(super) use replay::Replay;
 
-use super::item::{Found, Remark, Take};
+use super::item::{ImportItem, Issue, Sink};
 use super::input::read_up_to;
 use super::rdb;
 use crate::terminal::exit::Failure;
@@ -40,13 +40,13 @@ pub(super) fn read(
     name: &str,
     mut from: impl BufRead,
     replay: &mut Replay,
-    take: &mut Take<'_>,
+    sink: &mut Sink<'_>,
 ) -> Result<(), Failure> {
     let mut head = Vec::new();
     read_up_to(&mut from, rdb::HEAD_BYTES, &mut head)?;
     let has_preamble = rdb::is_rdb(&head);
     let mut from = Read::chain(Cursor::new(head), from);
-    let end = if has_preamble { replay.load(take, |load| rdb::read(&mut from, None, load))? } else { 0 };
+    let end = if has_preamble { replay.load(sink, |load| rdb::read(&mut from, None, load))? } else { 0 };
     let mut commands = Commands { from, buffer: BytesMut::new(), end };
     let mut database = 0;
     // Where the open transaction begins, and its commands.
@@ -59,7 +59,7 @@ pub(super) fn read(
                 let text = format!(
                     "{name}, byte {at}: a command was not applied, so its key may be out of date: {why}"
                 );
-                take(Found::Left(Remark::misfit(text)))?;
+                sink(ImportItem::Issue(Issue::unsupported(text)))?;
                 continue;
             }
             Next::End => break transaction.map(|(at, _)| at),
@@ -81,9 +81,9 @@ pub(super) fn read(
             if words[0].eq_ignore_ascii_case(b"select") {
                 let number = words.get(1).and_then(|number| proto::commands::number::parse_u64(number));
                 database = number.ok_or_else(|| damaged(at, "SELECT has no valid database"))?;
-            } else if let Err(why) = replay.run(database, &words, take) {
+            } else if let Err(why) = replay.run(database, &words, sink) {
                 let shown: Vec<String> = words.iter().take(2).map(|word| quoted(word)).collect();
-                take(Found::Left(Remark::misfit(format!(
+                sink(ImportItem::Issue(Issue::unsupported(format!(
                     "{name}, byte {at}: {} in database {database} was not applied, so its key may be missing or out of date ({why}); import an RDB file instead",
                     shown.join(" ")
                 ))))?;
@@ -91,7 +91,7 @@ pub(super) fn read(
         }
     };
     let Some(at) = cut_at else { return Ok(()) };
-    take(Found::Left(Remark::mistake(format!(
+    sink(ImportItem::Issue(Issue::invalid(format!(
         "{name} ends inside the command or transaction at byte {at}, which was not applied"
     ))))
 }

@@ -6,8 +6,8 @@
 
 use super::{rewrite, values};
 use crate::terminal::exit::{Exit, Failure};
-use crate::import::item::{Found, Subject, Take};
-use crate::import::collector::Owner;
+use crate::import::item::{ImportItem, Subject, Sink};
+use crate::import::collector::KeyInfo;
 use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
 use crate::transfer::{Part, libraries, now_ms, words};
@@ -41,23 +41,23 @@ impl Replay {
     /// Stores the keys and libraries that `read` produces, and forwards its issues.
     pub(super) fn load<T>(
         &mut self,
-        take: &mut Take<'_>,
-        read: impl FnOnce(&mut Take<'_>) -> Result<T, Failure>,
+        sink: &mut Sink<'_>,
+        read: impl FnOnce(&mut Sink<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let mut order = StreamOrder::default();
         let result = read(&mut |found| match found {
-            Found::Part(part) => order.add(part, &mut |part| self.store(part, take)),
-            Found::Library(source) => {
+            ImportItem::Part(part) => order.add(part, &mut |part| self.store(part, sink)),
+            ImportItem::Library(source) => {
                 self.libraries.insert(libraries::name(&source).to_vec(), source);
                 Ok(())
             }
-            Found::Left(_) => take(found),
+            ImportItem::Issue(_) => sink(found),
         })?;
-        order.finish(&mut |part| self.store(part, take))?;
+        order.finish(&mut |part| self.store(part, sink))?;
         Ok(result)
     }
 
-    fn store(&mut self, part: Part, take: &mut Take<'_>) -> Result<(), Failure> {
+    fn store(&mut self, part: Part, sink: &mut Sink<'_>) -> Result<(), Failure> {
         let Part { database, key, number, expires_at_ms, content, .. } = part;
         let (steps, too_long) = commands::of(&key, content, number == 1);
         let delete = (number == 1).then(|| words(&[b"DEL", &key]));
@@ -66,8 +66,8 @@ impl Replay {
         let mut all = delete.into_iter().chain(steps.into_iter().flatten()).chain(expire);
         let subject = Subject::new(database, &key);
         match all.try_for_each(|command| self.write(database, &command)) {
-            Err(why) => take(Found::Left(subject.remark(Exit::Refused, &why))),
-            Ok(()) if too_long > 0 => take(Found::Left(subject.too_long(too_long))),
+            Err(why) => sink(ImportItem::Issue(subject.issue(Exit::Rejected, &why))),
+            Ok(()) if too_long > 0 => sink(ImportItem::Issue(subject.too_long(too_long))),
             Ok(()) => Ok(()),
         }
     }
@@ -77,7 +77,7 @@ impl Replay {
         &mut self,
         database: u64,
         command: &[Bytes],
-        take: &mut Take<'_>,
+        sink: &mut Sink<'_>,
     ) -> Result<(), String> {
         let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
         match (&command[0].to_ascii_lowercase()[..], &command[1..]) {
@@ -102,9 +102,9 @@ impl Replay {
                 let from_ms = if options.iter().any(|word| is(word, "absttl")) { 0 } else { now_ms() };
                 let expires_at_ms =
                     Some(number(ttl)?).filter(|ms| *ms > 0).map(|ms| ms.saturating_add(from_ms));
-                let owner = Owner { database, key: key.clone(), expires_at_ms };
-                let loaded = self.load(take, |load| rdb::read_payload(payload, owner, load));
-                loaded.map_err(|failure| failure.sentence.unwrap_or_default())?;
+                let owner = KeyInfo { database, key: key.clone(), expires_at_ms };
+                let loaded = self.load(sink, |load| rdb::read_payload(payload, owner, load));
+                loaded.map_err(|failure| failure.message.unwrap_or_default())?;
             }
             (b"function", [verb, .., source]) if is(verb, "load") => {
                 self.libraries.insert(libraries::name(source).to_vec(), Bytes::copy_from_slice(source));
@@ -159,11 +159,11 @@ impl Replay {
     }
 
     /// Emits all libraries and keys.
-    pub(in crate::import) fn finish(self, take: &mut Take<'_>) -> Result<(), Failure> {
-        self.libraries.into_values().try_for_each(|source| take(Found::Library(source)))?;
+    pub(in crate::import) fn finish(self, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        self.libraries.into_values().try_for_each(|source| sink(ImportItem::Library(source)))?;
         for (database, state) in self.databases {
             for (_, slot) in state.freeze() {
-                slot.iter().try_for_each(|(key, item)| values::pass_on(database, key, item, take))?;
+                slot.iter().try_for_each(|(key, item)| values::emit(database, key, item, sink))?;
             }
         }
         Ok(())

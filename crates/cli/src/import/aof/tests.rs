@@ -1,7 +1,7 @@
 //! Replays the AOFs of real servers, and compares the result with the RDB file that they saved.
 
 use crate::terminal::exit::{Exit, Failure};
-use crate::import::item::Found;
+use crate::import::item::ImportItem;
 use crate::import::input::Input;
 use crate::import::report::Report;
 use crate::terminal::progress::Progress;
@@ -19,10 +19,10 @@ macro_rules! stored {
 type Outcome = (Vec<String>, Vec<(Exit, String)>);
 
 fn read(input: Input) -> Result<Outcome, Failure> {
-    let (mut text, mut remarks) = (Vec::new(), Vec::new());
+    let (mut text, mut issues) = (Vec::new(), Vec::new());
     input.read(None, &mut |found| {
         match found {
-            Found::Part(mut part) => {
+            ImportItem::Part(mut part) => {
                 match &mut part.content {
                     Content::Set(members) => members.sort(),
                     Content::Hash(pairs) => pairs.sort(),
@@ -37,14 +37,14 @@ fn read(input: Input) -> Result<Outcome, Failure> {
                 }
                 line::write(&part, &mut text);
             }
-            Found::Library(source) => line::write_library(&source, &mut text),
-            Found::Left(remark) => remarks.push((remark.exit, remark.text)),
+            ImportItem::Library(source) => line::write_library(&source, &mut text),
+            ImportItem::Issue(issue) => issues.push((issue.exit, issue.text)),
         }
         Ok(())
     })?;
     let mut lines: Vec<String> = String::from_utf8(text).unwrap().lines().map(str::to_owned).collect();
     lines.sort();
-    Ok((lines, remarks))
+    Ok((lines, issues))
 }
 
 fn piped(bytes: &[u8]) -> Result<Outcome, Failure> {
@@ -71,9 +71,9 @@ fn an_aof_has_the_data_that_its_server_saved() {
         (stored!("redis-8.8.aof"), stored!("redis-8.8.rdb")),
         (stored!("valkey-9.1.aof"), stored!("valkey-9.1.rdb")),
     ] {
-        let ((replayed, remarks), (saved, expected)) = (piped(aof).unwrap(), piped(rdb).unwrap());
+        let ((replayed, issues), (saved, expected)) = (piped(aof).unwrap(), piped(rdb).unwrap());
         assert_eq!(replayed, saved);
-        assert_eq!(remarks.len(), expected.len(), "{remarks:?}");
+        assert_eq!(issues.len(), expected.len(), "{issues:?}");
     }
 }
 
@@ -97,13 +97,13 @@ fn nothing_expires_during_the_replay() {
 
 #[test]
 fn unapplied_commands_are_reported() {
-    let (lines, remarks) =
+    let (lines, issues) =
         piped(&aof("SET a 1; FLUSHALL; JSON.SET doc $ 1; EVAL x 0; SET k v; INCR k")).unwrap();
     assert_eq!(lines, [string("k", "null", "v")]);
     let commands = [r#""JSON.SET" "doc""#, r#""EVAL""#, r#""INCR" "k""#];
-    assert_eq!(remarks.len(), commands.len(), "{remarks:?}");
-    for ((exit, text), command) in remarks.iter().zip(commands) {
-        assert!(*exit == Exit::Refused && text.contains(command), "{text}");
+    assert_eq!(issues.len(), commands.len(), "{issues:?}");
+    for ((exit, text), command) in issues.iter().zip(commands) {
+        assert!(*exit == Exit::Rejected && text.contains(command), "{text}");
     }
 }
 
@@ -112,25 +112,25 @@ fn truncation_is_reported_and_corruption_imports_nothing() {
     let first = [&b"#TS:1700000000\r\n"[..], &aof("SET k 1")].concat();
     let all = [first.clone(), aof("MULTI; SET k 2; EXEC")].concat();
     for end in first.len() + 1..all.len() {
-        let (lines, remarks) = piped(&all[..end]).unwrap();
+        let (lines, issues) = piped(&all[..end]).unwrap();
         assert_eq!(lines, [string("k", "null", "1")], "cut at {end}");
-        assert!(remarks[0].0 == Exit::BadInput && remarks[0].1.contains(&format!("byte {}", first.len())));
+        assert!(issues[0].0 == Exit::BadInput && issues[0].1.contains(&format!("byte {}", first.len())));
     }
     assert_eq!(piped(&all).unwrap(), (vec![string("k", "null", "2")], vec![]));
-    let why = piped(&[&first[..], b"SET k 3\r\n"].concat()).unwrap_err().sentence.unwrap();
+    let why = piped(&[&first[..], b"SET k 3\r\n"].concat()).unwrap_err().message.unwrap();
     assert!(why.contains("damaged") && why.contains("nothing was imported"), "{why}");
 }
 
 #[test]
 fn trailing_bytes_after_an_rdb_file_are_reported_except_for_a_transfer_mark() {
-    for (trailer, remarks) in [(aof("SET k v"), 1), (vec![0; 9], 1), (vec![b'a'; 40], 0)] {
-        assert_eq!(piped(&[stored!("older.rdb"), &trailer].concat()).unwrap().1.len(), remarks);
+    for (trailer, issues) in [(aof("SET k v"), 1), (vec![0; 9], 1), (vec![b'a'; 40], 0)] {
+        assert_eq!(piped(&[stored!("older.rdb"), &trailer].concat()).unwrap().1.len(), issues);
     }
 }
 
 #[test]
 fn the_files_of_a_manifest_are_replayed_in_order() {
-    let directory = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let manifest =
         "file old seq 1 type h\nfile \"i 1\" seq 1 type i\nfile base seq 2 type b\nfile i2 seq 2 type i\n";
     for (name, bytes) in [
@@ -139,32 +139,32 @@ fn the_files_of_a_manifest_are_replayed_in_order() {
         ("i 1", aof("APPEND k b; SELECT 1")),
         ("i2", aof("APPEND k c")),
     ] {
-        std::fs::write(directory.path().join(name), bytes).unwrap();
+        std::fs::write(dir.path().join(name), bytes).unwrap();
     }
     let open = |path: &Path| {
         let (mut progress, mut report) = (Progress::new(false), Report::default());
         let (lines, _) = read(Input::open(Some(path), &mut progress, &mut report)?)?;
-        Ok::<_, Failure>((lines, report.tell(&mut progress, Ok(()))?))
+        Ok::<_, Failure>((lines, report.print(&mut progress, Ok(()))?))
     };
     let whole = (vec![string("k", "null", "abc")], Exit::Done);
-    assert_eq!(open(directory.path()).unwrap(), whole);
-    assert_eq!(open(&directory.path().join("a.manifest")).unwrap(), whole);
+    assert_eq!(open(dir.path()).unwrap(), whole);
+    assert_eq!(open(&dir.path().join("a.manifest")).unwrap(), whole);
     assert_eq!(
-        open(&directory.path().join("base")).unwrap(),
-        (vec![string("k", "null", "a")], Exit::Refused)
+        open(&dir.path().join("base")).unwrap(),
+        (vec![string("k", "null", "a")], Exit::Rejected)
     );
-    std::fs::remove_file(directory.path().join("i2")).unwrap();
-    assert!(open(directory.path()).is_err());
+    std::fs::remove_file(dir.path().join("i2")).unwrap();
+    assert!(open(dir.path()).is_err());
 }
 
 #[test]
 fn a_newer_incremental_file_that_the_manifest_omits_is_listed() {
-    let directory = tempfile::tempdir().unwrap();
-    let write = |name: &str, bytes: &[u8]| std::fs::write(directory.path().join(name), bytes).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, bytes: &[u8]| std::fs::write(dir.path().join(name), bytes).unwrap();
     let exit = || {
         let (mut progress, mut report) = (Progress::new(false), Report::default());
-        Input::open(Some(directory.path()), &mut progress, &mut report).unwrap();
-        report.tell(&mut progress, Ok(())).unwrap()
+        Input::open(Some(dir.path()), &mut progress, &mut report).unwrap();
+        report.print(&mut progress, Ok(())).unwrap()
     };
     write("a.manifest", b"file a.1.base.aof seq 1 type b\nfile a.9.incr.aof seq 9 type i\n");
     for name in ["a.1.base.aof", "a.8.incr.aof", "a.9.incr.aof", "other.10.incr.aof"] {
@@ -173,5 +173,5 @@ fn a_newer_incremental_file_that_the_manifest_omits_is_listed() {
     write("a.10.incr.aof", b"");
     assert_eq!(exit(), Exit::Done);
     write("a.10.incr.aof", &aof("SET k w"));
-    assert_eq!(exit(), Exit::Refused);
+    assert_eq!(exit(), Exit::Rejected);
 }

@@ -1,8 +1,8 @@
 //! Turns a key of a replayed AOF into parts.
 
 use crate::terminal::exit::Failure;
-use crate::import::item::Take;
-use crate::import::collector::{Gather, Owner};
+use crate::import::item::Sink;
+use crate::import::collector::{Collector, KeyInfo};
 use crate::transfer::{Content, Kind};
 use client::Bytes;
 use rdb::{Consumer, Counters, Elements, Pending, Text};
@@ -12,49 +12,49 @@ fn text(blob: &Blob) -> Text {
     Text::Whole(blob.to_bytes())
 }
 
-pub(super) fn pass_on(database: u64, key: &[u8], item: &Item, take: &mut Take<'_>) -> Result<(), Failure> {
+pub(super) fn emit(database: u64, key: &[u8], item: &Item, sink: &mut Sink<'_>) -> Result<(), Failure> {
     let expires_at_ms = item.expires_at_ms().map(|at| at.min(i64::MAX.unsigned_abs()));
-    let owner = Owner { database, key: Bytes::copy_from_slice(key), expires_at_ms };
-    let mut gather;
+    let owner = KeyInfo { database, key: Bytes::copy_from_slice(key), expires_at_ms };
+    let mut collector;
     match &item.value {
-        Value::String(content) => return take(owner.part(1, Content::String(content.to_bytes()))),
+        Value::String(content) => return sink(owner.part(1, Content::String(content.to_bytes()))),
         Value::List(list) => {
-            gather = Gather::new(Some(owner), Kind::List, take);
-            list.iter().try_for_each(|element| gather.add(text(element), None))?;
+            collector = Collector::new(Some(owner), Kind::List, sink);
+            list.iter().try_for_each(|element| collector.add(text(element), None))?;
         }
         Value::Set(set) => {
-            gather = Gather::new(Some(owner), Kind::Set, take);
-            set.iter().try_for_each(|member| gather.add(text(member.name()), None))?;
+            collector = Collector::new(Some(owner), Kind::Set, sink);
+            set.iter().try_for_each(|member| collector.add(text(member.name()), None))?;
         }
         Value::Hash(hash) => {
-            gather = Gather::new(Some(owner), Kind::Hash, take);
+            collector = Collector::new(Some(owner), Kind::Hash, sink);
             for field in hash.iter() {
                 if let Some(at_ms) = hash.expiry_ms(field.name().as_slice()) {
-                    gather.expiry(field.name().to_bytes(), at_ms);
+                    collector.expiry(field.name().to_bytes(), at_ms);
                 }
-                gather.add(text(field.name()), Some(text(&field.value)))?;
+                collector.add(text(field.name()), Some(text(&field.value)))?;
             }
         }
         Value::SortedSet(sorted) => {
-            gather = Gather::new(Some(owner), Kind::SortedSet, take);
+            collector = Collector::new(Some(owner), Kind::SortedSet, sink);
             for ranked in sorted.iter() {
-                gather.add(text(&ranked.name), Some(Text::Whole(ranked.score.to_string().into())))?;
+                collector.add(text(&ranked.name), Some(Text::Whole(ranked.score.to_string().into())))?;
             }
         }
         Value::Stream(stream) => {
-            gather = Gather::new(Some(owner), Kind::Stream, take);
+            collector = Collector::new(Some(owner), Kind::Stream, sink);
             for entry in stream.entries().iter() {
-                gather.add_entry(entry.id, entry.pieces().map(Bytes::copy_from_slice).collect())?;
+                collector.add_entry(entry.id, entry.pieces().map(Bytes::copy_from_slice).collect())?;
             }
             let counters = stream.counters();
-            gather.end_entries(Counters {
+            collector.end_entries(Counters {
                 last: counters.last,
                 more: Some((counters.added, counters.newest_deleted)),
             });
-            stream.groups().try_for_each(|group| gather.add_group(of_group(group)))?;
+            stream.groups().try_for_each(|group| collector.add_group(of_group(group)))?;
         }
     }
-    gather.end()
+    collector.end()
 }
 
 fn of_group(group: &Group) -> rdb::Group {

@@ -6,8 +6,8 @@
 #[cfg(test)]
 mod tests;
 
-use super::item::{Found, Remark, Take};
-use super::collector::{Gather, Owner};
+use super::item::{ImportItem, Issue, Sink};
+use super::collector::{Collector, KeyInfo};
 use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -43,7 +43,7 @@ const AUXILIARY: u8 = 0xfa;
 
 /// Reads a file up to its checksum, and emits its function libraries and the keys of one or all
 /// databases. Returns the number of bytes read.
-pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_>) -> Result<u64, Failure> {
+pub(crate) fn read(from: impl BufRead, database: Option<u64>, sink: &mut Sink<'_>) -> Result<u64, Failure> {
     let mut input = Input::new(from);
     let head: [u8; HEAD_BYTES] = input.array()?;
     if !is_rdb(&head) {
@@ -59,7 +59,7 @@ pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_
             String::from_utf8_lossy(&head)
         )));
     };
-    let mut reader = Reader { input, dialect, take, wanted: database, current: 0, has_metadata: false };
+    let mut reader = Reader { input, dialect, sink, wanted: database, current: 0, has_metadata: false };
     reader.entries()?;
     let computed = reader.input.checksum();
     if version >= 5 {
@@ -73,11 +73,11 @@ pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_
 }
 
 /// Reads a `DUMP` payload, and emits it as the value of this key.
-pub(super) fn read_payload(payload: &[u8], owner: Owner, take: &mut Take<'_>) -> Result<(), Failure> {
+pub(super) fn read_payload(payload: &[u8], owner: KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
     let (dialect, value) = rdb::open_payload(payload)
         .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
     let input = Input::new(value);
-    let mut reader = Reader { input, dialect, take, wanted: None, current: 0, has_metadata: false };
+    let mut reader = Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false };
     let kind = reader.input.byte()?;
     reader.value(kind, Some(owner))
 }
@@ -85,7 +85,7 @@ pub(super) fn read_payload(payload: &[u8], owner: Owner, take: &mut Take<'_>) ->
 struct Reader<'a, 'b, R> {
     input: Input<R>,
     dialect: Dialect,
-    take: &'a mut Take<'b>,
+    sink: &'a mut Sink<'b>,
     wanted: Option<u64>,
     /// The database that the next keys are in.
     current: u64,
@@ -123,11 +123,11 @@ impl<R: BufRead> Reader<'_, '_, R> {
                     let module = foreign::module_type(self.input.number()?);
                     self.numbers(2)?;
                     foreign::skip_module(&mut self.input)?;
-                    self.misfit(format!("skipped data of module {module}: Quartet does not support modules"))?;
+                    self.unsupported(format!("skipped data of module {module}: Quartet does not support modules"))?;
                 }
                 0xf5 => match self.input.string(MAX_VALUE_BYTES)? {
-                    Text::Whole(source) => (self.take)(Found::Library(source))?,
-                    Text::TooLong(length) => self.misfit(format!(
+                    Text::Whole(source) => (self.sink)(ImportItem::Library(source))?,
+                    Text::TooLong(length) => self.unsupported(format!(
                         "skipped a function library of {length} bytes (the limit is {MAX_VALUE_BYTES})"
                     ))?,
                 },
@@ -147,8 +147,8 @@ impl<R: BufRead> Reader<'_, '_, R> {
         Ok((0..count).try_for_each(|_| self.input.number().map(drop))?)
     }
 
-    fn misfit(&mut self, text: String) -> Result<(), Failure> {
-        (self.take)(Found::Left(Remark::misfit(text)))
+    fn unsupported(&mut self, text: String) -> Result<(), Failure> {
+        (self.sink)(ImportItem::Issue(Issue::unsupported(text)))
     }
 
     /// A slot migration into this Valkey node: its name and ranges of slots.
@@ -156,7 +156,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
         self.input.skip_string()?;
         for _ in 0..self.input.number()? {
             let (first, last) = (self.input.number()?, self.input.number()?);
-            self.misfit(format!(
+            self.unsupported(format!(
                 "slots {first} to {last} were migrating when the file was saved, so their keys may be incomplete; save it again after the migration"
             ))?;
         }
@@ -164,22 +164,22 @@ impl<R: BufRead> Reader<'_, '_, R> {
     }
 
     fn key(&mut self, kind: u8, expires_at_ms: Option<u64>) -> Result<(), Failure> {
-        let (database, has_metadata) = (self.current, std::mem::take(&mut self.has_metadata));
+        let (database, has_metadata) = (self.current, std::mem::sink(&mut self.has_metadata));
         let owner = match self.input.string(MAX_KEY_BYTES)? {
             _ if self.wanted.is_some_and(|wanted| wanted != database) => None,
-            Text::Whole(key) => Some(Owner { database, key, expires_at_ms }),
+            Text::Whole(key) => Some(KeyInfo { database, key, expires_at_ms }),
             Text::TooLong(length) => {
-                self.misfit(format!("skipped a key of {length} bytes (the limit is {MAX_KEY_BYTES})"))?;
+                self.unsupported(format!("skipped a key of {length} bytes (the limit is {MAX_KEY_BYTES})"))?;
                 None
             }
         };
         if let Some(owner) = owner.as_ref().filter(|_| has_metadata) {
-            (self.take)(owner.subject().left("imported without the metadata that a module has attached"))?;
+            (self.sink)(owner.subject().left("imported without the metadata that a module has attached"))?;
         }
         self.value(kind, owner)
     }
 
-    fn value(&mut self, byte: u8, owner: Option<Owner>) -> Result<(), Failure> {
+    fn value(&mut self, byte: u8, owner: Option<KeyInfo>) -> Result<(), Failure> {
         let kind = match self.dialect.kind_of(byte) {
             Some(rdb::Kind::List) => Kind::List,
             Some(rdb::Kind::Set) => Kind::Set,
@@ -203,16 +203,16 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 return Err(self.input.damaged(&why).into());
             }
         };
-        let mut gather = Gather::new(owner, kind, &mut *self.take);
-        rdb::read(&mut self.input, byte, &mut gather)?;
-        gather.end()
+        let mut collector = Collector::new(owner, kind, &mut *self.sink);
+        rdb::read(&mut self.input, byte, &mut collector)?;
+        collector.end()
     }
 
-    fn string(&mut self, owner: Option<Owner>) -> Result<(), Failure> {
-        let most_bytes = if owner.is_some() { MAX_VALUE_BYTES } else { 0 };
-        let value = self.input.string(most_bytes)?;
+    fn string(&mut self, owner: Option<KeyInfo>) -> Result<(), Failure> {
+        let max_bytes = if owner.is_some() { MAX_VALUE_BYTES } else { 0 };
+        let value = self.input.string(max_bytes)?;
         let Some(owner) = owner else { return Ok(()) };
-        (self.take)(match value {
+        (self.sink)(match value {
             Text::Whole(value) => owner.part(1, Content::String(value)),
             Text::TooLong(length) => owner
                 .subject()
@@ -220,8 +220,8 @@ impl<R: BufRead> Reader<'_, '_, R> {
         })
     }
 
-    fn foreign(&mut self, owner: Option<Owner>, kind: &str) -> Result<(), Failure> {
+    fn foreign(&mut self, owner: Option<KeyInfo>, kind: &str) -> Result<(), Failure> {
         let Some(owner) = owner else { return Ok(()) };
-        (self.take)(owner.subject().foreign(kind))
+        (self.sink)(owner.subject().foreign(kind))
     }
 }

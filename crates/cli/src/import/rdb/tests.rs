@@ -24,24 +24,24 @@ const LATE_MS: u64 = 4_102_444_800_000;
 struct Read {
     keys: BTreeMap<String, Vec<Part>>,
     libraries: Vec<Bytes>,
-    remarks: Vec<String>,
+    issues: Vec<String>,
     end: Result<u64, Failure>,
 }
 
 fn read_all(bytes: &[u8], database: Option<u64>) -> Read {
-    let (mut keys, mut remarks) = (BTreeMap::<String, Vec<Part>>::new(), Vec::new());
+    let (mut keys, mut issues) = (BTreeMap::<String, Vec<Part>>::new(), Vec::new());
     let mut libraries = Vec::new();
     let end = read(bytes, database, &mut |found| {
         match found {
-            Found::Part(part) => {
+            ImportItem::Part(part) => {
                 keys.entry(String::from_utf8_lossy(&part.key).into_owned()).or_default().push(part);
             }
-            Found::Library(source) => libraries.push(source),
-            Found::Left(remark) => remarks.push(remark.text),
+            ImportItem::Library(source) => libraries.push(source),
+            ImportItem::Issue(issue) => issues.push(issue.text),
         }
         Ok(())
     });
-    Read { keys, libraries, remarks, end }
+    Read { keys, libraries, issues, end }
 }
 
 impl Read {
@@ -131,20 +131,20 @@ fn expiries_belong_to_their_key_alone() {
 #[test]
 fn unsupported_data_is_reported_and_reading_continues() {
     let file = read_all(REDIS_7_0, None);
-    assert_eq!((file.remarks.len(), file.libraries.len()), (0, 1), "{:?}", file.remarks);
+    assert_eq!((file.issues.len(), file.libraries.len()), (0, 1), "{:?}", file.issues);
     assert_eq!((file.keys["third"][0].database, file.keys["string:text"][0].database), (3, 0));
 
     let other = read_all(REDIS_7_0, Some(3));
     other.has("third", json!("of database 3"));
-    assert_eq!((other.keys.len(), other.remarks.len()), (2, 0), "{:?}", other.remarks);
+    assert_eq!((other.keys.len(), other.issues.len()), (2, 0), "{:?}", other.issues);
 
     let valkey = read_all(VALKEY_8, None);
     valkey.end.as_ref().expect("a sound file");
     valkey.has("set:packed", json!(["YQ==", "Yg==", "/w=="]));
     valkey.has("string:after", json!("last"));
     assert!(matches!(valkey.keys["stream:one"][0].content, Content::Groups(_)), "it has no entries");
-    let remarks = valkey.remarks.join("\n");
-    assert!(remarks.contains("\"module:json\": skipped: Quartet does not support type ReJSON-RL"), "{remarks}");
+    let issues = valkey.issues.join("\n");
+    assert!(issues.contains("\"module:json\": skipped: Quartet does not support type ReJSON-RL"), "{issues}");
 }
 
 #[test]
@@ -165,10 +165,10 @@ fn the_files_of_redis_8_and_valkey_9_are_read() {
         names.sort_unstable();
         assert_eq!(names, [&b"first"[..], b"second"]);
     }
-    assert_eq!(read_all(VALKEY_9_1, None).remarks, [""; 0]);
+    assert_eq!(read_all(VALKEY_9_1, None).issues, [""; 0]);
     let mut redis = read_all(REDIS_8_8, None);
-    redis.remarks.sort();
-    let listed: Vec<_> = redis.remarks.iter().filter_map(|remark| remark.split('"').nth(1)).collect();
+    redis.issues.sort();
+    let listed: Vec<_> = redis.issues.iter().filter_map(|issue| issue.split('"').nth(1)).collect();
     assert_eq!(listed, ["array", "array:inserted", "stream:producers", "vectors"]);
     let released = json!({"readers": ["1-1", "1", "ann", "0", "", "1", "1-1", "0", "1"]});
     assert_eq!(shown(&redis.keys["stream:released"][1]), released);
@@ -180,13 +180,13 @@ fn opcodes_and_types_have_the_meaning_of_their_dialect() {
         |parts: &[&[u8]]| read_all(&[&parts.concat()[..], b"\0\x01k\x01v\xff", &[0; 8]].concat(), None);
     let (metadata, slots) = (b"\xf3\x01meta\x02\x05\0", b"\xf3\x03job\x01\x05\x07");
     let module = b"\xf7\x01\x02\x02\x05\x01x\0";
-    for (file, remark) in [
+    for (file, issue) in [
         (read(&[b"REDIS0013", metadata]), "\"k\": imported without the metadata"),
         (read(&[b"VALKEY080", slots]), "slots 5 to 7 were migrating"),
         (read(&[b"REDIS0012", module]), "skipped data of module"),
     ] {
         file.has("k", json!("v"));
-        assert!(file.end.is_ok() && file.remarks[0].starts_with(remark), "{:?}", file.remarks);
+        assert!(file.end.is_ok() && file.issues[0].starts_with(issue), "{:?}", file.issues);
     }
     // A hash of Valkey 9 has the type of a release candidate of Redis 7.4.
     let hash = b"\x16\x01h\x01\x01f\x01v\xff\xff\xff\xff\xff\xff\xff\xff";
@@ -198,7 +198,7 @@ fn opcodes_and_types_have_the_meaning_of_their_dialect() {
 fn the_encodings_of_earlier_versions_are_read() {
     let file = read_all(OLDER, None);
     file.end.as_ref().expect("a sound file");
-    assert_eq!((file.keys.len(), file.remarks.len()), (8, 0));
+    assert_eq!((file.keys.len(), file.issues.len()), (8, 0));
     file.has("list:linked", json!(["one", "2"]));
     file.has("zset:text", json!({"a": 1.5, "b": "inf", "c": "-inf", "d": -0.1}));
     file.has("hash:zipmap", json!({"f": "v", "long": "l".repeat(253), "longer": "m".repeat(260)}));
@@ -227,24 +227,24 @@ fn hash_fields_keep_their_expiries() {
 
 #[test]
 fn corruption_is_detected_at_any_offset() {
-    let told = |bytes: &[u8]| read_all(bytes, None).end.unwrap_err().sentence.unwrap();
+    let message = |bytes: &[u8]| read_all(bytes, None).end.unwrap_err().message.unwrap();
     for end in 0..OLDER.len() {
         assert!(read_all(&OLDER[..end], None).end.is_err(), "cut at {end}");
     }
-    assert!(told(&REDIS_7_0[..2000]).contains("is truncated"));
+    assert!(message(&REDIS_7_0[..2000]).contains("is truncated"));
     // One byte of a value.
     let at = OLDER.windows(4).position(|four| four == b"last").unwrap();
     let mut changed = OLDER.to_vec();
     changed[at] ^= 1;
-    assert!(told(&changed).contains("checksum"));
+    assert!(message(&changed).contains("checksum"));
     let end = changed.len() - 8;
     changed[end..].fill(0);
     assert!(read_all(&changed, None).end.is_ok(), "the checksum is disabled");
-    assert!(told(b"REDIS0016\xff").contains("--from-redis"));
-    let hash_template = told(b"REDIS0015\x1d\x01k");
+    assert!(message(b"REDIS0016\xff").contains("--from-redis"));
+    let hash_template = message(b"REDIS0015\x1d\x01k");
     assert!(hash_template.contains("type 29") && hash_template.contains("--from-redis"), "{hash_template}");
-    assert!(told(b"VALKEY081\xff").contains("--from-redis"));
-    assert!(told(b"{\"key\":\"k\"").contains("not an RDB file"));
+    assert!(message(b"VALKEY081\xff").contains("--from-redis"));
+    assert!(message(b"{\"key\":\"k\"").contains("not an RDB file"));
 }
 
 #[test]
@@ -263,5 +263,5 @@ fn a_large_collection_is_split_and_oversized_elements_are_counted() {
     let parts = &read.keys["l"];
     assert_eq!(parts.iter().map(|part| part.number).collect::<Vec<_>>(), [1, 2]);
     assert_eq!(parts.iter().map(|part| part.content.len()).sum::<usize>(), 10_000);
-    assert!(read.remarks[0].contains("skipped 1 elements"), "{:?}", read.remarks);
+    assert!(read.issues[0].contains("skipped 1 elements"), "{:?}", read.issues);
 }
