@@ -1,0 +1,135 @@
+//! Arguments of the commands that read and write keys.
+
+use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
+use crate::terminal::values::seconds;
+use clap::Args;
+use std::ffi::OsString;
+use std::time::Duration;
+
+#[derive(Debug, Args)]
+pub(crate) struct Get {
+    /// Keys to read. One key prints its raw value; several print one line each: key, tab, value
+    #[arg(required = true, value_name = "KEY")]
+    pub(crate) keys: Vec<OsString>,
+    /// Treat each KEY as a prefix
+    #[arg(long)]
+    pub(crate) prefix: bool,
+    /// With several keys, end each key and value with a NUL instead of a tab and newline
+    #[arg(short = '0', long)]
+    pub(crate) null: bool,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Put {
+    /// Key to write
+    pub(crate) key: OsString,
+    /// Value to write; `-` reads it from stdin
+    #[arg(allow_negative_numbers = true)]
+    pub(crate) value: OsString,
+    /// Time to live, such as 10s, 5m, 2h or 7d; a bare number is seconds
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    pub(crate) ttl: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) durability: DurabilityOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Del {
+    /// Keys to delete
+    #[arg(required = true, value_name = "KEY")]
+    pub(crate) keys: Vec<OsString>,
+    /// Treat each KEY as a prefix
+    #[arg(long)]
+    pub(crate) prefix: bool,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) durability: DurabilityOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Keys {
+    /// Key prefix, or a glob pattern if it contains *, ? or [
+    #[arg(value_name = "PREFIX|PATTERN")]
+    pub(crate) wanted: Option<OsString>,
+    /// End each key with a NUL instead of a newline
+    #[arg(short = '0', long)]
+    pub(crate) null: bool,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+#[command(
+    override_usage = "quartet cas [OPTIONS] KEY OLD NEW\n       quartet cas [OPTIONS] --absent KEY NEW"
+)]
+pub(crate) struct Cas {
+    /// Key to write
+    pub(crate) key: OsString,
+    /// Expected value; with --absent, the value to write
+    #[arg(value_name = "OLD", allow_negative_numbers = true)]
+    pub(crate) first: OsString,
+    /// Value to write
+    #[arg(value_name = "NEW", allow_negative_numbers = true)]
+    pub(crate) second: Option<OsString>,
+    /// Write only if the key does not exist
+    #[arg(long)]
+    pub(crate) absent: bool,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Incr {
+    /// Key to increment
+    pub(crate) key: OsString,
+    /// Amount to add; may be negative
+    #[arg(default_value_t = 1, allow_negative_numbers = true)]
+    pub(crate) by: i64,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) durability: DurabilityOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Append {
+    /// Key to append to
+    pub(crate) key: OsString,
+    /// Value to append; `-` reads it from stdin
+    #[arg(allow_negative_numbers = true)]
+    pub(crate) value: OsString,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) durability: DurabilityOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Conflicts {
+    /// Key whose conflicts to show
+    pub(crate) key: OsString,
+    /// Print one JSON object, as GET /conflicts/KEY returns it
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}

@@ -1,0 +1,161 @@
+//! Arguments of the commands that run nodes or act on a stopped node's data directory.
+
+use super::sources::Sources;
+use crate::terminal::values::{bytes, delay, level_port};
+use clap::Args;
+use metadata::Address;
+use proto::level::Ladder;
+use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(Debug, Args)]
+pub(crate) struct Rebuild {
+    /// Data directory of the node
+    pub(crate) data: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Start {
+    /// Configuration file, with `name = value` lines or TOML. The command line overrides the file,
+    /// and the file overrides environment variables
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Data directory; created if it does not exist
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data: PathBuf,
+    /// Host name or IP address to listen on
+    #[arg(long, value_name = "HOST", default_value = "127.0.0.1")]
+    pub(crate) listen: String,
+    /// Host name or IP address that clients and other nodes use to reach this node [default: the
+    /// listen address]
+    #[arg(long, value_name = "HOST")]
+    pub(crate) advertise: Option<String>,
+    /// Address advertised to Redis clients, if a container or gateway remaps the port [default: the
+    /// advertised host and --resp-port]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) advertise_resp: Option<Address>,
+    /// Address advertised to HTTP clients [default: the advertised host and --http-port]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) advertise_http: Option<Address>,
+    /// Address advertised to other nodes [default: the advertised host and --peer-port]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) advertise_peer: Option<Address>,
+    /// Port for the Redis protocol (RESP)
+    #[arg(long, value_name = "PORT", default_value_t = 7001)]
+    pub(crate) resp_port: u16,
+    /// Additional RESP port whose connections default to this consistency level or ladder; can be
+    /// repeated
+    #[arg(long, value_name = "LADDER=PORT", value_parser = level_port)]
+    pub(crate) level_port: Vec<(Ladder, u16)>,
+    /// Port for HTTP
+    #[arg(long, value_name = "PORT", default_value_t = 7101)]
+    pub(crate) http_port: u16,
+    /// Consistency level or ladder for HTTP requests that specify none; "linearizable;300ms,
+    /// eventual" stays available without a quorum
+    #[arg(long, value_name = "LADDER", default_value = "linearizable")]
+    pub(crate) http_level: Ladder,
+    /// Port for traffic between nodes
+    #[arg(long, value_name = "PORT", default_value_t = 7201)]
+    pub(crate) peer_port: u16,
+    /// Peer addresses of members of the cluster to join, or of the initial members with
+    /// --bootstrap-expect; may include this node
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
+    pub(crate) join: Vec<String>,
+    /// Bootstrap a cluster once this many nodes have found each other, or join it if it exists
+    /// [default: 1 without --join]
+    #[arg(long, value_name = "N")]
+    pub(crate) bootstrap_expect: Option<usize>,
+    /// Replicas of each shard, limited by the number of nodes; applies at bootstrap, and `quartet
+    /// settings` changes it later [default: 3]
+    #[arg(long, value_name = "N")]
+    pub(crate) replicas: Option<u32>,
+    /// Number of shards; fixed at bootstrap [default: 32]
+    #[arg(long, value_name = "N")]
+    pub(crate) shards: Option<u32>,
+    /// Number of worker threads, each with its own shards and clients; can change between restarts
+    /// [default: CPUs minus one, at most one per shard]
+    #[arg(long, value_name = "N", env = "QUARTET_CORES")]
+    pub(crate) cores: Option<u8>,
+    /// Failure domain of this node, such as a machine, rack or building; a shard's replicas are
+    /// spread across zones
+    #[arg(long, value_name = "NAME")]
+    pub(crate) zone: Option<String>,
+    /// Reject writes that would grow the data beyond this size, such as 512m or 2Gi [default: no
+    /// limit]
+    #[arg(long, value_name = "BYTES", value_parser = bytes)]
+    pub(crate) memory_limit: Option<u64>,
+    /// Maximum work of one script, in units of one Lua instruction
+    #[arg(long, value_name = "UNITS", default_value_t = proto::limits::DEFAULT_SCRIPT_BUDGET)]
+    pub(crate) script_budget: u64,
+    /// File whose first line is the client password [default: the password in $QUARTET_REQUIREPASS]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) requirepass_file: Option<PathBuf>,
+    /// File whose first line is the secret that authenticates nodes to each other [default: the
+    /// secret in $QUARTET_CLUSTER_SECRET]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) cluster_secret_file: Option<PathBuf>,
+    /// After SIGTERM, keep serving for this long while /readyz returns 503, so that load balancers
+    /// can react
+    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = delay)]
+    pub(crate) stop_delay: Duration,
+    /// If this node has already left its cluster, wait without serving instead of exiting with 2
+    #[arg(long)]
+    pub(crate) wait_if_left: bool,
+    /// Allow any client to cut this node's links and pause it (`quartet fault`); for testing only
+    #[arg(long)]
+    pub(crate) allow_faults: bool,
+    /// Exit when the parent process, which must have this ID, exits (set by `dev`)
+    #[arg(long, value_name = "PID", hide = true)]
+    pub(crate) exit_with_parent: Option<u32>,
+    #[arg(skip)]
+    pub(crate) sources: Sources,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Dev {
+    /// Number of nodes [default: 3, or that of the existing cluster]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10))]
+    pub(crate) nodes: Option<u64>,
+    /// Directory for the cluster's data; created if it does not exist
+    #[arg(long, value_name = "DIR", default_value = "./quartet-dev")]
+    pub(crate) data: PathBuf,
+    /// RESP port of the first node [default: 7001, or that of the existing cluster]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
+    pub(crate) port: Option<u16>,
+    /// Number of shards of a new cluster [default: 32]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_SHARDS)))]
+    pub(crate) shards: Option<u32>,
+    /// Replicas of each shard of a new cluster [default: 3]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_REPLICAS as i64))]
+    pub(crate) replicas: Option<u32>,
+    /// Consistency level or ladder for HTTP requests that specify none, such as
+    /// "linearizable;300ms, eventual" [default: linearizable]
+    #[arg(long, value_name = "LADDER")]
+    pub(crate) http_level: Option<Ladder>,
+    /// Maximum work of one script, in units of one Lua instruction [default: as for `start`]
+    #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u64).range(proto::limits::MIN_SCRIPT_BUDGET..=proto::limits::MAX_SCRIPT_BUDGET))]
+    pub(crate) script_budget: Option<u64>,
+    /// Run the cluster in the background, and return when it is ready
+    #[arg(short, long, conflicts_with = "stop")]
+    pub(crate) detach: bool,
+    /// Stop the cluster that is running in the --data directory
+    #[arg(long)]
+    pub(crate) stop: bool,
+    /// Run as the background process of --detach
+    #[arg(long, hide = true)]
+    pub(crate) background: bool,
+    /// Print the cluster's nodes and addresses as one line of JSON when it is ready
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Write node logs to stderr instead of files
+    #[arg(long)]
+    pub(crate) verbose: bool,
+    /// File whose first line is the client password [default: the password in $QUARTET_REQUIREPASS]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) requirepass_file: Option<PathBuf>,
+    /// File whose first line is the secret that authenticates nodes to each other [default: the
+    /// secret in $QUARTET_CLUSTER_SECRET]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) cluster_secret_file: Option<PathBuf>,
+}
