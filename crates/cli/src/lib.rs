@@ -1,19 +1,13 @@
-//! The command line of Quartet, as a library. The binary `quartet` is one call of [`run`].
+//! The command line of Quartet, as a library. The binary `quartet` only calls [`run`].
 //!
-//! * A command's module has its name, with three exceptions. `get`, `put`, `del`, `cas`, `incr` and
-//!   `append` are in `data`, `where` is in `locate`, and `completions` and `man` are in `manual`.
-//! * `arguments` has the commands and their options. `access` has the options that many commands
-//!   share, `values` reads times, sizes and ports.
-//! * `reach` finds the cluster and explains errors. `operator` makes operations on keys with the
-//!   promise of the arguments. `pinned_session` chooses the node for a session that is pinned to
-//!   one. `view` is the status of a node, `reply` reads replies.
-//! * `output` writes data to stdout and messages to stderr, so a pipe gets data only, and
-//!   escapes user text. `exit` has the exit codes, `columns` makes tables, `moment` writes
-//!   times.
-//! * `text` reads files that people write, `secret` reads passwords. `transfer` has what `export`
-//!   and `import` share: the form of keys outside of a cluster.
+//! * `arguments` defines the commands and their options.
+//! * `data` has the commands on keys, and `admin` those that inspect and administer a cluster.
+//!   `completions` and `man` are in `manual`, and `restore` is in `backup`. Every other command has
+//!   a module of its name.
+//! * `connect` connects to the cluster, `terminal` has input and output, and `transfer` has the key
+//!   format that `export` and `import` share.
 //!
-//! No module imports one that imports it.
+//! There are no import cycles between these modules.
 
 mod admin;
 mod arguments;
@@ -35,6 +29,7 @@ mod start;
 mod terminal;
 mod transfer;
 
+pub use arguments::environment_variable;
 pub use connect::view;
 pub use terminal::exit::Exit;
 
@@ -44,7 +39,12 @@ use data::{conflicts, key_value, keys};
 use std::process::ExitCode;
 use terminal::output;
 
-/// Reads the arguments of the process and runs their command.
+/// The definitions of all commands and options, from which the reference pages are generated.
+pub fn command() -> clap::Command {
+    <arguments::Arguments as clap::CommandFactory>::command()
+}
+
+/// Parses the process's arguments and runs the command.
 pub fn run() -> ExitCode {
     let arguments = arguments::parse();
     let done = match arguments.command {

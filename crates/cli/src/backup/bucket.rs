@@ -143,11 +143,16 @@ impl Repository for Bucket {
     }
 
     fn remove_abandoned(&mut self, now: Timestamp) -> Result<(), Failure> {
-        // In the form of a backup's name, times compare as text.
-        let cutoff = name_of(Timestamp::from_wall_ms(now.wall_ms().saturating_sub(ABANDONED_AFTER_MS)));
+        let cutoff_ms = now.wall_ms().saturating_sub(ABANDONED_AFTER_MS);
+        let cutoff_name = name_of(Timestamp::from_wall_ms(cutoff_ms));
         for (dir, contents) in self.dirs("")? {
-            let is_old =
-                |object: &Object| object.modified.as_ref().unwrap_or(&dir).replace(':', "-") < cutoff;
+            let is_old = |object: &Object| match &object.modified {
+                Some(modified) => modified
+                    .parse::<jiff::Timestamp>()
+                    .is_ok_and(|at| i128::from(at.as_millisecond()) < i128::from(cutoff_ms)),
+                // Backup names sort by time.
+                None => dir < cutoff_name,
+            };
             if !contents.contains_key(MANIFEST) && contents.values().all(is_old) {
                 contents.values().try_for_each(|object| self.store.delete(&object.key))?;
             }

@@ -84,7 +84,7 @@ fn warn_skipped(skipped: &[String], chosen: &str) {
 
 /// The name of the backup as of this time, such as `2026-12-20T02-23-55.911Z`.
 pub(super) fn name_of(at: Timestamp) -> String {
-    time::utc(at).replace(" UTC", "Z").replace(' ', "T").replace(':', "-")
+    time::file_name(at)
 }
 
 /// The newest of these backups that belongs to the cluster.

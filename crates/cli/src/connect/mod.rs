@@ -11,7 +11,12 @@
 //! * `view` parses a node's status, and `reply` extracts text from replies.
 //! * `pinned_session` lists the nodes for sessions that are pinned to one.
 
-pub(crate) mod access; mod member; pub(crate) mod pinned_session; pub(crate) mod reply; pub(crate) mod secret; pub mod view;
+pub(crate) mod access;
+mod member;
+pub(crate) mod pinned_session;
+pub(crate) mod reply;
+pub(crate) mod secret;
+pub mod view;
 
 pub(crate) use member::{Member, in_parallel};
 

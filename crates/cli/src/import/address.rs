@@ -1,17 +1,18 @@
 //! The address of a running Redis or Valkey: `redis://[USER:PASSWORD@]HOST:PORT[/DATABASE]`.
 //!
-//! Everybody on the machine can read a command line. So the password may also be in the
+//! Every user of the machine can read a command line, so the password may also be in the
 //! environment, under the name that `redis-cli` uses.
 
 use percent_encoding::percent_decode_str;
 use std::fmt;
 use std::net::Ipv6Addr;
+use url::Url;
 
-/// The environment variable with the password, where the URL has none.
+/// The environment variable with the password, if the URL has none.
 const PASSWORD: &str = "REDISCLI_AUTH";
 const DEFAULT_PORT: u16 = 6379;
 
-/// Where a server is, and how to log in.
+/// A server's address and credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     /// `HOST:PORT`.
@@ -32,38 +33,57 @@ impl fmt::Debug for Address {
     }
 }
 
-/// Reads a URL.
-pub(crate) fn parse(url: &str) -> Result<Address, String> {
-    if url.starts_with("rediss://") {
-        return Err(
-            "TLS is not spoken here; forward a local port to the server, or import an RDB file".to_owned()
-        );
+/// Parses a URL. The error never quotes it, because it may contain a password.
+pub(crate) fn parse(text: &str) -> Result<Address, String> {
+    if text.starts_with("rediss://") {
+        return Err("TLS is not supported; forward a local port to the server, or import an RDB file".to_owned());
     }
-    let form = || "write redis://HOST:PORT, or redis://USER:PASSWORD@HOST:PORT/DATABASE".to_owned();
-    let rest = url.strip_prefix("redis://").ok_or_else(form)?;
-    // A password may hold an @ that somebody did not encode.
-    let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-    let (at, database) = place.split_once('/').unwrap_or((place, ""));
-    let (host, port) = match at.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => (host, port.parse().map_err(|_| form())?),
-        _ => (at, DEFAULT_PORT),
+    text.strip_prefix("redis://")
+        .and_then(parse_after_scheme)
+        .ok_or_else(|| "expected redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE".to_owned())
+}
+
+fn parse_after_scheme(rest: &str) -> Option<Address> {
+    // The credentials are split off first: a password may contain an unencoded `/`, `?` or `#`, at
+    // which `Url` would end the authority.
+    let (login, location) = rest.rsplit_once('@').unwrap_or(("", rest));
+    // Messages show the host, so it must not be the end of a password in a query.
+    if login.contains("?password=") || location.contains(char::is_whitespace) {
+        return None;
+    }
+    let ipv6 = ipv6_host(location);
+    let standard = ipv6.map_or(location.to_owned(), |host| location.replacen(host, "[::]", 1));
+    let url = Url::parse(&format!("redis://{standard}")).ok()?;
+    if url.query().is_some() || url.fragment().is_some() {
+        return None;
+    }
+    let host = match ipv6 {
+        Some(host) => host.to_owned(),
+        None => decode(url.host_str().filter(|host| !host.is_empty())?)?,
     };
-    // Messages show the host, so it must not be a query or a login that lacks its `@`.
-    let is_ipv6 =
-        host.trim_matches(['[', ']']).split('%').next().is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
-    let is_name = !host.contains([':', '?', '#']) && !login.contains("?password=");
-    if host.is_empty() || host.contains(char::is_whitespace) || !(is_name || is_ipv6) {
-        return Err(form());
-    }
-    let database = if database.is_empty() { None } else { Some(database.parse().map_err(|_| form())?) };
-    let decoded = |text: &str| match text {
-        "" => Ok(None),
-        text => {
-            percent_decode_str(text).decode_utf8().map(|text| Some(text.into_owned())).map_err(|_| form())
-        }
+    let database = match url.path().strip_prefix('/').unwrap_or_default() {
+        "" => None,
+        number => Some(number.parse().ok()?),
     };
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    Ok(Address { at: format!("{host}:{port}"), user: decoded(user)?, password: decoded(password)?, database })
+    Some(Address {
+        at: format!("{host}:{}", url.port().unwrap_or(DEFAULT_PORT)),
+        user: Some(decode(user)?).filter(|user| !user.is_empty()),
+        password: Some(decode(password)?).filter(|password| !password.is_empty()),
+        database,
+    })
+}
+
+/// The host as written, if it is an IPv6 address. `Url` rejects one that has a zone
+/// (`[fe80::1%eth0]`) or no brackets.
+fn ipv6_host(location: &str) -> Option<&str> {
+    let authority = location.split('/').next()?;
+    let host = authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(authority, |it| it.0);
+    host.trim_matches(['[', ']']).split('%').next()?.parse::<Ipv6Addr>().is_ok().then_some(host)
+}
+
+fn decode(text: &str) -> Option<String> {
+    percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 
 impl Address {
@@ -78,24 +98,54 @@ impl Address {
 mod tests {
     use super::*;
 
+    fn read(url: &str) -> String {
+        let Address { at, user, password, database } = parse(url).expect(url);
+        let database = database.map_or("all".to_owned(), |number| number.to_string());
+        format!("{at} {} {} {database}", user.unwrap_or_default(), password.unwrap_or_default())
+    }
+
     #[test]
-    fn a_url_names_server_login_and_database() {
-        let read = |url: &str| {
-            let Address { at, user, password, database } = parse(url).unwrap();
-            let database = database.map_or("all".to_owned(), |number| number.to_string());
-            format!("{at} {} {} {database}", user.unwrap_or_default(), password.unwrap_or_default())
-        };
+    fn parses_host_port_and_database() {
         assert_eq!(read("redis://localhost:7000"), "localhost:7000   all");
         assert_eq!(read("redis://localhost"), "localhost:6379   all");
+        assert_eq!(read("redis://My_Host.test/3"), "My_Host.test:6379   3");
+        assert_eq!(read("redis://köln:1"), "köln:1   all");
         assert_eq!(read("redis://[::1]:7000/"), "[::1]:7000   all");
         assert_eq!(read("redis://[::1]/2"), "[::1]:6379   2");
+        assert_eq!(read("redis://[fe80::1%2]:7000/1"), "[fe80::1%2]:7000   1");
+        assert_eq!(read("redis://::1:7000"), "::1:7000   all");
+    }
+
+    #[test]
+    fn passwords_may_be_encoded_or_not() {
         assert_eq!(read("redis://:p%40ss@h:1/15"), "h:1  p@ss 15");
         assert_eq!(read("redis://ann:a@b@h:1/0"), "h:1 ann a@b 0");
+        assert_eq!(read("redis://ann:a/b?c#d:e 100%@h:1"), "h:1 ann a/b?c#d:e 100% all");
+        assert_eq!(read("redis://ann@h:1"), "h:1 ann  all");
         assert!(!format!("{:?}", parse("redis://ann:sesame@h:1")).contains("sesame"));
-        for bad in
-            ["localhost:6379", "http://h:1", "redis://", "redis://h:x", "redis://h:1/x", "redis://h:70000"]
-        {
-            assert!(parse(bad).unwrap_err().contains("redis://HOST:PORT"), "{bad}");
+    }
+
+    #[test]
+    fn invalid_urls_are_rejected_without_quoting_them() {
+        for bad in [
+            "localhost:6379",
+            "http://h:1",
+            "redis://",
+            "redis:///1",
+            "redis://:1",
+            "redis://h:x",
+            "redis://h:1/x",
+            "redis://h:70000",
+            "redis://h\t:1",
+            "redis://ann:sesame",
+            "redis://:sesame:1",
+            "redis://:sesame%ff@h",
+            "redis://h#sesame",
+            "redis://h?password=sesame",
+            "redis://h?password=open@sesame",
+        ] {
+            let error = parse(bad).expect_err(bad);
+            assert!(error.contains("redis://HOST:PORT") && !error.contains("sesame"), "{bad}");
         }
         assert!(parse("rediss://h:1").unwrap_err().contains("TLS"));
     }
