@@ -127,7 +127,7 @@ pub(crate) fn del(arguments: &Del) -> Result<Exit, Failure> {
 }
 
 pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
-    let (expected, new) = match (&arguments.first, &arguments.second, arguments.not_found) {
+    let (expected, new) = match (&arguments.first, &arguments.second, arguments.absent) {
         (old, Some(new), false) => (Some(old.as_bytes()), new),
         (new, None, true) => (None, new),
         (_, None, false) => {
@@ -148,7 +148,7 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
             format!(
                 "key {:?} {}; nothing was changed",
                 arguments.key,
-                if arguments.not_found { "already exists" } else { "does not have the expected value" }
+                if arguments.absent { "already exists" } else { "does not have the expected value" }
             ),
         )),
     }
@@ -180,7 +180,7 @@ fn value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Failure> {
     // One byte over the limit is enough for the cluster to reject the value.
     let mut bytes = Vec::new();
     std::io::stdin()
-        .visit(proto::limits::MAX_VALUE_BYTES as u64 + 1)
+        .take(proto::limits::MAX_VALUE_BYTES as u64 + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| Failure::bad_input(format!("cannot read stdin: {error}")))?;
     Ok(Cow::Owned(bytes))

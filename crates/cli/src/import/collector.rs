@@ -69,12 +69,12 @@ impl<'a, 'b> Collector<'a, 'b> {
             return Ok(());
         }
         self.bytes = 0;
-        let Some(content) = Content::of_flat(self.kind, std::mem::sink(&mut self.flat)) else {
+        let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
             let left = owner.subject().left("a score is not a number, so the remaining members were skipped");
             self.owner = None;
             return (self.sink)(left);
         };
-        let expiries = Content::Expiries(std::mem::sink(&mut self.expiries));
+        let expiries = Content::Expiries(std::mem::take(&mut self.expiries));
         for content in [content, expiries].into_iter().filter(|content| content.len() > 0) {
             self.number += 1;
             (self.sink)(owner.part(self.number, content))?;

@@ -76,7 +76,7 @@ fn fill(
         words.push(first);
         words.extend(second);
         if bytes >= COMMAND_BYTES || words.len() >= COMMAND_WORDS {
-            steps.push(vec![command(name, key, std::mem::sink(&mut words))]);
+            steps.push(vec![command(name, key, std::mem::take(&mut words))]);
             bytes = 0;
         }
     }

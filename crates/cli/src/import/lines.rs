@@ -112,7 +112,7 @@ impl<R: BufRead> Lines<R> {
             let Some(first) = ready.first() else {
                 return Ok((!fits || !line.is_empty()).then_some(fits));
             };
-            if std::mem::sink(&mut self.ends_in_cr) && *first == b'\n' {
+            if std::mem::take(&mut self.ends_in_cr) && *first == b'\n' {
                 self.from.consume(1);
                 continue;
             }

@@ -190,7 +190,7 @@ impl LiveSource {
                     }
                     strings.push(PendingString { key: key.clone(), expires_at_ms, bytes });
                     if strings.iter().map(|string| string.bytes).sum::<usize>() >= PIPELINE_BYTES {
-                        self.strings(std::mem::sink(&mut strings), sink)?;
+                        self.strings(std::mem::take(&mut strings), sink)?;
                     }
                 }
                 (Some(kind), _) => self.collection(key, kind, expires_at_ms, sink)?,

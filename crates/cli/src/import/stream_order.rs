@@ -65,7 +65,7 @@ impl StreamOrder {
 
     /// Emits the held stream, if there is one.
     pub(super) fn finish(&mut self, next: &mut Next<'_>) -> Result<(), Failure> {
-        let Held { groups, entries, file, last, counters, .. } = std::mem::sink(&mut self.held);
+        let Held { groups, entries, file, last, counters, .. } = std::mem::take(&mut self.held);
         let counters = counters.or_else(|| counters_of_pending(&groups, last));
         let mut number = 0;
         let mut next = |part: Part| {

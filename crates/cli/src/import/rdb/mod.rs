@@ -164,7 +164,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
     }
 
     fn key(&mut self, kind: u8, expires_at_ms: Option<u64>) -> Result<(), Failure> {
-        let (database, has_metadata) = (self.current, std::mem::sink(&mut self.has_metadata));
+        let (database, has_metadata) = (self.current, std::mem::take(&mut self.has_metadata));
         let owner = match self.input.string(MAX_KEY_BYTES)? {
             _ if self.wanted.is_some_and(|wanted| wanted != database) => None,
             Text::Whole(key) => Some(KeyInfo { database, key, expires_at_ms }),
