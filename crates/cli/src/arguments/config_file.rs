@@ -17,12 +17,12 @@ pub(super) struct Setting {
     pub(super) line: usize,
     /// In lower case, with dashes for underscores.
     pub(super) name: String,
-    pub(super) value: Written,
+    pub(super) value: RawValue,
 }
 
 /// A value as it was written.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Written {
+pub(super) enum RawValue {
     /// The rest of the line, which may end in a comment.
     Bare(String),
     /// A string in double quotes.
@@ -49,21 +49,21 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Setting>, (usize, String)> {
         }
         let (name, value) = text.split_once('=').ok_or_else(|| (line, "expected `name = value`".to_owned()))?;
         let name = name.trim().trim_matches(['"', '\'']).to_ascii_lowercase().replace('_', "-");
-        let value = written(value, lines.by_ref().map(|(text, _)| text)).map_err(|why| (line, why))?;
+        let value = parse_value(value, lines.by_ref().map(|(text, _)| text)).map_err(|why| (line, why))?;
         settings.push(Setting { line, name, value });
     }
     Ok(settings)
 }
 
 /// Reads the text after the equals sign, and further lines if a TOML value continues on them.
-fn written<'a>(first: &str, mut more: impl Iterator<Item = &'a str>) -> Result<Written, String> {
+fn parse_value<'a>(first: &str, mut more: impl Iterator<Item = &'a str>) -> Result<RawValue, String> {
     let start = first.trim_start();
     // An IPv6 address begins with a bracket too.
     let is_array = start.strip_prefix('[').is_some_and(|rest| {
         rest.trim_start().chars().next().is_none_or(|next| matches!(next, '"' | '\'' | ']' | '#'))
     });
     if !is_array && !start.starts_with(['"', '\'']) {
-        return Ok(Written::Bare(first.to_owned()));
+        return Ok(RawValue::Bare(first.to_owned()));
     }
     let end =
         if is_array { Some("]") } else { ["\"\"\"", "'''"].into_iter().find(|end| start.starts_with(end)) };
@@ -86,12 +86,12 @@ fn written<'a>(first: &str, mut more: impl Iterator<Item = &'a str>) -> Result<W
         }
     };
     match document.get("value").and_then(toml_edit::Item::as_value) {
-        Some(Value::String(text)) if start.starts_with('"') => Ok(Written::Quoted(text.value().clone())),
-        Some(Value::String(text)) => Ok(Written::Literal(text.value().clone())),
+        Some(Value::String(text)) if start.starts_with('"') => Ok(RawValue::Quoted(text.value().clone())),
+        Some(Value::String(text)) => Ok(RawValue::Literal(text.value().clone())),
         value => value
             .and_then(Value::as_array)
             .and_then(|items| items.iter().map(|item| item.as_str().map(str::to_owned)).collect())
-            .map(Written::List)
+            .map(RawValue::List)
             .ok_or_else(|| "every item of an array must be a string in quotes".to_owned()),
     }
 }
@@ -136,7 +136,7 @@ pub(super) fn legacy_value<'a>(bytes: &'a [u8], name: &str) -> Option<&'a str> {
 /// Reads a file and each of its bare values in both ways; for the fuzz targets.
 pub(crate) fn read_all(bytes: &[u8]) {
     for setting in parse(bytes).unwrap_or_default() {
-        if let Written::Bare(rest) = &setting.value {
+        if let RawValue::Bare(rest) = &setting.value {
             assert!(!bare_value(rest).contains('#'));
             assert!(!bare_text(rest).is_ok_and(|text| text.contains(" #")));
         }

@@ -136,7 +136,7 @@ pub(crate) enum Command {
     Demo(Demo),
     /// Show nodes, links, shards and leaders
     Status(Status),
-    /// Measure how fast a cluster answers, or a Redis or etcd beside it
+    /// Benchmark a Quartet cluster, or Redis or etcd for comparison
     #[command(after_help = examples::BENCH)]
     Bench(Bench),
     /// Wait until the cluster is ready (exit 5 on timeout)

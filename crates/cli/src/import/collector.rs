@@ -70,7 +70,7 @@ impl<'a, 'b> Collector<'a, 'b> {
         }
         self.bytes = 0;
         let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
-            let left = owner.subject().left("a score is not a number, so the remaining members were skipped");
+            let left = owner.subject().skipped("a score is not a number, so the remaining members were skipped");
             self.owner = None;
             return (self.sink)(left);
         };
@@ -162,7 +162,7 @@ impl Elements for Collector<'_, '_> {
         let why = format!(
             "skipped a packed block of {bytes} bytes (the limit is {MAX_IMPORT_PACKED_BYTES}); import from the running server with --from-redis"
         );
-        (self.sink)(owner.subject().left(&why))
+        (self.sink)(owner.subject().skipped(&why))
     }
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {

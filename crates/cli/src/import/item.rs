@@ -50,7 +50,7 @@ impl<'a> Subject<'a> {
     }
 
     /// The key, or some of it, was not imported.
-    pub(crate) fn left(self, why: &str) -> ImportItem {
+    pub(crate) fn skipped(self, why: &str) -> ImportItem {
         ImportItem::Issue(self.issue(Exit::Rejected, why))
     }
 
@@ -61,13 +61,13 @@ impl<'a> Subject<'a> {
     }
 
     /// The key has a type that Quartet does not have.
-    pub(crate) fn foreign(self, kind: &str) -> ImportItem {
-        self.left(&format!("skipped: Quartet does not support type {kind}"))
+    pub(crate) fn unsupported_type(self, kind: &str) -> ImportItem {
+        self.skipped(&format!("skipped: Quartet does not support type {kind}"))
     }
 
     /// The stream has records of idempotent producers.
     pub(crate) fn has_producers(self) -> ImportItem {
-        self.left("imported without its records of XADD IDMP, which Quartet does not support")
+        self.skipped("imported without its records of XADD IDMP, which Quartet does not support")
     }
 }
 

@@ -170,7 +170,7 @@ impl LiveSource {
             let [kind, ttl, length] = replies else { continue };
             let subject = Subject::new(self.server.database(), key);
             if let Some(Reply::Error(text)) = [kind, ttl].into_iter().find(|reply| reply.is_error()) {
-                sink(subject.left(&format!("skipped: {text}")))?;
+                sink(subject.skipped(&format!("skipped: {text}")))?;
                 continue;
             }
             let (name, Reply::Int(ttl @ -1..)) = (text_of(kind).unwrap_or_default(), ttl) else { continue };
@@ -178,14 +178,14 @@ impl LiveSource {
             match (Kind::named(&name), length) {
                 // The key was deleted after the scan.
                 (None, _) if name == "none" => {}
-                (None, _) => sink(subject.foreign(&name))?,
+                (None, _) => sink(subject.unsupported_type(&name))?,
                 (Some(Kind::String), Reply::Int(length)) => {
                     let bytes = usize::try_from(*length).unwrap_or_default();
                     if bytes > MAX_VALUE_BYTES {
                         let why = format!(
                             "skipped: its value has {bytes} bytes (the limit is {MAX_VALUE_BYTES})"
                         );
-                        sink(subject.left(&why))?;
+                        sink(subject.skipped(&why))?;
                         continue;
                     }
                     strings.push(PendingString { key: key.clone(), expires_at_ms, bytes });
@@ -238,7 +238,7 @@ impl LiveSource {
                 Err(RequestError::TooLong) => {
                     let why =
                         "an element is too long to read, so it and the following elements were skipped";
-                    return sink(owner.subject().left(why));
+                    return sink(owner.subject().skipped(why));
                 }
             };
             let content = match pages.process_reply(reply) {
@@ -311,7 +311,7 @@ fn read_error(owner: &KeyInfo, what: &str, error: &str) -> ImportItem {
         _ if error.starts_with("WRONGTYPE") => "it changed while it was read, so import again",
         _ => "import again, or from an RDB file",
     };
-    owner.subject().left(&format!("{what} could not be read ({error}); {next}"))
+    owner.subject().skipped(&format!("{what} could not be read ({error}); {next}"))
 }
 
 /// Parses a SCAN reply into the next cursor and the keys.

@@ -11,7 +11,7 @@
 mod tests;
 
 use super::Arguments;
-use super::config_file::{self, Setting, Written};
+use super::config_file::{self, Setting, RawValue};
 use clap::{Arg, ArgAction, CommandFactory};
 use metadata::Address;
 use proto::printable::redact_url;
@@ -176,11 +176,11 @@ impl StartOption {
     fn values(&self, setting: &Setting, home: Option<OsString>) -> Result<Vec<String>, String> {
         let is_path = self.takes(&["DIR", "FILE"]);
         let value = match &setting.value {
-            Written::List(items) if self.is_list() => return Ok(items.clone()),
-            Written::List(_) => return Err(format!("{} takes one value, not an array", self.name)),
-            Written::Quoted(text) | Written::Literal(text) => text.clone(),
-            Written::Bare(rest) if is_path || self.takes(&["NAME"]) => config_file::bare_text(rest)?,
-            Written::Bare(rest) => config_file::bare_value(rest),
+            RawValue::List(items) if self.is_list() => return Ok(items.clone()),
+            RawValue::List(_) => return Err(format!("{} takes one value, not an array", self.name)),
+            RawValue::Quoted(text) | RawValue::Literal(text) => text.clone(),
+            RawValue::Bare(rest) if is_path || self.takes(&["NAME"]) => config_file::bare_text(rest)?,
+            RawValue::Bare(rest) => config_file::bare_value(rest),
         };
         if value.contains(char::REPLACEMENT_CHARACTER) {
             return Err("the value is not valid UTF-8; save the file in that encoding".to_owned());
@@ -191,7 +191,7 @@ impl StartOption {
             );
         }
         let has_variable = value.starts_with('$') || value.contains("${");
-        if is_path && has_variable && !matches!(setting.value, Written::Literal(_)) {
+        if is_path && has_variable && !matches!(setting.value, RawValue::Literal(_)) {
             return Err(
                 "variables are not expanded; write the full path, or use single quotes to keep the `$`"
                     .to_owned(),

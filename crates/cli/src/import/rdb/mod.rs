@@ -174,7 +174,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
             }
         };
         if let Some(owner) = owner.as_ref().filter(|_| has_metadata) {
-            (self.sink)(owner.subject().left("imported without the metadata that a module has attached"))?;
+            (self.sink)(owner.subject().skipped("imported without the metadata that a module has attached"))?;
         }
         self.value(kind, owner)
     }
@@ -216,12 +216,12 @@ impl<R: BufRead> Reader<'_, '_, R> {
             Text::Whole(value) => owner.part(1, Content::String(value)),
             Text::TooLong(length) => owner
                 .subject()
-                .left(&format!("skipped: its value has {length} bytes (the limit is {MAX_VALUE_BYTES})")),
+                .skipped(&format!("skipped: its value has {length} bytes (the limit is {MAX_VALUE_BYTES})")),
         })
     }
 
     fn foreign(&mut self, owner: Option<KeyInfo>, kind: &str) -> Result<(), Failure> {
         let Some(owner) = owner else { return Ok(()) };
-        (self.sink)(owner.subject().foreign(kind))
+        (self.sink)(owner.subject().unsupported_type(kind))
     }
 }
