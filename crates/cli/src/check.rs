@@ -6,7 +6,8 @@
 
 use crate::arguments::Check;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output; use crate::terminal::text;
+use crate::terminal::output;
+use crate::terminal::text;
 use checker::{
     Class, Scope, SearchLimits, ShrinkLimits, check_history, counterexamples, parse_history, to_svg,
 };

@@ -7,15 +7,16 @@
 //! expiry and value are consistent, though. The versions in the replies show whether the key was
 //! written between the reads; if so, it is read again.
 
-use crate::connect::access::Access;
 use crate::arguments::Export;
-use crate::terminal::exit::{Exit, Failure};
-use crate::data::keys::{for_each_key, prefix_pattern, each_page};
-use crate::transfer::pages::{Pages, expiries};
-use crate::terminal::progress::{self, Progress};
-use crate::transfer::{Kind, Part, ReadError, groups, libraries, line, quoted};
+use crate::connect;
+use crate::connect::access::Access;
 use crate::connect::view::View;
-use crate::terminal::output; use crate::connect;
+use crate::data::keys::{each_page, for_each_key, prefix_pattern};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::terminal::progress::{self, Progress};
+use crate::transfer::pages::{Pages, expiries};
+use crate::transfer::{Kind, Part, ReadError, groups, libraries, line, quoted};
 use client::blocking::Client;
 use client::core::{self, Command};
 use client::{Bytes, ErrorKind, Reply};

@@ -32,9 +32,7 @@ pub(crate) fn man(arguments: &Man) -> Result<Exit, Failure> {
     };
     match pages.iter().find(|page| page.file == wanted) {
         Some(page) => output::print_bytes(&page.text).map(|()| Exit::Done),
-        None => {
-            Err(Failure::bad_input(format!("no man page {wanted}; `{NAME} --help` lists the commands")))
-        }
+        None => Err(Failure::bad_input(format!("no man page {wanted}; `{NAME} --help` lists the commands"))),
     }
 }
 

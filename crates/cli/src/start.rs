@@ -1,10 +1,10 @@
 //! `start`: runs one node in this process.
 
 use crate::arguments::Start;
+use crate::connect::secret::{self, CLUSTER_SECRET, REQUIREPASS, from_file_or_environment};
 use crate::dev;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::secret::{self, CLUSTER_SECRET, REQUIREPASS, from_file_or_environment};
 use metadata::Address;
 use server::config::Config;
 use std::os::unix::process::CommandExt;
@@ -31,9 +31,8 @@ pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
 
 /// Re-executes this process with the same arguments. Returns only on failure.
 fn restart(reason: &server::ServerError) -> Failure {
-    let result = std::env::current_exe().map(|program| {
-        Command::new(program).args(std::env::args_os().skip(1)).exec()
-    });
+    let result =
+        std::env::current_exe().map(|program| Command::new(program).args(std::env::args_os().skip(1)).exec());
     let (Ok(error) | Err(error)) = result;
     Failure::bad_input(format!("{reason}; start the node again ({error})"))
 }

@@ -4,13 +4,13 @@
 //! unable to query the other nodes. This command then collects the statuses itself and runs the
 //! same checks. It changes nothing.
 
-use crate::connect::access::Access;
 use crate::arguments::Doctor;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::connect::{self, Retry, Member};
+use crate::connect::access::Access;
 use crate::connect::reply::{json_of, text_of};
 use crate::connect::view::View;
+use crate::connect::{self, Member, Retry};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use client::Reply;
 use server::doctor::{CATCH_UP, Report, Survey};
 use std::time::Duration;

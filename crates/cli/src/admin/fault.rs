@@ -4,13 +4,13 @@
 //! (`docs/operations/fault-injection.md`). It never retries, because a five-second pause must not
 //! become a ten-second one.
 
+use crate::admin::status;
 use crate::arguments::{Fault, FaultAction};
+use crate::connect::reply::json_of;
+use crate::connect::view::{Cut, Delay};
+use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Retry};
-use crate::connect::reply::json_of;
-use crate::admin::status;
-use crate::connect::view::{Cut, Delay};
 use client::Reply;
 use serde::Deserialize;
 
@@ -46,9 +46,8 @@ pub(crate) fn run(arguments: &Fault) -> Result<Exit, Failure> {
     if arguments.json {
         return output::print_json(text).map(|()| Exit::Done);
     }
-    let report: Report = serde_json::from_str(text).map_err(|error| {
-        Failure::bad_input(format!("cannot parse the node's reply: {error}"))
-    })?;
+    let report: Report = serde_json::from_str(text)
+        .map_err(|error| Failure::bad_input(format!("cannot parse the node's reply: {error}")))?;
     for line in lines(&report, arguments.action == Some(FaultAction::Pause)) {
         output::print(format_args!("{line}"))?;
     }

@@ -1,10 +1,10 @@
 //! `where KEY`: the slot, shard, leader and replicas of a key.
 
 use crate::arguments::Where;
+use crate::connect::reply::json_of;
+use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Retry};
-use crate::connect::reply::json_of;
 use client::Reply;
 use serde::Deserialize;
 use std::os::unix::ffi::OsStrExt;
@@ -28,9 +28,8 @@ pub(crate) fn run(arguments: &Where) -> Result<Exit, Failure> {
     if arguments.json {
         return output::print_json(text).map(|()| Exit::Done);
     }
-    let location: KeyLocation = serde_json::from_str(text).map_err(|error| {
-        Failure::bad_input(format!("cannot parse the node's reply: {error}"))
-    })?;
+    let location: KeyLocation = serde_json::from_str(text)
+        .map_err(|error| Failure::bad_input(format!("cannot parse the node's reply: {error}")))?;
     output::print(format_args!("slot      {}", location.slot))?;
     output::print(format_args!("shard     {}", location.shard))?;
     match location.leader {

@@ -3,13 +3,13 @@
 //! The metadata group does the work, and continues if this process exits. The command only submits
 //! the request and reports progress.
 
+use crate::admin::request::{self, AdminRequest, Moves, POLL_INTERVAL, Progress};
+use crate::arguments::{Drain, Leave, Plan, SafetyChecks};
 use crate::connect::access::Access;
-use crate::arguments::{SafetyChecks, Drain, Leave, Plan};
-use crate::terminal::exit::{Exit, Failure};
-use crate::admin::request::{self, Moves, AdminRequest, POLL_INTERVAL, Progress};
-use crate::terminal::output;
-use crate::connect::{self, Retry};
 use crate::connect::view::{NodeView, View};
+use crate::connect::{self, Retry};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use metadata::Address;
 use proto::versions::Versions;
 use std::net::IpAddr;
@@ -77,7 +77,10 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
     let removed = change.repeat(access, None, || {
         let now = view(access)?;
         if now.cluster != before.cluster {
-            return Err(Failure::new(Exit::Unreachable, "the reply came from a node of another cluster; check --at"));
+            return Err(Failure::new(
+                Exit::Unreachable,
+                "the reply came from a node of another cluster; check --at",
+            ));
         }
         if !force {
             check_still_reachable(&now, node)?;
@@ -119,7 +122,9 @@ fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Fa
     }
     match found[..] {
         [node] => Ok(node.id),
-        [] => Err(Failure::bad_input(format!("the cluster has no node {name}; `quartet status` lists the nodes"))),
+        [] => Err(Failure::bad_input(format!(
+            "the cluster has no node {name}; `quartet status` lists the nodes"
+        ))),
         _ => {
             let shown = |node: &&NodeView| format!("node {} at {} ({})", node.id, node.peer, node.state);
             let all: Vec<String> = found.iter().map(shown).collect();
@@ -152,7 +157,11 @@ fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failur
 
 /// Fails if a member has stopped responding since its drain began.
 fn check_still_reachable(view: &View, node: u64) -> Result<(), Failure> {
-    if member(view, node).is_some_and(is_unreachable) { Err(unreachable_after_drain(node, None)) } else { Ok(()) }
+    if member(view, node).is_some_and(is_unreachable) {
+        Err(unreachable_after_drain(node, None))
+    } else {
+        Ok(())
+    }
 }
 
 fn unreachable_after_drain(node: u64, cause: Option<&client::Error>) -> Failure {
@@ -191,7 +200,11 @@ pub(crate) fn plan(arguments: &Plan) -> Result<Exit, Failure> {
     if arguments.pause || arguments.resume {
         let word = if arguments.pause { "PAUSE" } else { "RESUME" };
         return AdminRequest::new(&["PLAN", word]).repeat(access, None, || {
-            Ok(if view(access)?.moves_paused == arguments.pause { Progress::Done } else { Progress::Unconfirmed })
+            Ok(if view(access)?.moves_paused == arguments.pause {
+                Progress::Done
+            } else {
+                Progress::Unconfirmed
+            })
         });
     }
     for line in planned(&request::moves(access)?) {

@@ -7,12 +7,13 @@
 //! Invariant: a node counts as lost only if neither this machine nor any responding member can
 //! reach it. The nodes verify this again before they act.
 
-use crate::connect::access::Access;
 use crate::arguments::Recover;
-use crate::terminal::exit::{Exit, Failure};
-use crate::connect::{self, Member};
+use crate::connect::access::Access;
 use crate::connect::view::{ShardView, View};
-use crate::terminal::time; use crate::terminal::output;
+use crate::connect::{self, Member};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::terminal::time;
 use client::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -91,7 +92,9 @@ impl Targets {
             }
         }
         if !metadata && shards.is_empty() {
-            return Err(Failure::bad_input("specify the shard numbers, as listed by `quartet status --shards`"));
+            return Err(Failure::bad_input(
+                "specify the shard numbers, as listed by `quartet status --shards`",
+            ));
         }
         Ok(Targets { metadata, shards: Some(shards) })
     }
@@ -383,7 +386,11 @@ type Request = (&'static str, Vec<u64>);
 
 /// Resends the requests that are still needed until none is left. Nodes restart during recovery, so
 /// unreachable nodes are retried.
-fn repeat_until_done(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Request>) -> Result<(), Failure> {
+fn repeat_until_done(
+    plan: &Plan,
+    members: &mut [Member],
+    needed: impl Fn(&View) -> Vec<Request>,
+) -> Result<(), Failure> {
     let (end, mut sent_at, mut why) = (Instant::now() + RECOVERY_TIMEOUT, None::<Instant>, String::new());
     while Instant::now() < end {
         for member in &mut *members {

@@ -3,12 +3,12 @@
 //!
 //! The node performs the validation (`server::frontends::cluster_changes`).
 
-use crate::connect::access::Access;
 use crate::arguments::SafetyChecks;
+use crate::connect::access::Access;
+use crate::connect::reply::json_of;
+use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Retry};
-use crate::connect::reply::json_of;
 use client::Reply;
 use serde::Deserialize;
 use std::time::{Duration, Instant};

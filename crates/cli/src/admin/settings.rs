@@ -1,12 +1,12 @@
 //! `settings`: shows or changes the replication factor, and the time after which an unreachable
 //! node's replicas are replaced.
 
-use crate::connect::access::Access;
-use crate::arguments::Settings;
-use crate::terminal::exit::{Exit, Failure};
 use crate::admin::request::{self, AdminRequest, Progress};
-use crate::terminal::output;
+use crate::arguments::Settings;
+use crate::connect::access::Access;
 use crate::connect::reply::json_of;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use client::Reply;
 use metadata::settings::{REPLACE_AFTER, REPLICAS};
 use serde::Deserialize;

@@ -3,12 +3,12 @@
 //! Each node keeps its own records. This command merges them so that no message is received before
 //! it is sent, and assigns vector clocks.
 
-use crate::connect::access::Access;
 use crate::arguments::Trace;
+use crate::connect::access::Access;
+use crate::connect::reply::json_of;
+use crate::connect::{self, Member};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Member};
-use crate::connect::reply::json_of;
 use checker::shiviz::{Host, ShiViz, Stamp};
 use serde::Deserialize;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -38,7 +38,9 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     }
     let lost: u64 = all.iter().map(|records| records.lost).sum();
     if lost > 0 {
-        output::eprint(format_args!("{lost} events were dropped because the buffer was full; trace for a shorter time"));
+        output::eprint(format_args!(
+            "{lost} events were dropped because the buffer was full; trace for a shorter time"
+        ));
     }
     output::print_lines(format_args!("{}", merge(all).trim_end()))?;
     output::eprint(format_args!("to view the log, paste it into https://bestchai.bitbucket.io/shiviz/"));
@@ -92,7 +94,8 @@ fn merge(mut all: Vec<Records>) -> String {
         let next = ready.or_else(|| heads().min_by_key(|(_, record)| record.at_ms));
         let Some(at) = next.map(|(at, _)| at) else { break };
         let host = Host::Node(usize::try_from(all[at].node.saturating_sub(1)).unwrap_or(usize::MAX));
-        let Record { frame, is_received, text, .. } = all[at].records.pop_front().expect("the queue is not empty");
+        let Record { frame, is_received, text, .. } =
+            all[at].records.pop_front().expect("the queue is not empty");
         match frame {
             Some(frame) if is_received => match stamps.get(&frame) {
                 Some(stamp) => log.received(host, *stamp, &text),
@@ -119,7 +122,8 @@ mod tests {
 
     #[test]
     fn causes_precede_effects_despite_clock_skew() {
-        let first = [record(500, Some("a"), false, "sends request"), record(501, Some("b"), true, "receives reply")];
+        let first =
+            [record(500, Some("a"), false, "sends request"), record(501, Some("b"), true, "receives reply")];
         let second = [
             record(100, Some("a"), true, "receives request"),
             record(101, Some("b"), false, "sends reply"),

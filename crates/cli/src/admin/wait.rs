@@ -5,10 +5,10 @@
 //! without them, as the cluster does.
 
 use crate::arguments::Wait;
+use crate::connect::view::View;
+use crate::connect::{self, Member};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Member};
-use crate::connect::view::View;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -103,7 +103,10 @@ fn poll(addresses: &[String], password: Option<&str>, settled: bool) -> Result<V
 /// Describes the first node that has unresolved writes or lags behind another replica.
 fn unsettled(views: &[View]) -> Option<String> {
     if let Some(view) = views.iter().find(|view| view.unresolved > 0) {
-        return Some(format!("{} tentative writes on node {} are still unresolved", view.unresolved, view.node));
+        return Some(format!(
+            "{} tentative writes on node {} are still unresolved",
+            view.unresolved, view.node
+        ));
     }
     let mut committed: BTreeMap<u32, u64> = BTreeMap::new();
     let replicas = || {

@@ -47,7 +47,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Setting>, (usize, String)> {
         if text.starts_with('[') {
             return Err((line, "sections are not supported; remove this line".to_owned()));
         }
-        let (name, value) = text.split_once('=').ok_or_else(|| (line, "expected `name = value`".to_owned()))?;
+        let (name, value) =
+            text.split_once('=').ok_or_else(|| (line, "expected `name = value`".to_owned()))?;
         let name = name.trim().trim_matches(['"', '\'']).to_ascii_lowercase().replace('_', "-");
         let value = parse_value(value, lines.by_ref().map(|(text, _)| text)).map_err(|why| (line, why))?;
         settings.push(Setting { line, name, value });

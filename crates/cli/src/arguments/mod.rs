@@ -66,7 +66,8 @@ const OTHER_NAMES: [(&str, &str); 14] = [
 pub(crate) fn parse() -> Arguments {
     let command_line = sources::all(std::env::args_os().collect(), |name| std::env::var_os(name));
     let command_line = command_line.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
-    let mut arguments: Arguments = usage::parse(&command_line.words).unwrap_or_else(|error| with_tip(error).exit());
+    let mut arguments: Arguments =
+        usage::parse(&command_line.words).unwrap_or_else(|error| with_tip(error).exit());
     if let Command::Start(start) = &mut arguments.command {
         start.sources = command_line.sources;
     }

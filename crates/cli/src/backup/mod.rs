@@ -6,18 +6,20 @@
 
 mod bucket;
 mod local;
-mod node;
 mod location;
+mod node;
 mod repository;
 mod s3;
 mod source;
 #[cfg(test)]
 mod tests;
 
+use crate::admin::settings;
 use crate::arguments::{Backup, Restore};
 use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use crate::terminal::progress::{Progress, keys};
-use crate::terminal::time; use crate::terminal::output; use crate::admin::settings;
+use crate::terminal::time;
 use metadata::Change;
 use proto::hlc::Timestamp;
 use repository::{Repository, Reuse};
@@ -151,7 +153,9 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
         ));
     }
     output::print(format_args!("quartet start --data {}", data.display()))?;
-    output::eprint(format_args!("this command starts the new cluster; add nodes with --join and empty data directories"));
+    output::eprint(format_args!(
+        "this command starts the new cluster; add nodes with --join and empty data directories"
+    ));
     Ok(Exit::Done)
 }
 

@@ -6,11 +6,11 @@
 //! Earlier versions do not support KEEP. They hold one snapshot, and their commands take no time
 //! argument.
 
-use crate::connect::access::Access;
-use crate::terminal::exit::Failure;
 use crate::connect::Member;
+use crate::connect::access::Access;
 use crate::connect::reply::json_of;
 use crate::connect::view::View;
+use crate::terminal::exit::Failure;
 use client::Reply;
 use proto::hlc::Timestamp;
 use proto::key_events;
@@ -82,9 +82,19 @@ pub(super) struct Node {
 impl Node {
     /// All nodes that are up.
     pub(super) fn all_up(access: &Access, view: &View) -> Result<Vec<Node>, Failure> {
-        let node = |member, lease_connection| Node { member, lease_connection, is_reachable: true, is_old: false, renewal: None };
+        let node = |member, lease_connection| Node {
+            member,
+            lease_connection,
+            is_reachable: true,
+            is_old: false,
+            renewal: None,
+        };
         let pairs = Member::all_up(access, view)?.into_iter().zip(Member::all_up(access, view)?);
-        Ok(pairs.map(|(member, lease_connection)| node(member, Some(Arc::new(Mutex::new(node(lease_connection, None)))))).collect())
+        Ok(pairs
+            .map(|(member, lease_connection)| {
+                node(member, Some(Arc::new(Mutex::new(node(lease_connection, None)))))
+            })
+            .collect())
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -104,10 +114,13 @@ impl Node {
         let at = match reply {
             Ok(Reply::Int(at)) => Timestamp(at.unsigned_abs()),
             Ok(Reply::Error(text)) => return Err(SnapshotError::Rejected(with_node(text))),
-            Ok(other) => return Err(SnapshotError::Unreachable(with_node(format!("unexpected reply {other:?}")))),
+            Ok(other) => {
+                return Err(SnapshotError::Unreachable(with_node(format!("unexpected reply {other:?}"))));
+            }
             Err(why) => return Err(SnapshotError::Unreachable(with_node(why))),
         };
-        let (lease_connection, is_old) = (self.lease_connection.clone().expect("a lease connection starts no backup"), self.is_old);
+        let (lease_connection, is_old) =
+            (self.lease_connection.clone().expect("a lease connection starts no backup"), self.is_old);
         let (stop, stopped) = sync_channel(0);
         let thread = std::thread::spawn(move || {
             let mut lease_connection = lease_connection.lock().expect("no thread has panicked");

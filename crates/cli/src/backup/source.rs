@@ -4,11 +4,11 @@
 //! read from a node that has it. If that node fails, or the file does not verify, the shard is read
 //! again from another node.
 
-use super::node::{ShardSnapshot, Node, SnapshotError, State};
+use super::node::{Node, ShardSnapshot, SnapshotError, State};
 use crate::connect::access::Access;
-use crate::terminal::exit::{Exit, Failure};
-use crate::connect::{self, Retry};
 use crate::connect::view::View;
+use crate::connect::{self, Retry};
+use crate::terminal::exit::{Exit, Failure};
 use proto::hlc::Timestamp;
 use server::backup::{FORMAT, Manifest, ShardFile, checksum};
 use std::collections::BTreeMap;
@@ -126,10 +126,7 @@ impl Source {
             answered.max_by_key(|(state, _)| state.metadata_index).expect("some node has shards");
         let settings =
             newest.settings.clone().map_or_else(|| node.settings_by_config(), Ok).map_err(|why| {
-                Failure::new(
-                    Exit::Unreachable,
-                    format!("cannot read the cluster settings: {why}; try again"),
-                )
+                Failure::new(Exit::Unreachable, format!("cannot read the cluster settings: {why}; try again"))
             })?;
         Ok(Manifest {
             format: FORMAT,
@@ -223,6 +220,5 @@ fn read(
     }
     out.into_inner().map_err(|error| here(error.into_error()))?.sync_all().map_err(here)?;
     (file.checksum, file.bytes) = checksum(&path).map_err(here)?;
-    file.check_blocks(dir)
-        .map_err(|why| ReadError::Remote(format!("its file failed verification: {why}")))
+    file.check_blocks(dir).map_err(|why| ReadError::Remote(format!("its file failed verification: {why}")))
 }

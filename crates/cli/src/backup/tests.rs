@@ -68,9 +68,7 @@ impl Location {
 
     fn newest_verifies(&self) -> bool {
         match self {
-            Location::Local(dir) => {
-                backup::verify(&mut backup::newest(dir.path()).unwrap(), |_| ()).is_ok()
-            }
+            Location::Local(dir) => backup::verify(&mut backup::newest(dir.path()).unwrap(), |_| ()).is_ok(),
             Location::Bucket(mock) => backup::verify(&mut bucket(mock).stored().unwrap(), |_| ()).is_ok(),
         }
     }

@@ -6,11 +6,11 @@ mod page;
 mod report;
 
 use crate::arguments::{Bench, BenchKeys, BenchLoad, BenchStore};
+use crate::connect::view::View;
+use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Retry};
 use crate::terminal::progress::Progress;
-use crate::connect::view::View;
 use proto::level::Level;
 use report::Report;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -86,7 +86,8 @@ fn addresses(arguments: &Bench) -> Result<(Vec<SocketAddr>, Vec<usize>), Failure
     let access = &arguments.access;
     let named = match arguments.store {
         BenchStore::Quartet => {
-            let view = View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?);
+            let view =
+                View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?);
             let view = view.map_err(|_| {
                 Failure::bad_input("this is no Quartet; name what it is with --store redis or --store etcd")
             })?;

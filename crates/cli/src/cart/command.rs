@@ -6,9 +6,12 @@
 use super::state_file::{self, SavedState};
 use super::{Cart, Shape};
 use crate::arguments;
+use crate::connect;
+use crate::connect::pinned_session;
 use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
+use crate::terminal::text;
 use crate::terminal::time::utc;
-use crate::terminal::output; use crate::connect::pinned_session; use crate::connect; use crate::terminal::text;
 use client::Session;
 use client::blocking::PinnedSession;
 use proto::hlc::Timestamp;
@@ -250,9 +253,12 @@ mod tests {
         assert_eq!(read("remove x"), Ok(Action::Remove("x".to_owned())));
         assert_eq!(read("get"), Ok(Action::Get));
         assert_eq!((read("finalize"), read("logout")), (Ok(Action::Finalize), Ok(Action::Logout)));
-        for (line, why) in
-            [("put", "missing item"), ("login", "missing name"), ("get it", "invalid command"), ("buy x", "invalid command")]
-        {
+        for (line, why) in [
+            ("put", "missing item"),
+            ("login", "missing name"),
+            ("get it", "invalid command"),
+            ("buy x", "invalid command"),
+        ] {
             assert!(read(line).unwrap_err().contains(why), "{line}");
         }
     }

@@ -35,10 +35,7 @@ impl SavedState {
 pub(super) fn load(file: &Path) -> Result<Option<SavedState>, Failure> {
     match text::read(file) {
         Ok(text) => serde_json::from_str(&text).map(Some).map_err(|error| {
-            Failure::bad_input(format!(
-                "{} is damaged ({error}); remove it and log in again",
-                file.display()
-            ))
+            Failure::bad_input(format!("{} is damaged ({error}); remove it and log in again", file.display()))
         }),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(Failure::bad_input(format!("cannot read {}: {error}", file.display()))),
@@ -51,8 +48,9 @@ pub(super) fn save(file: &Path, saved: &SavedState) -> Result<(), Failure> {
     let made = dir.map_or(Ok(()), std::fs::create_dir_all);
     // The rename makes the update atomic for readers.
     let temporary = file.with_extension("new");
-    let written =
-        made.and_then(|()| std::fs::write(&temporary, text + "\n")).and_then(|()| std::fs::rename(&temporary, file));
+    let written = made
+        .and_then(|()| std::fs::write(&temporary, text + "\n"))
+        .and_then(|()| std::fs::rename(&temporary, file));
     written.map_err(|error| {
         Failure::bad_input(format!(
             "cannot write {}: {error}; choose another file with --state",

@@ -9,8 +9,8 @@
 
 use super::ATTEMPT_TIMEOUT;
 use crate::connect::access::Access;
-use crate::terminal::exit::Failure;
 use crate::connect::view::{NodeView, View};
+use crate::terminal::exit::Failure;
 use client::blocking::Connection;
 use client::{Error, ErrorKind, Reply};
 use std::time::{Duration, Instant};

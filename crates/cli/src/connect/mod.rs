@@ -21,8 +21,8 @@ pub mod view;
 pub(crate) use member::{Member, in_parallel};
 
 use crate::connect::access::Access;
-use crate::terminal::exit::{Exit, Failure};
 use crate::connect::view::View;
+use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use client::blocking::{Client, Connection};
 use client::{Error, ErrorKind, Options, Reply};
@@ -114,7 +114,8 @@ pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
 
 /// Returns the status of the first node in `--at` that replies.
 pub(crate) fn status(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(Failure::bad_input)
+    View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?)
+        .map_err(Failure::bad_input)
 }
 
 /// Sends a command to the first node in `--at` that replies. Waits while the cluster is
@@ -181,10 +182,7 @@ fn explain(error: &Error) -> String {
         );
     }
     if has_code("WRONGPASS") {
-        return format!(
-            "wrong password; check --requirepass-file or {}",
-            secret::REQUIREPASS
-        );
+        return format!("wrong password; check --requirepass-file or {}", secret::REQUIREPASS);
     }
     let nothing_listens = error.kind == ErrorKind::Unreachable && error.message.contains("refused");
     match nothing_listens && !HINT_PRINTED.load(Ordering::Relaxed) {

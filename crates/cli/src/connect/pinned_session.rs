@@ -5,9 +5,9 @@
 //! [`PinnedSession`](client::blocking::PinnedSession).
 
 use crate::connect::access::Access;
-use crate::terminal::exit::Failure;
-use crate::connect::{self, Retry};
 use crate::connect::view::View;
+use crate::connect::{self, Retry};
+use crate::terminal::exit::Failure;
 use client::blocking::Place;
 use std::hash::{BuildHasher, Hasher, RandomState};
 

@@ -18,9 +18,8 @@ pub(crate) fn text_of(reply: &Reply) -> Option<String> {
 /// The JSON in the reply to a `QUARTET …` command.
 pub(crate) fn json_of(reply: &Reply) -> Result<&str, String> {
     match reply {
-        Reply::Bulk(bytes) => {
-            std::str::from_utf8(bytes).map_err(|error| format!("the node's reply is not valid UTF-8: {error}"))
-        }
+        Reply::Bulk(bytes) => std::str::from_utf8(bytes)
+            .map_err(|error| format!("the node's reply is not valid UTF-8: {error}")),
         Reply::Status(text) | Reply::Verbatim(_, text) | Reply::Error(text) => Ok(text),
         other => Err(format!("unexpected reply from the node: {other:?}")),
     }

@@ -4,7 +4,8 @@
 //! Byte order marks and line endings are not part of a secret; spaces and quotes are.
 
 use crate::terminal::exit::Failure;
-use crate::terminal::output; use crate::terminal::text;
+use crate::terminal::output;
+use crate::terminal::text;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 

@@ -3,12 +3,12 @@
 //! It is a read like `get`, with levels and sessions. With `--json` it prints the object that
 //! `/conflicts/KEY` returns over HTTP.
 
-use crate::connect::access::DurabilityOptions;
 use crate::arguments::Conflicts;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::time::utc;
+use crate::connect::access::DurabilityOptions;
 use crate::data::executor::Executor;
+use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use crate::terminal::time::utc;
 use client::operations;
 use proto::printable::escape;
 use proto::superseded::{Superseded, SupersededBy};
@@ -19,9 +19,8 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     let command = operations::conflicts(arguments.key.as_bytes());
     let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
     let reply = executor.perform(command)?.reply;
-    let conflicts = Superseded::read(&reply).ok_or_else(|| {
-        Failure::bad_input(format!("unexpected reply from the node: {reply:?}"))
-    })?;
+    let conflicts = Superseded::read(&reply)
+        .ok_or_else(|| Failure::bad_input(format!("unexpected reply from the node: {reply:?}")))?;
     if arguments.json {
         let all = serde_json::json!({ "key": key, "conflicts": conflicts });
         return output::print_json(all).map(|()| Exit::Done);
@@ -51,7 +50,9 @@ pub(crate) fn formatted(conflict: &Superseded) -> String {
 pub(crate) fn winner(by: &SupersededBy) -> String {
     match by {
         SupersededBy::StrongWrite { at } => format!("a concurrent strong write at {}", utc(*at)),
-        SupersededBy::NewerWrite { operation, at } => format!("the newer write {operation}, resolved at {}", utc(*at)),
+        SupersededBy::NewerWrite { operation, at } => {
+            format!("the newer write {operation}, resolved at {}", utc(*at))
+        }
         SupersededBy::Floor { at } => {
             format!("garbage collection: it had not seen all deletions up to {}", utc(*at))
         }

@@ -2,9 +2,10 @@
 //!
 //! With `--meta`, each operation first prints its achieved consistency as a line of JSON on stderr.
 
+use crate::connect;
 use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
 use crate::terminal::exit::Failure;
-use crate::terminal::output; use crate::connect;
+use crate::terminal::output;
 use client::blocking::Client;
 use client::core::Command;
 use client::{Achieved, Answer, Bytes, Error, operations};
@@ -17,7 +18,11 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    pub(crate) fn new(access: &Access, consistency: &ConsistencyOptions, durability: DurabilityOptions) -> Result<Executor, Failure> {
+    pub(crate) fn new(
+        access: &Access,
+        consistency: &ConsistencyOptions,
+        durability: DurabilityOptions,
+    ) -> Result<Executor, Failure> {
         let addresses = connect::addresses(access)?;
         let mut client = Client::new(&addresses, connect::options(access)?)?.at(consistency.ladder);
         if !consistency.meta {

@@ -2,11 +2,11 @@
 //!
 //! Keys and values are bytes, as the shell passes them.
 
-use crate::connect::access::DurabilityOptions;
 use crate::arguments::{Append, Cas, Del, Get, Incr, Put};
-use crate::terminal::exit::{Exit, Failure};
-use crate::data::keys::{self, Format};
+use crate::connect::access::DurabilityOptions;
 use crate::data::executor::Executor;
+use crate::data::keys::{self, Format};
+use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use client::{Bytes, SetOptions, operations};
 use std::borrow::Cow;
@@ -66,7 +66,10 @@ impl Summary {
             Some(exit) => Ok(exit),
             None if self.keys == 0 => {
                 let prefixes: Vec<String> = keys.iter().map(|key| format!("{key:?}")).collect();
-                Err(Failure::new(Exit::NotFound, format!("no keys found with prefix {}", prefixes.join(" or "))))
+                Err(Failure::new(
+                    Exit::NotFound,
+                    format!("no keys found with prefix {}", prefixes.join(" or ")),
+                ))
             }
             None => Ok(Exit::Done),
         }

@@ -5,8 +5,9 @@
 //! with `--null`. On a terminal, keys that are not plain text are shell-quoted: `$'caf\xe9'`.
 
 use crate::arguments::Keys;
+use crate::connect;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output; use crate::connect;
+use crate::terminal::output;
 use client::Bytes;
 use client::blocking::Client;
 use proto::printable::{escape, is_control};
@@ -169,7 +170,8 @@ mod tests {
     #[test]
     fn results_keep_the_order_of_their_keys() {
         let keys: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
-        let doubled = for_each_key(&keys, |key| std::str::from_utf8(key).unwrap().parse::<u32>().unwrap() * 2);
+        let doubled =
+            for_each_key(&keys, |key| std::str::from_utf8(key).unwrap().parse::<u32>().unwrap() * 2);
         assert_eq!(doubled, (0..1_000).map(|number| number * 2).collect::<Vec<_>>());
         assert!(for_each_key(&[] as &[String], <[u8]>::len).is_empty());
     }

@@ -76,7 +76,10 @@ mod tests {
 
     #[test]
     fn a_cell_shows_the_reply_its_state_and_its_latency() {
-        assert_eq!(read(&answer(Reply::bulk("left"), State::Committed), SHORT), "\"left\", committed, 1.3 ms");
+        assert_eq!(
+            read(&answer(Reply::bulk("left"), State::Committed), SHORT),
+            "\"left\", committed, 1.3 ms"
+        );
         assert_eq!(read(&answer(Reply::Nil, State::Tentative), SHORT), "absent, tentative, 1.3 ms");
         assert_eq!(
             write(&answer(Reply::OK, State::Tentative), Duration::from_millis(14)),

@@ -4,9 +4,10 @@
 //! Without `--port`, the cluster uses free ports from 10,000 up. These are below the ephemeral port
 //! range, and away from the ports of `dev`.
 
+use crate::connect::pinned_session;
+use crate::connect::secret;
 use crate::dev::{Cluster, Plan};
 use crate::terminal::exit::{Exit, Failure};
-use crate::connect::pinned_session; use crate::connect::secret;
 use client::blocking::{Connection, PinnedSession, Place};
 use client::{Options, Reply};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -79,12 +80,13 @@ impl DemoCluster {
                     Err(error) => return Some(error.to_string()),
                 };
                 // An isolated leader still reports itself as the leader.
-                let lacks_leader = view.shards.iter().any(|shard| shard.leader.is_none_or(|leader| leader == isolated));
-                let sees_other_side = view
-                    .nodes
-                    .iter()
-                    .any(|node| node.id != id && node.state == "up" && (id == isolated || node.id == isolated));
-                (id != isolated && lacks_leader || sees_other_side).then(|| format!("node {id} has not detected the partition"))
+                let lacks_leader =
+                    view.shards.iter().any(|shard| shard.leader.is_none_or(|leader| leader == isolated));
+                let sees_other_side = view.nodes.iter().any(|node| {
+                    node.id != id && node.state == "up" && (id == isolated || node.id == isolated)
+                });
+                (id != isolated && lacks_leader || sees_other_side)
+                    .then(|| format!("node {id} has not detected the partition"))
             })
         })
     }

@@ -46,7 +46,10 @@ struct Side {
 pub(super) fn run(port: Option<u16>) -> Result<Exit, Failure> {
     output::eprint(format_args!("starting three nodes"));
     let mut demo = DemoCluster::start(port)?;
-    output::print(format_args!("three nodes are running in the temporary directory {}", demo.dir().display()))?;
+    output::print(format_args!(
+        "three nodes are running in the temporary directory {}",
+        demo.dir().display()
+    ))?;
     prepare(&demo)?;
     output::print_lines(format_args!(
         "every key holds \"before\"; isolating node {RIGHT} (fault isolate {RIGHT})\n"
@@ -149,8 +152,7 @@ fn merging(demo: &DemoCluster) -> Result<Session, Failure> {
         let (answer, took) = timed(|| session.write(level, &words));
         cell::write(&answer, took)
     };
-    let mut write =
-        |node, level, words: &[&str]| in_session(&mut demo.session(node, TIMEOUT), level, words);
+    let mut write = |node, level, words: &[&str]| in_session(&mut demo.session(node, TIMEOUT), level, words);
     let accepted = write(LEFT, Level::Linearizable, &["SET", LOCK, "left"]);
     let mut isolated = demo.session(RIGHT, TIMEOUT);
     let tentative = in_session(&mut isolated, Level::Causal, &["SET", LOCK, "right"]);
@@ -178,8 +180,11 @@ fn settled(demo: &DemoCluster) -> Result<bool, Failure> {
     for key in all_keys() {
         let replies = loop {
             demo.check_interrupted()?;
-            let replies: Vec<(u64, Answer)> =
-                demo.places().into_iter().map(|place| (place.node, read_at(demo, place.node, &key))).collect();
+            let replies: Vec<(u64, Answer)> = demo
+                .places()
+                .into_iter()
+                .map(|place| (place.node, read_at(demo, place.node, &key)))
+                .collect();
             if agreed(&replies).is_some() || Instant::now() >= end {
                 break replies;
             }

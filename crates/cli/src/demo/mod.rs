@@ -3,8 +3,8 @@
 //! `levels` is the demonstration, `cluster` runs its nodes, and `cell` formats replies.
 
 mod cell;
-mod levels;
 mod cluster;
+mod levels;
 
 use crate::arguments::{Demo, Demonstration};
 use crate::terminal::exit::{Exit, Failure};

@@ -33,7 +33,10 @@ pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
                     node.id
                 )));
             }
-            Some(holder) if started.elapsed() >= STOP_TIMEOUT || (started.elapsed() >= GRACE_PERIOD && responds(node)) => {
+            Some(holder)
+                if started.elapsed() >= STOP_TIMEOUT
+                    || (started.elapsed() >= GRACE_PERIOD && responds(node)) =>
+            {
                 return Err(DevError(already_running(node, holder.process)));
             }
             _ => std::thread::sleep(POLL_INTERVAL),

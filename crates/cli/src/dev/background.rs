@@ -7,11 +7,12 @@
 
 use super::cluster::DevError;
 use super::command::{announce, plan};
-use super::plan::Plan;
 use super::lock;
+use super::plan::Plan;
+use crate::admin::wait;
 use crate::arguments::Dev;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output; use crate::admin::wait;
+use crate::terminal::output;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader};
@@ -116,8 +117,6 @@ pub(super) fn stop(arguments: &Dev) -> Result<Exit, Failure> {
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    output::eprint(format_args!(
-        "stopped the cluster in {dir}; `quartet dev` restarts it with its data"
-    ));
+    output::eprint(format_args!("stopped the cluster in {dir}; `quartet dev` restarts it with its data"));
     Ok(Exit::Done)
 }

@@ -4,8 +4,8 @@
 //! Dropping a `Cluster` kills its running nodes. Each node has its own process group, so Ctrl-C in
 //! a terminal reaches only `dev`, which then stops the nodes gracefully.
 
-use super::layout::{self, Layout};
 use super::availability;
+use super::layout::{self, Layout};
 use super::plan::{NodePlan, Plan};
 use crate::connect::view::View;
 use client::blocking::Connection;
@@ -291,9 +291,10 @@ impl Cluster {
         node.process = None;
         match status.success() {
             true => Ok(()),
-            false => {
-                Err(DevError(format!("node {id} exited with an error ({status}); {}", last_log_line(&node.plan.log))))
-            }
+            false => Err(DevError(format!(
+                "node {id} exited with an error ({status}); {}",
+                last_log_line(&node.plan.log)
+            ))),
         }
     }
 

@@ -1,12 +1,13 @@
 //! Runs `dev` in the foreground. Messages go to stderr; stdout gets example commands, or one line
 //! of JSON.
 
-use super::cluster::{Cluster, NodeExit, DevError};
+use super::cluster::{Cluster, DevError, NodeExit};
 use super::plan::{Plan, shell_quoted};
 use super::{background, layout, lock};
 use crate::arguments::Dev;
+use crate::connect::secret;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output; use crate::connect::secret;
+use crate::terminal::output;
 use serde::Serialize;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use std::path::{Path, PathBuf};
@@ -227,7 +228,10 @@ fn report(cluster: &Cluster, exit: &NodeExit) {
     let node = cluster.node(exit.id);
     output::eprint(format_args!("node {} exited ({}); {}", exit.id, exit.status, exit.last_log_line));
     if exit.last_log_line.contains("quartet rebuild") {
-        output::eprint(format_args!("to reset its data directory first: {}", cluster.plan().rebuild_line(node)));
+        output::eprint(format_args!(
+            "to reset its data directory first: {}",
+            cluster.plan().rebuild_line(node)
+        ));
     }
     output::eprint(format_args!("to start it again: {}", cluster.plan().restart_line(node)));
 }

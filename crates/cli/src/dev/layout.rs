@@ -31,10 +31,7 @@ pub(super) fn resolve(dir: &Path, nodes: Option<usize>, port: Option<u16>) -> Re
             ))
         })?,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Ok(Layout {
-                nodes: nodes.unwrap_or(DEFAULT_NODES),
-                port: port.unwrap_or(DEFAULT_PORT),
-            });
+            return Ok(Layout { nodes: nodes.unwrap_or(DEFAULT_NODES), port: port.unwrap_or(DEFAULT_PORT) });
         }
         Err(error) => return Err(DevError(format!("cannot read {}: {error}", path.display()))),
     };

@@ -31,8 +31,7 @@ pub(super) fn take(dir: &Path) -> Result<DirLock, DevError> {
     };
     std::fs::create_dir_all(dir).map_err(cannot)?;
     let mut options = OpenOptions::new();
-    let mut lock =
-        options.create(true).truncate(false).write(true).open(dir.join(NAME)).map_err(cannot)?;
+    let mut lock = options.create(true).truncate(false).write(true).open(dir.join(NAME)).map_err(cannot)?;
     let end = Instant::now() + LOCK_TIMEOUT;
     loop {
         match lock.try_lock() {

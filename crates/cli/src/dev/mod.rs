@@ -12,17 +12,17 @@
 //! Invariants: no node outlives the process that started it, however that process exits. A node
 //! that has exited is never restarted automatically.
 
+mod availability;
 mod background;
 mod cluster;
 mod command;
 mod layout;
-mod availability;
+mod lock;
 mod parent;
 mod plan;
-mod lock;
 
-pub use cluster::{Cluster, NodeExit, DevError};
 pub use availability::check_port;
+pub use cluster::{Cluster, DevError, NodeExit};
 pub use plan::{Host, NodePlan, Plan};
 
 pub(crate) use command::run;

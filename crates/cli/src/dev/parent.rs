@@ -9,8 +9,7 @@ use crate::terminal::exit::{Exit, Failure};
 
 /// Has the kernel kill this process when its parent, which must have this process ID, exits.
 pub(crate) fn exit_with_parent(parent: u32) -> Result<(), Failure> {
-    let gone =
-        || Failure::new(Exit::BadInput, "exiting because the parent process has exited");
+    let gone = || Failure::new(Exit::BadInput, "exiting because the parent process has exited");
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
         .map_err(|error| Failure::bad_input(format!("cannot set the parent-death signal: {error}")))?;

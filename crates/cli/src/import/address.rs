@@ -36,7 +36,9 @@ impl fmt::Debug for Address {
 /// Parses a URL. The error never quotes it, because it may contain a password.
 pub(crate) fn parse(text: &str) -> Result<Address, String> {
     if text.starts_with("rediss://") {
-        return Err("TLS is not supported; forward a local port to the server, or import an RDB file".to_owned());
+        return Err(
+            "TLS is not supported; forward a local port to the server, or import an RDB file".to_owned()
+        );
     }
     text.strip_prefix("redis://")
         .and_then(parse_after_scheme)
@@ -78,7 +80,8 @@ fn parse_after_scheme(rest: &str) -> Option<Address> {
 /// (`[fe80::1%eth0]`) or no brackets.
 fn ipv6_host(location: &str) -> Option<&str> {
     let authority = location.split('/').next()?;
-    let host = authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(authority, |it| it.0);
+    let host =
+        authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(authority, |it| it.0);
     host.trim_matches(['[', ']']).split('%').next()?.parse::<Ipv6Addr>().is_ok().then_some(host)
 }
 

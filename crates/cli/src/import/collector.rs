@@ -1,6 +1,6 @@
 //! Collects the elements of one collection into parts, and emits each part when it is full.
 
-use super::item::{ImportItem, Subject, Sink};
+use super::item::{ImportItem, Sink, Subject};
 use crate::terminal::exit::Failure;
 use crate::transfer::groups::{self, Group};
 use crate::transfer::{Content, Kind, Part};
@@ -70,7 +70,8 @@ impl<'a, 'b> Collector<'a, 'b> {
         }
         self.bytes = 0;
         let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
-            let left = owner.subject().skipped("a score is not a number, so the remaining members were skipped");
+            let left =
+                owner.subject().skipped("a score is not a number, so the remaining members were skipped");
             self.owner = None;
             return (self.sink)(left);
         };

@@ -153,9 +153,7 @@ enum IoFailure {
 impl IoFailure {
     fn of(error: &std::io::Error) -> IoFailure {
         IoFailure::Other(match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-                "timed out; increase --deadline".to_owned()
-            }
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => "timed out; increase --deadline".to_owned(),
             _ => error.to_string(),
         })
     }

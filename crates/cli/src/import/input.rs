@@ -168,8 +168,5 @@ pub(super) fn read_error(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn nothing_imported(name: &str, failure: Failure) -> Failure {
-    Failure {
-        message: failure.message.map(|why| format!("{name}: {why}; nothing was imported")),
-        ..failure
-    }
+    Failure { message: failure.message.map(|why| format!("{name}: {why}; nothing was imported")), ..failure }
 }

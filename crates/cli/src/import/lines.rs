@@ -7,7 +7,7 @@
 //! JSON escapes line endings inside strings as `\n` or `\r`, so either byte ends a line, whichever
 //! editor saved the file.
 
-use super::item::{ImportItem, Issue, Subject, Sink};
+use super::item::{ImportItem, Issue, Sink, Subject};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::text;
 use crate::transfer::line::Line;
@@ -48,7 +48,9 @@ fn read_utf8(from: impl BufRead, sink: &mut Sink<'_>) -> Result<(), Failure> {
         }
         let part = match fits {
             true => line::read_marked(&text),
-            false => Err(format!("the line is longer than {MAX_IMPORT_LINE_BYTES} bytes; split the key into parts")),
+            false => Err(format!(
+                "the line is longer than {MAX_IMPORT_LINE_BYTES} bytes; split the key into parts"
+            )),
         };
         let mut cut = None;
         let found = part.and_then(|(line, more)| {
@@ -57,7 +59,8 @@ fn read_utf8(from: impl BufRead, sink: &mut Sink<'_>) -> Result<(), Failure> {
                 Line::Library(source) => return Ok(ImportItem::Library(source)),
             };
             let this = (part.database, part.key.clone(), part.content.kind().of_key(), part.number);
-            let continues = before.take().is_some_and(|(db, key, kind, number)| (db, key, kind, number + 1) == this);
+            let continues =
+                before.take().is_some_and(|(db, key, kind, number)| (db, key, kind, number + 1) == this);
             cut = incomplete.take().filter(|_| !continues);
             if part.number > 1 && !continues {
                 return Err(format!(
@@ -72,9 +75,9 @@ fn read_utf8(from: impl BufRead, sink: &mut Sink<'_>) -> Result<(), Failure> {
             Ok(ImportItem::Part(Part { line: Some(lines.number), ..part }))
         });
         cut.map_or(Ok(()), |issue| sink(ImportItem::Issue(issue)))?;
-        sink(
-            found.unwrap_or_else(|why| ImportItem::Issue(Issue::invalid(format!("line {}: {why}", lines.number)))),
-        )?;
+        sink(found.unwrap_or_else(|why| {
+            ImportItem::Issue(Issue::invalid(format!("line {}: {why}", lines.number)))
+        }))?;
     }
     incomplete.map_or(Ok(()), |issue| sink(ImportItem::Issue(issue)))
 }

@@ -5,14 +5,14 @@
 //! states. SCAN may return a key twice; it is then written twice.
 
 use super::address::Address;
-use super::item::{ImportItem, Issue, Subject, Sink};
 use super::collector::KeyInfo;
-use super::connection::{RequestError, Connection};
-use crate::terminal::exit::{Exit, Failure};
+use super::connection::{Connection, RequestError};
+use super::item::{ImportItem, Issue, Sink, Subject};
 use crate::connect::reply::text_of;
+use crate::connect::view::View;
+use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::pages::{Pages, expiries};
 use crate::transfer::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
-use crate::connect::view::View;
 use client::{Bytes, Reply};
 use proto::limits::{MAX_IMPORT_DATABASES, MAX_VALUE_BYTES};
 use std::time::Duration;
@@ -123,7 +123,11 @@ impl LiveSource {
                     "function libraries, if there are any, were not imported ({why}); grant +function|list"
                 );
                 // A URL with a database requests only its keys, and those are complete.
-                sink(ImportItem::Issue(if self.reads_all { Issue::unsupported(text) } else { Issue::notice(text) }))
+                sink(ImportItem::Issue(if self.reads_all {
+                    Issue::unsupported(text)
+                } else {
+                    Issue::notice(text)
+                }))
             }
         }
     }
@@ -158,7 +162,9 @@ impl LiveSource {
         let asked_at_ms = now_ms();
         let replies = self.server.send_all(&requests).map_err(|request_error| match request_error {
             RequestError::Connection(failure) => failure,
-            RequestError::TooLong => Failure::bad_input("the source server returned an oversized reply to a key type query"),
+            RequestError::TooLong => {
+                Failure::bad_input("the source server returned an oversized reply to a key type query")
+            }
         })?;
         if self.has_expiry_times && replies.iter().skip(1).step_by(3).any(Reply::is_error) {
             self.has_expiry_times = false;
@@ -182,9 +188,8 @@ impl LiveSource {
                 (Some(Kind::String), Reply::Int(length)) => {
                     let bytes = usize::try_from(*length).unwrap_or_default();
                     if bytes > MAX_VALUE_BYTES {
-                        let why = format!(
-                            "skipped: its value has {bytes} bytes (the limit is {MAX_VALUE_BYTES})"
-                        );
+                        let why =
+                            format!("skipped: its value has {bytes} bytes (the limit is {MAX_VALUE_BYTES})");
                         sink(subject.skipped(&why))?;
                         continue;
                     }
@@ -236,8 +241,7 @@ impl LiveSource {
                 Ok(reply) => reply,
                 Err(RequestError::Connection(failure)) => return Err(failure),
                 Err(RequestError::TooLong) => {
-                    let why =
-                        "an element is too long to read, so it and the following elements were skipped";
+                    let why = "an element is too long to read, so it and the following elements were skipped";
                     return sink(owner.subject().skipped(why));
                 }
             };
@@ -293,7 +297,9 @@ impl LiveSource {
 fn failure_of(request_error: RequestError) -> Failure {
     match request_error {
         RequestError::Connection(failure) => failure,
-        RequestError::TooLong => Failure::bad_input("a key is too long to be read; rename or delete it first"),
+        RequestError::TooLong => {
+            Failure::bad_input("a key is too long to be read; rename or delete it first")
+        }
     }
 }
 
@@ -404,16 +410,15 @@ mod tests {
         let mut live = LiveSource::open(&address, Duration::from_secs(30)).unwrap();
         assert_eq!(live.cluster().unwrap(), None, "Redis is not a Quartet node");
         let (mut parts, mut issues) = (Vec::new(), Vec::new());
-        live
-            .read(&mut |found| {
-                match found {
-                    ImportItem::Part(part) => parts.push(part),
-                    ImportItem::Library(source) => panic!("{source:?}"),
-                    ImportItem::Issue(issue) => issues.push(issue.text),
-                }
-                Ok(())
-            })
-            .unwrap();
+        live.read(&mut |found| {
+            match found {
+                ImportItem::Part(part) => parts.push(part),
+                ImportItem::Library(source) => panic!("{source:?}"),
+                ImportItem::Issue(issue) => issues.push(issue.text),
+            }
+            Ok(())
+        })
+        .unwrap();
         drop(live);
         server.join().unwrap();
         (parts, issues)

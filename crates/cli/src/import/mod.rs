@@ -14,36 +14,36 @@
 mod address;
 mod aof;
 mod arguments;
-mod commands;
-mod databases;
-mod item;
 mod collector;
+mod commands;
+mod connection;
+mod databases;
 mod input;
+mod item;
 mod lines;
+mod live;
 mod rdb;
 mod report;
-mod live;
-mod connection;
 mod stream_order;
 mod writers;
 
 pub(crate) use arguments::Import;
 
-use crate::terminal::exit::{Exit, Failure};
-use crate::connect::{self, Retry};
-use crate::transfer::line::{self, Line};
-use crate::terminal::progress::{self, Progress};
-use crate::transfer::{Part, libraries, now_ms, quoted, words};
 use crate::connect::view::View;
+use crate::connect::{self, Retry};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::progress::{self, Progress};
+use crate::transfer::line::{self, Line};
+use crate::transfer::{Part, libraries, now_ms, quoted, words};
 use address::Address;
 use client::Bytes;
 use client::blocking::Client;
 use client::core::{Access, Command};
 use databases::Databases;
-use item::{ImportItem, Issue, Sink};
 use input::Input;
-use report::Report;
+use item::{ImportItem, Issue, Sink};
 use live::LiveSource;
+use report::Report;
 use stream_order::StreamOrder;
 use writers::Writers;
 
@@ -71,7 +71,9 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     let mut sink = |found: ImportItem| {
         let part: Part = match found {
             ImportItem::Part(part) => part,
-            ImportItem::Library(source) => return load(&client, source, arguments.keep_existing, &mut report),
+            ImportItem::Library(source) => {
+                return load(&client, source, arguments.keep_existing, &mut report);
+            }
             ImportItem::Issue(issue) => {
                 report.add(issue);
                 return Ok(());

@@ -9,10 +9,10 @@
 //! nodes' logs have them.
 
 use super::line::{Action, Line, Request};
-use super::record::{SentRequest, Outcome, Record};
+use super::record::{Outcome, Record, SentRequest};
 use super::script::Script;
-use crate::terminal::exit::Failure;
 use crate::connect::reply::text_of;
+use crate::terminal::exit::Failure;
 use checker::{Commitment, Dot, OpName, Record as Seen, Status};
 use client::blocking::PinnedSession;
 use client::{Achieved, ErrorKind, Level, State};

@@ -110,7 +110,9 @@ fn level_of(field: &str) -> Result<Level, String> {
         "2" | "sequential" => Ok(Level::Sequential),
         "3" | "causal" => Ok(Level::Causal),
         "4" | "eventual" => Ok(Level::Eventual),
-        _ => Err(format!("invalid level '{field}'; use 1 (linearizable), 2 (sequential), 3 (causal) or 4 (eventual)")),
+        _ => Err(format!(
+            "invalid level '{field}'; use 1 (linearizable), 2 (sequential), 3 (causal) or 4 (eventual)"
+        )),
     }
 }
 

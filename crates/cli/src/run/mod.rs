@@ -23,14 +23,16 @@ mod spreadsheet;
 
 pub(crate) use arguments::Run;
 
-use crate::terminal::exit::{Exit, Failure};
+use crate::connect;
+use crate::connect::pinned_session;
 use crate::connect::reply::text_of;
-use crate::terminal::output; use crate::connect::pinned_session; use crate::connect;
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use client::blocking::{PinnedAnswer, PinnedSession};
 use client::{Error, Reply};
 use history::History;
 use line::{Action, Line, Request};
-use record::{SentRequest, Outcome, Record};
+use record::{Outcome, Record, SentRequest};
 use report::Report;
 use script::Script;
 use std::sync::mpsc::{self, SyncSender};
@@ -57,7 +59,8 @@ pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     };
     let (sender, receiver) = mpsc::sync_channel(RESULTS);
     for (index, script) in scripts.into_iter().enumerate() {
-        let session = session(index, index + 1).that_stays(arguments.pin).with_acks(arguments.durability.acks);
+        let session =
+            session(index, index + 1).that_stays(arguments.pin).with_acks(arguments.durability.acks);
         let sender = sender.clone();
         std::thread::spawn(move || run_client(script, session, started, &sender));
     }

@@ -127,19 +127,31 @@ impl Record {
 
     /// Location, level, request, result, write time of the value, request ID.
     pub(crate) fn result_line(&self) -> String {
-        let Some(sent_request) = &self.sent_request else { return format!("{}  {}", self.location(), self.result()) };
+        let Some(sent_request) = &self.sent_request else {
+            return format!("{}  {}", self.location(), self.result());
+        };
         let request = match sent_request.request.value() {
             Some(value) => format!("set {} ::: {value}", sent_request.request.key),
             None => format!("{} {}", sent_request.request.op(), sent_request.request.key),
         };
         let written = self.written().unwrap_or_else(|| "-".to_owned());
-        [&*self.location(), sent_request.request.level.name(), &request, &self.result(), &written, &sent_request.id].join("  ")
+        [
+            &*self.location(),
+            sent_request.request.level.name(),
+            &request,
+            &self.result(),
+            &written,
+            &sent_request.id,
+        ]
+        .join("  ")
     }
 
     /// The write time of the value that was set or read, if known. The version of a tentative reply
     /// is that of the underlying committed value.
     fn written(&self) -> Option<String> {
-        let (Outcome::Replied { achieved, .. }, Some(sent_request)) = (&self.end, &self.sent_request) else { return None };
+        let (Outcome::Replied { achieved, .. }, Some(sent_request)) = (&self.end, &self.sent_request) else {
+            return None;
+        };
         match achieved.state {
             State::Committed if achieved.version > Timestamp::ZERO => Some(time::utc(achieved.version)),
             _ if achieved.dot.is_some() => Some(time::utc_ms(sent_request.sent_at_ms)),
@@ -209,7 +221,13 @@ mod tests {
         };
         let (value, dots) = (value.map(str::to_owned), Vec::new());
         let end = Outcome::Replied { node: 2, value, existed: None, achieved, dots, was_resent: false };
-        Record { client: "a.txt".to_owned(), name: "a.txt#2".to_owned(), line: 3, sent_request: Some(sent_request), end }
+        Record {
+            client: "a.txt".to_owned(),
+            name: "a.txt#2".to_owned(),
+            line: 3,
+            sent_request: Some(sent_request),
+            end,
+        }
     }
 
     fn read(value: Option<&str>) -> Record {

@@ -97,7 +97,8 @@ mod tests {
     fn record(level: Level, took_ms: u64, end: Outcome) -> Record {
         let request = Request { level, key: "k".to_owned(), action: Action::Get };
         let took = Duration::from_millis(took_ms);
-        let sent_request = SentRequest { id: String::new(), request, sent: Duration::ZERO, sent_at_ms: 0, took };
+        let sent_request =
+            SentRequest { id: String::new(), request, sent: Duration::ZERO, sent_at_ms: 0, took };
         Record { client: String::new(), name: String::new(), line: 1, sent_request: Some(sent_request), end }
     }
 
@@ -135,8 +136,11 @@ malformed  1      1         -        -
 
     #[test]
     fn the_most_severe_failure_sets_the_exit_code() {
-        let malformed =
-            Record { sent_request: None, end: Outcome::Malformed(String::new()), ..failed(ErrorKind::Invalid) };
+        let malformed = Record {
+            sent_request: None,
+            end: Outcome::Malformed(String::new()),
+            ..failed(ErrorKind::Invalid)
+        };
         assert_eq!(exit(&[]), Exit::Done);
         assert_eq!(exit(&[replied(Level::Causal, 1)]), Exit::Done);
         assert_eq!(exit(&[malformed.clone(), replied(Level::Causal, 1)]), Exit::BadInput);

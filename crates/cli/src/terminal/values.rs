@@ -15,8 +15,7 @@ const SECONDS: DurationFormat = DurationFormat {
 
 /// Reads `sequential=7011`, or `linearizable;50ms, sequential=7011`.
 pub(crate) fn level_port(text: &str) -> Result<(Ladder, u16), String> {
-    let (ladder, port) =
-        text.rsplit_once('=').ok_or("expected LEVEL=PORT, such as sequential=7011")?;
+    let (ladder, port) = text.rsplit_once('=').ok_or("expected LEVEL=PORT, such as sequential=7011")?;
     let port = port.trim().parse().map_err(|_| format!("invalid port {port:?}; expected 1 to 65535"))?;
     Ladder::parse(ladder.as_bytes()).map(|ladder| (ladder, port)).map_err(|bad| bad.0)
 }
@@ -24,10 +23,9 @@ pub(crate) fn level_port(text: &str) -> Result<(Ladder, u16), String> {
 /// Parses a timeout. A bare number is milliseconds.
 pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
     let spans = DurationFormat { bare_ms: Some(1), max_ms: MAX_DEADLINE_MS, ..SECONDS };
-    spans
-        .read(text)
-        .map(Duration::from_millis)
-        .ok_or_else(|| format!("expected a duration such as 500ms or 2s, at most {}s", MAX_DEADLINE_MS / 1_000))
+    spans.read(text).map(Duration::from_millis).ok_or_else(|| {
+        format!("expected a duration such as 500ms or 2s, at most {}s", MAX_DEADLINE_MS / 1_000)
+    })
 }
 
 /// Parses a TTL or another long duration. A bare number is seconds.
@@ -43,10 +41,9 @@ pub(crate) fn delay(text: &str) -> Result<Duration, String> {
     if matches!(text.trim(), "0" | "0s" | "0ms") {
         return Ok(Duration::ZERO);
     }
-    DurationFormat { max_ms: MAX_DEADLINE_MS, ..SECONDS }
-        .read(text)
-        .map(Duration::from_millis)
-        .ok_or_else(|| format!("expected a duration such as 500ms or 5s, at most {}s", MAX_DEADLINE_MS / 1_000))
+    DurationFormat { max_ms: MAX_DEADLINE_MS, ..SECONDS }.read(text).map(Duration::from_millis).ok_or_else(
+        || format!("expected a duration such as 500ms or 5s, at most {}s", MAX_DEADLINE_MS / 1_000),
+    )
 }
 
 /// Reads a size such as `512m`, `2Gi` or `1.5 GB`. Every unit is a power of 1,024.

@@ -97,7 +97,10 @@ impl Serialize for OutputLine<'_> {
                 groups.iter().all(|(name, flat)| is_text(name) && flat.iter().all(is_text))
             }
         };
-        map.serialize_entry(if is_text { "value" } else { "value_base64" }, &OutputValue { content, is_text })?;
+        map.serialize_entry(
+            if is_text { "value" } else { "value_base64" },
+            &OutputValue { content, is_text },
+        )?;
         map.end()
     }
 }
@@ -318,9 +321,7 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
                 {
                     Ok((Bytes::from(id), all(pieces)?))
                 }
-                _ => {
-                    Err(format!("invalid stream entry {id:?}; expected \"5-0\":[\"name\",\"value\"]"))
-                }
+                _ => Err(format!("invalid stream entry {id:?}; expected \"5-0\":[\"name\",\"value\"]")),
             };
             Content::Stream(pairs.into_iter().map(entry).collect::<Result<_, _>>()?)
         }
@@ -504,7 +505,10 @@ mod tests {
             (r#"{"key":"k","type":"list","value":[]}"#, "empty list"),
             (r#"{"key":"k","type":"list","part":0,"value":["a"]}"#, "from 1"),
             (r#"{"key":"k","type":"string","value_base64":"?"}"#, "invalid base64"),
-            (r#"{"key":"k","type":"string","value":"v","expires_at_ms":9999999999999999999}"#, "out of range"),
+            (
+                r#"{"key":"k","type":"string","value":"v","expires_at_ms":9999999999999999999}"#,
+                "out of range",
+            ),
             (r#"{"key":"k","type":"string","value":"v","expires_at_ms":-5}"#, "invalid export line"),
         ] {
             let error = read(line.as_bytes()).expect_err(line);

@@ -12,7 +12,6 @@ pub(crate) mod libraries;
 pub(crate) mod line;
 pub(crate) mod pages;
 
-
 use crate::terminal::exit::Failure;
 use client::{Bytes, Reply};
 use proto::score::Score;

@@ -130,7 +130,8 @@ impl Pages {
             }
             _ => return Err(unexpected()),
         };
-        let flat: Vec<Bytes> = flat.into_iter().map(bytes_of).collect::<Option<_>>().ok_or_else(unexpected)?;
+        let flat: Vec<Bytes> =
+            flat.into_iter().map(bytes_of).collect::<Option<_>>().ok_or_else(unexpected)?;
         if flat.is_empty() {
             return Ok(None);
         }

@@ -97,7 +97,11 @@ fn a_backup_under_load_is_consistent_and_restores_to_a_cluster_of_any_size() {
     // Nothing has changed between the next two.
     made(&cluster.quartet(&["backup", &to]));
     let third = cluster.quartet(&["backup", &to, "--keep", "2"]);
-    assert!(stderr(&third).contains("32 of 32 shards unchanged since the previous backup"), "{}", stderr(&third));
+    assert!(
+        stderr(&third).contains("32 of 32 shards unchanged since the previous backup"),
+        "{}",
+        stderr(&third)
+    );
     assert!(!first.exists() && !second.exists() && made(&third).exists());
 
     let new = ManualCluster::new();

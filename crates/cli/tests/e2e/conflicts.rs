@@ -109,7 +109,10 @@ fn every_interface_reports_the_same_conflicts_after_a_partition() {
     let output = cluster.quartet(&["conflicts", "lock/conflicts", "--consistency", "sequential", "--meta"]);
     expect_exit(&output, 0);
     let text = stdout(&output);
-    assert!(text.starts_with("SET \"mine\"\n") && text.contains("by a concurrent strong write at 20"), "{text}");
+    assert!(
+        text.starts_with("SET \"mine\"\n") && text.contains("by a concurrent strong write at 20"),
+        "{text}"
+    );
     assert!(stderr(&output).contains("\"level\":\"sequential\""), "{}", stderr(&output));
 }
 

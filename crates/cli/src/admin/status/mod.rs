@@ -9,11 +9,11 @@ mod table;
 pub(crate) use table::faults;
 
 use crate::arguments::Status;
-use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::output;
-use crate::connect::{self, Retry};
 use crate::connect::reply::json_of;
 use crate::connect::view::View;
+use crate::connect::{self, Retry};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::output;
 use client::Reply;
 use std::time::Duration;
 

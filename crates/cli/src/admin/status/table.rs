@@ -1,8 +1,8 @@
 //! Formats a node's status as tables that fit a terminal. Nodes and links are shown first. Shards
 //! follow with `--shards`, or if they have no leader.
 
-use crate::terminal::columns::columns;
 use crate::connect::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
+use crate::terminal::columns::columns;
 use proto::printable::escape;
 
 /// The maximum number of leaderless shards shown without `--shards`.
@@ -25,13 +25,16 @@ pub(super) type Line = (Severity, String);
 
 /// All lines as one text.
 pub(super) fn shown(lines: &[Line], colours: bool) -> String {
-    let painted = lines.iter().map(|(severity, text)| (severity, escape(text))).map(|(severity, text)| match severity {
-        _ if !colours || text.is_empty() => text.into_owned(),
-        Severity::Plain => text.into_owned(),
-        Severity::Heading => format!("\u{1b}[1m{text}\u{1b}[0m"),
-        Severity::Warning => format!("\u{1b}[33m{text}\u{1b}[0m"),
-        Severity::Error => format!("\u{1b}[31m{text}\u{1b}[0m"),
-    });
+    let painted =
+        lines.iter().map(|(severity, text)| (severity, escape(text))).map(
+            |(severity, text)| match severity {
+                _ if !colours || text.is_empty() => text.into_owned(),
+                Severity::Plain => text.into_owned(),
+                Severity::Heading => format!("\u{1b}[1m{text}\u{1b}[0m"),
+                Severity::Warning => format!("\u{1b}[33m{text}\u{1b}[0m"),
+                Severity::Error => format!("\u{1b}[31m{text}\u{1b}[0m"),
+            },
+        );
     painted.collect::<Vec<_>>().join("\n")
 }
 
@@ -57,7 +60,8 @@ pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
 
 fn node_summary(view: &View) -> Vec<Line> {
     let mut lines = vec![(Severity::Plain, format!("cluster  {}", view.cluster))];
-    let (severity, ready) = if view.ready { (Severity::Plain, "serving") } else { (Severity::Error, "not serving") };
+    let (severity, ready) =
+        if view.ready { (Severity::Plain, "serving") } else { (Severity::Error, "not serving") };
     lines.push((severity, format!("source   node {} (version {}), {ready}", view.node, view.version)));
     let limit =
         view.memory_limit_bytes.map_or("no limit".to_owned(), |limit| format!("limit {}", size(limit)));
@@ -67,8 +71,10 @@ fn node_summary(view: &View) -> Vec<Line> {
         format!("storage  {data} of data ({limit}), {log} of WAL, {} fsyncs", view.log.syncs),
     ));
     if view.unresolved > 0 {
-        let text =
-            format!("pending  {} unresolved tentative writes, including {} hints", view.unresolved, view.hints);
+        let text = format!(
+            "pending  {} unresolved tentative writes, including {} hints",
+            view.unresolved, view.hints
+        );
         lines.push((Severity::Plain, text));
     }
     let problem = match view.disk.as_str() {
@@ -95,7 +101,10 @@ fn node_summary(view: &View) -> Vec<Line> {
     lines.extend(single_voter_warning(view));
     lines.extend(view.transfers.iter().filter(|transfer| transfer.outgoing).map(snapshot_transfer));
     if view.moves_paused {
-        lines.push((Severity::Warning, "moves    paused; resume them with `quartet plan --resume`".to_owned()));
+        lines.push((
+            Severity::Warning,
+            "moves    paused; resume them with `quartet plan --resume`".to_owned(),
+        ));
     }
     let FaultsView { cuts, delays, .. } = &view.faults;
     if !cuts.is_empty() || !delays.is_empty() {
@@ -126,9 +135,12 @@ fn single_voter_warning(view: &View) -> Option<Line> {
     let text = match view.nodes.len() {
         _ if alone == 0 => return None,
         0 | 1 => return None,
-        2 => "replicas one voter and one learner per shard; add a third node to tolerate a failure"
-            .to_owned(),
-        _ => format!("replicas {alone} shards still have a single voter; their other replicas are catching up"),
+        2 => {
+            "replicas one voter and one learner per shard; add a third node to tolerate a failure".to_owned()
+        }
+        _ => {
+            format!("replicas {alone} shards still have a single voter; their other replicas are catching up")
+        }
     };
     Some((Severity::Warning, text))
 }
@@ -143,8 +155,7 @@ fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
         return;
     }
     if leaderless > 0 {
-        let text =
-            format!("{leaderless} of {} shards have no known leader on this node", view.shards.len());
+        let text = format!("{leaderless} of {} shards have no known leader on this node", view.shards.len());
         lines.push((Severity::Error, text));
     }
     let chosen: Vec<&ShardView> = match all {
@@ -156,7 +167,10 @@ fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
     let severities = chosen.iter().map(|shard| if is_led(shard) { Severity::Plain } else { Severity::Error });
     lines.extend(table(&headers, rows, severities));
     if !all && leaderless > MAX_SHOWN_SHARDS {
-        lines.push((Severity::Plain, format!("… and {} more; --shards shows all", leaderless - MAX_SHOWN_SHARDS)));
+        lines.push((
+            Severity::Plain,
+            format!("… and {} more; --shards shows all", leaderless - MAX_SHOWN_SHARDS),
+        ));
     }
 }
 
@@ -325,9 +339,13 @@ SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS
         let view = view(30);
         let lines = render(&view, false);
         assert!(
-            lines.contains(&(Severity::Error, "30 of 31 shards have no known leader on this node".to_owned()))
+            lines
+                .contains(&(Severity::Error, "30 of 31 shards have no known leader on this node".to_owned()))
         );
-        let rows = lines.iter().filter(|(severity, text)| *severity == Severity::Error && text.contains("none")).count();
+        let rows = lines
+            .iter()
+            .filter(|(severity, text)| *severity == Severity::Error && text.contains("none"))
+            .count();
         assert_eq!((rows, lines.last().unwrap().1.as_str()), (8, "… and 22 more; --shards shows all"));
         assert!(lines.len() < 24, "it fits a terminal");
         assert_eq!(view.problem(1).unwrap(), "node 1 has no leader for shard 1");

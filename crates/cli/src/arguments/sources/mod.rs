@@ -11,7 +11,7 @@
 mod tests;
 
 use super::Arguments;
-use super::config_file::{self, Setting, RawValue};
+use super::config_file::{self, RawValue, Setting};
 use clap::{Arg, ArgAction, CommandFactory};
 use metadata::Address;
 use proto::printable::redact_url;
@@ -73,7 +73,8 @@ pub(super) fn all(
         let file = Path::new(&file);
         let bytes = std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
         let location = |line: usize| format!("{} line {line}", file.display());
-        let settings = config_file::parse(&bytes).map_err(|(line, why)| format!("{}: {why}", location(line)))?;
+        let settings =
+            config_file::parse(&bytes).map_err(|(line, why)| format!("{}: {why}", location(line)))?;
         for setting in &settings {
             let (name, location) = (&setting.name, location(setting.line));
             let located = |why: String| format!("{location}: {why}");

@@ -143,7 +143,10 @@ fn data_at_a_path_that_was_misread_earlier_stops_the_start() {
         assert!(error.contains(&format!("`{data}`")) && error.contains(&format!("`{legacy}`")), "{error}");
     }
     let legacy = format!("{data}   # the fast disk");
-    assert_eq!(read(&format!("data = '{legacy}'")).expect("the fix that the error suggests").data, Path::new(&legacy));
+    assert_eq!(
+        read(&format!("data = '{legacy}'")).expect("the fix that the error suggests").data,
+        Path::new(&legacy)
+    );
 }
 
 #[test]

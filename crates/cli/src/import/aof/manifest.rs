@@ -1,8 +1,8 @@
 //! The manifest of a multi-part AOF, which Redis writes since 7.0: a line for each file, such as
 //! `file appendonly.aof.1.base.rdb seq 1 type b`.
 
-use crate::terminal::exit::Failure;
 use crate::import::input::{name, read_error};
+use crate::terminal::exit::Failure;
 use bytes::BytesMut;
 use proto::resp::RequestDecoder;
 use std::ffi::OsStr;

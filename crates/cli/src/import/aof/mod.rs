@@ -14,8 +14,8 @@ mod values;
 
 pub(super) use replay::Replay;
 
-use super::item::{ImportItem, Issue, Sink};
 use super::input::read_up_to;
+use super::item::{ImportItem, Issue, Sink};
 use super::rdb;
 use crate::terminal::exit::Failure;
 use crate::transfer::quoted;

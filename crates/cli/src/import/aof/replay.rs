@@ -5,11 +5,11 @@
 //! already be gone. Here time is frozen, so nothing expires, as when Redis loads an AOF.
 
 use super::{rewrite, values};
-use crate::terminal::exit::{Exit, Failure};
-use crate::import::item::{ImportItem, Subject, Sink};
 use crate::import::collector::KeyInfo;
+use crate::import::item::{ImportItem, Sink, Subject};
 use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
+use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Part, libraries, now_ms, words};
 use client::{Bytes, Reply};
 use node::state_machine::apply::apply;

@@ -1,9 +1,9 @@
 //! Replays the AOFs of real servers, and compares the result with the RDB file that they saved.
 
-use crate::terminal::exit::{Exit, Failure};
-use crate::import::item::ImportItem;
 use crate::import::input::Input;
+use crate::import::item::ImportItem;
 use crate::import::report::Report;
+use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::progress::Progress;
 use crate::transfer::{Content, groups, line, now_ms};
 use std::io::Cursor;
@@ -149,10 +149,7 @@ fn the_files_of_a_manifest_are_replayed_in_order() {
     let whole = (vec![string("k", "null", "abc")], Exit::Done);
     assert_eq!(open(dir.path()).unwrap(), whole);
     assert_eq!(open(&dir.path().join("a.manifest")).unwrap(), whole);
-    assert_eq!(
-        open(&dir.path().join("base")).unwrap(),
-        (vec![string("k", "null", "a")], Exit::Rejected)
-    );
+    assert_eq!(open(&dir.path().join("base")).unwrap(), (vec![string("k", "null", "a")], Exit::Rejected));
     std::fs::remove_file(dir.path().join("i2")).unwrap();
     assert!(open(dir.path()).is_err());
 }

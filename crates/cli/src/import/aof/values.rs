@@ -1,8 +1,8 @@
 //! Turns a key of a replayed AOF into parts.
 
-use crate::terminal::exit::Failure;
-use crate::import::item::Sink;
 use crate::import::collector::{Collector, KeyInfo};
+use crate::import::item::Sink;
+use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
 use client::Bytes;
 use rdb::{Consumer, Counters, Elements, Pending, Text};

@@ -6,8 +6,8 @@
 #[cfg(test)]
 mod tests;
 
-use super::item::{ImportItem, Issue, Sink};
 use super::collector::{Collector, KeyInfo};
+use super::item::{ImportItem, Issue, Sink};
 use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -123,7 +123,9 @@ impl<R: BufRead> Reader<'_, '_, R> {
                     let module = foreign::module_type(self.input.number()?);
                     self.numbers(2)?;
                     foreign::skip_module(&mut self.input)?;
-                    self.unsupported(format!("skipped data of module {module}: Quartet does not support modules"))?;
+                    self.unsupported(format!(
+                        "skipped data of module {module}: Quartet does not support modules"
+                    ))?;
                 }
                 0xf5 => match self.input.string(MAX_VALUE_BYTES)? {
                     Text::Whole(source) => (self.sink)(ImportItem::Library(source))?,

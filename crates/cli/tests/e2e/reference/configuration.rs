@@ -11,7 +11,9 @@ const PAGE: &str = "reference/configuration.md";
 /// is written at the end of the help, as `[default: …]`.
 fn description_and_default(option: &Arg) -> (String, String) {
     let help = cell(&option.get_help().expect("every option has help").to_string());
-    if let Some((description, default)) = help.strip_suffix(']').and_then(|help| help.rsplit_once(" [default: ")) {
+    if let Some((description, default)) =
+        help.strip_suffix(']').and_then(|help| help.rsplit_once(" [default: "))
+    {
         return (description.to_owned(), default.to_owned());
     }
     let default = match option.get_default_values() {
@@ -44,7 +46,8 @@ fn start_options_are_documented() {
     let command = cli::command();
     let start = command.find_subcommand("start").expect("the start command exists");
     let rows: String = start.get_arguments().filter(|option| !option.is_hide_set()).map(option_row).collect();
-    let header = "| Flag | File key | Environment variable | Default | Description |\n|---|---|---|---|---|\n";
+    let header =
+        "| Flag | File key | Environment variable | Default | Description |\n|---|---|---|---|---|\n";
     assert_generated(PAGE, "options", &format!("{header}{rows}"));
 }
 
