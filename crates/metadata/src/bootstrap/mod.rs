@@ -19,7 +19,7 @@
 //! of fewer than 2N addresses overlap, so nodes at fewer than 2N addresses form one cluster (an
 //! emptied data directory counts as new). A node with 2N or more known addresses waits until all of
 //! them reply, so that it makes the same choice as the others. So does a node whose `--join` lists
-//! exactly N other nodes. `docs/operations/bootstrap.md` lists the remaining cases.
+//! exactly N other nodes. `docs/internals/bootstrap.md` lists the remaining cases.
 //!
 //! **Liveness.** If N nodes are up and reach each other, bootstrap completes within a few rounds,
 //! regardless of earlier crashes. If a node dies before all have confirmed, the others wait and log
