@@ -325,8 +325,8 @@ mod tests {
         }
     }
 
-    /// Whether the shards could be led with no node above `max_load`. It uses simple augmenting paths
-    /// and shares nothing with the planner.
+    /// Whether the shards could be led with no node above `max_load`. It uses simple augmenting
+    /// paths and shares nothing with the planner.
     fn can_be_led_with_at_most(map: &ShardMap, eligible: &BTreeSet<NodeId>, max_load: usize) -> bool {
         fn place(
             map: &ShardMap,

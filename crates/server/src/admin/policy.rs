@@ -1,8 +1,8 @@
 //! Decides which commands one node may run for a client of another.
 //!
 //! Every relayed command passes [`authorize`] twice: on the node that the client is connected to,
-//! after the frontend has authenticated the client, and on the node that runs it. Checks of users and
-//! audit records belong here.
+//! after the frontend has authenticated the client, and on the node that runs it. Checks of users
+//! and audit records belong here.
 
 use bytes::Bytes;
 use proto::commands::{Row, resolve};

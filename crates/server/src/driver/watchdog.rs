@@ -1,10 +1,10 @@
 //! The watchdog: a thread that notices when a worker thread stays in one turn of its loop.
 //!
-//! A worker that computes for longer than `POLL_INTERVAL` is *busy*, usually with a slow command. The
-//! watchdog then sends busy notices to the peers in its place, so that they hold no election
-//! (`node::core::network::busy`). A worker that sleeps in a system call gets no notices, and fails over at
-//! once. After `MAX_BUSY_MS` in one turn a worker is *stuck*: the notices stop, and `/healthz`
-//! fails.
+//! A worker that computes for longer than `POLL_INTERVAL` is *busy*, usually with a slow command.
+//! The watchdog then sends busy notices to the peers in its place, so that they hold no election
+//! (`node::core::network::busy`). A worker that sleeps in a system call gets no notices, and fails
+//! over at once. After `MAX_BUSY_MS` in one turn a worker is *stuck*: the notices stop, and
+//! `/healthz` fails.
 
 use crate::links::BusyNotices;
 use proto::ids::CoreId;

@@ -16,8 +16,8 @@
 //! Invariants:
 //!
 //! * No call blocks.
-//! * Unauthenticated connections are limited in number ([`MAX_UNAUTHENTICATED`]), to a few kilobytes, and
-//!   to three seconds.
+//! * Unauthenticated connections are limited in number ([`MAX_UNAUTHENTICATED`]), to a few
+//!   kilobytes, and to three seconds.
 //! * A peer's queue is bounded by `MAX_LINK_QUEUE_BYTES`.
 //! * Frames are passed on only from authenticated connections, under the authenticated node id.
 //!

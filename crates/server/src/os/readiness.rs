@@ -16,8 +16,8 @@ use mio::event::Event;
 pub(crate) struct Readiness {
     /// There may be bytes, an end, or an error to read.
     pub is_readable: bool,
-    /// The other side has closed, the socket is broken, or there is urgent data. Reading must continue
-    /// until the socket has no more.
+    /// The other side has closed, the socket is broken, or there is urgent data. Reading must
+    /// continue until the socket has no more.
     pub is_hung_up: bool,
     /// The other side has closed its sending direction, or the socket is broken. Data that it sent
     /// before may still be unread.

@@ -184,8 +184,8 @@ pub(crate) enum StartupAction<T> {
 }
 
 /// The event loop of a node that is not serving yet. It calls `step` for each message and tick,
-/// until the first [`StartupAction::End`]. With `is_alone` it fails if an existing cluster expects a member
-/// at this address.
+/// until the first [`StartupAction::End`]. With `is_alone` it fails if an existing cluster expects
+/// a member at this address.
 pub(crate) fn before_serving<T>(
     runtime: &mut Runtime,
     waiting: &str,

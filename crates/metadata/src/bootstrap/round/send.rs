@@ -67,7 +67,8 @@ impl BootstrapRound {
         let stage = match &self.stored {
             None => Stage::Seeking { choice: ids_of(&self.choice()) },
             Some(StoredBootstrap { set, bootstrapped }) => {
-                // An address alone does not make a member: its data directory may have been replaced.
+                // An address alone does not make a member: its data directory may have been
+                // replaced.
                 let belongs = match heard {
                     Some(heard) => set.member(heard.view.sender.id).is_some(),
                     None => set.members.iter().any(|member| member.peer == *to),
