@@ -120,7 +120,7 @@ impl Transaction {
                 if row.flags.contains(&"admin")
                     || matches!(
                         row.family,
-                        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_)
+                        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_) | Family::Wrapper
                     ) =>
             {
                 Some("ERR Command not allowed inside a transaction".to_owned())
@@ -294,6 +294,16 @@ mod tests {
         for line in ["WAIT 1 1", "SESSION TOKEN", "SCRIPT FLUSH", "CONFIG GET x"] {
             assert!(!queue(&mut transaction, line), "{line}");
         }
+        assert!(transaction.queue.as_ref().expect("open").is_broken);
+    }
+
+    #[test]
+    fn with_aborts_the_transaction() {
+        let mut transaction = Transaction::default();
+        transaction.begin(Database::MAIN, true);
+        let argv = argv("WITH k linearizable DO SET k v");
+        let queued = Queued::Own(resolve(&argv).expect("a command"), argv.clone());
+        assert!(transaction.queue(queued, &argv).is_error());
         assert!(transaction.queue.as_ref().expect("open").is_broken);
     }
 
