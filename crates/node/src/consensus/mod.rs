@@ -65,9 +65,9 @@ pub struct InitialState {
     pub pace: RaftTimeouts,
 }
 
-/// The work of one round of the Raft library. The group sends the messages
-/// of `now` immediately, queues entries and hard state for the WAL, and applies `committed`. Once the WAL
-/// batch is durable, it sends `after_persist` and calls `Replica::persisted(number)`.
+/// The work of one round of the Raft library. The group sends the messages of `now` immediately,
+/// queues entries and hard state for the WAL, and applies `committed`. Once the WAL batch is
+/// durable, it sends `after_persist` and calls `Replica::persisted(number)`.
 #[derive(Debug, Default)]
 pub struct Work {
     /// The number of this work. Numbers rise.

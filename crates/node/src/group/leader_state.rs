@@ -3,8 +3,8 @@
 //!
 //! The leader accepts a coordinator's writes strictly in order (`ChannelPosition::previous`). So
 //! writes that are resent after a failover cannot reorder a connection's commands. A write past its
-//! deadline is proposed as `EntryAction::Nothing`. That consumes its sequence number, so later writes need
-//! not wait.
+//! deadline is proposed as `EntryAction::Nothing`. That consumes its sequence number, so later
+//! writes need not wait.
 //!
 //! Invariant: accepted writes are proposed in the order of acceptance, or returned to their
 //! coordinator.
