@@ -3,40 +3,50 @@
 //!
 //! ```no_run
 //! use quartet_client::blocking::Client;
-//! use quartet_client::{Level, Options, SetOptions};
+//! use quartet_client::{Options, SetOptions};
 //!
 //! # fn main() -> Result<(), quartet_client::Error> {
 //! let client = Client::connect(&["127.0.0.1:7001"], Options::default())?;
 //! client.set("greeting", "hello", &SetOptions::new())?;
 //! assert_eq!(client.get("greeting")?.as_deref(), Some(&b"hello"[..]));
-//!
-//! // The same client at another level: any replica may answer these reads.
-//! let anywhere = client.at(Level::Sequential);
-//! assert_eq!(anywhere.get("greeting")?.as_deref(), Some(&b"hello"[..]));
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! # Where to look
+//! For a program the client
 //!
-//! * [`blocking::Client`] needs nothing but the standard library. `nonblocking::Client` is for
-//!   async programs on tokio (feature `async`, on by default). Both have the same operations.
-//! * [`Level`] and [`Ladder`]: how consistent an operation is. Without a choice it is linearizable.
-//! * [`Session`]: reads see what the same session wrote, at whatever node, also in another process.
-//! * [`Options`]: password, deadline, and how long one node may take.
-//! * [`ErrorKind`]: what to do about an operation that did not succeed.
-//! * [`Achieved`]: the version of a value, and the level that an answer really had.
+//! * learns the nodes from one address, and sends a key's requests to the leader of its shard;
+//! * avoids a node that does not answer, each time for twice as long;
+//! * makes each operation at the level of its handle, in a [`Session`] that may go from process to
+//!   process;
+//! * numbers its writes, so that the cluster applies each of them once, and tries again until the
+//!   deadline;
+//! * ends every operation by its deadline, with an [`ErrorKind`] that names the next step.
 //!
-//! # What the client does by itself
+//! [`blocking::Client`] and `nonblocking::Client` are two drivers of one [`core`]. The core decides
+//! where a request goes, when it is tried again, and what its end means. It has no socket and no
+//! clock, so tests run its rules in virtual time, and the simulator can drive it too.
 //!
-//! * It learns the nodes from one address, and sends a key's requests to the leader of its shard.
-//! * It tries again at another node until the deadline. The cluster applies a write once, however
-//!   often the client sends it.
-//! * It avoids nodes that do not answer.
-//!
-//! There are no transactions yet, and no pipelining of one caller's requests.
-//!
-//! All of this is in the crate `client`, and the types are the same ones. This crate only has a
-//! name that no other package has.
+//! Not here: levels of commands without a key, transactions, pipelining of one caller's requests.
 
-pub use client::*;
+pub mod answer;
+pub mod blocking;
+pub mod core;
+mod error;
+mod name;
+#[cfg(feature = "async")]
+pub mod nonblocking;
+pub mod operations;
+mod options;
+mod session;
+mod terms;
+
+pub use answer::{Achieved, Answer, Ttl};
+pub use bytes::Bytes;
+pub use error::{Error, ErrorKind};
+pub use options::{Options, SetOptions};
+pub use proto::level::{BadLadder, Ladder, Level};
+pub use proto::outcome::State;
+pub use proto::reply::Reply;
+pub use session::Session;
+pub use terms::Terms;

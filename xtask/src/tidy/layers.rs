@@ -15,17 +15,17 @@ const LAYERS: &[(&str, u8)] = &[
     ("node", 2),
     ("scripts", 2),
     ("observe", 3),
-    ("client", 3),
+    ("quartet-client", 3),
     ("server", 4),
     ("sim", 4),
-    ("quartet-client", 4),
+    ("client", 4),
     ("quartet", 5),
 ];
 
 /// Pairs that the layers allow and that are forbidden all the same: importer, imported crate,
 /// reason.
 const NEVER: &[(&str, &str, &str)] =
-    &[("client", "node", "a client knows the protocol, never the core behind it")];
+    &[("quartet-client", "node", "a client knows the protocol, never the core behind it")];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn lower_layers_may_be_imported() {
         assert_eq!(findings("node", &["proto", "storage", "checker"]), 0);
-        assert_eq!(findings("quartet", &["server", "sim", "client", "proto"]), 0);
+        assert_eq!(findings("quartet", &["server", "sim", "quartet-client", "proto"]), 0);
     }
 
     #[test]
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn the_client_never_imports_the_node() {
-        assert_eq!(findings("client", &["proto", "node"]), 1);
+        assert_eq!(findings("quartet-client", &["proto", "node"]), 1);
     }
 
     #[test]

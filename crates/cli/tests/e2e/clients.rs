@@ -12,10 +12,10 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
-#[path = "../../../client/examples/hello.rs"]
+#[path = "../../../quartet-client/examples/hello.rs"]
 #[allow(dead_code)] // the test does not call its `main`
 mod hello;
-#[path = "../../../client/examples/hello_async.rs"]
+#[path = "../../../quartet-client/examples/hello_async.rs"]
 #[allow(dead_code)] // the test does not call its `main`
 mod hello_async;
 

@@ -1,10 +1,10 @@
 //! The blocking client in one page. Start a cluster first: `cargo run --release -- dev`, then
-//! `cargo run -p client --example hello [HOST:PORT]`.
+//! `cargo run -p quartet-client --example hello [HOST:PORT]`.
 
 #![allow(clippy::print_stdout)] // an example talks to its reader
 
-use client::blocking::Client;
-use client::{Error, Ladder, Level, Options, Session, SetOptions, Ttl};
+use quartet_client::blocking::Client;
+use quartet_client::{Error, Ladder, Level, Options, Session, SetOptions, Ttl};
 use std::time::Duration;
 
 fn main() -> Result<(), Error> {

@@ -5,7 +5,6 @@
 //! ones for each node. It has no task of its own.
 //!
 //! ```no_run
-//! # use client as quartet_client;
 //! use quartet_client::nonblocking::Client;
 //! use quartet_client::{Options, SetOptions};
 //!
@@ -101,7 +100,6 @@ impl Client {
     /// that the node tries one after the other.
     ///
     /// ```
-    /// # use client as quartet_client;
     /// use quartet_client::Ladder;
     ///
     /// # fn main() -> Result<(), quartet_client::BadLadder> {

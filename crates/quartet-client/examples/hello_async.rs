@@ -1,10 +1,10 @@
 //! The async client in one page. Start a cluster first: `cargo run --release -- dev`, then
-//! `cargo run -p client --example hello_async [HOST:PORT]`.
+//! `cargo run -p quartet-client --example hello_async [HOST:PORT]`.
 
 #![allow(clippy::print_stdout)] // an example talks to its reader
 
-use client::nonblocking::Client;
-use client::{Error, Level, Options, SetOptions};
+use quartet_client::nonblocking::Client;
+use quartet_client::{Error, Level, Options, SetOptions};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {

@@ -36,7 +36,6 @@ const BETWEEN: char = BETWEEN_TOKENS as char;
 /// you like. A read there sees what was written here:
 ///
 /// ```no_run
-/// # use client as quartet_client;
 /// use quartet_client::blocking::Client;
 /// use quartet_client::{Level, Options, Session, SetOptions};
 ///

@@ -5,7 +5,6 @@
 //! ones for each node. It has no thread of its own.
 //!
 //! ```no_run
-//! # use client as quartet_client;
 //! use quartet_client::blocking::Client;
 //! use quartet_client::{Options, SetOptions};
 //! use std::time::Duration;
@@ -112,7 +111,6 @@ impl Client {
     /// that the node tries one after the other.
     ///
     /// ```
-    /// # use client as quartet_client;
     /// use quartet_client::Ladder;
     ///
     /// # fn main() -> Result<(), quartet_client::BadLadder> {

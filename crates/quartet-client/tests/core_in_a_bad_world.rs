@@ -9,8 +9,8 @@
 //! * a call that ends neither with an answer nor as *unknown* was never applied;
 //! * nothing is applied twice.
 
-use client::core::{Attempt, Call, Command, Core, Failed, Step};
-use client::{Bytes, Error, ErrorKind, Reply, Terms};
+use quartet_client::core::{Attempt, Call, Command, Core, Failed, Step};
+use quartet_client::{Bytes, Error, ErrorKind, Reply, Terms};
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
