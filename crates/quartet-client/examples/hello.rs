@@ -1,7 +1,7 @@
-//! The blocking client in one page. Start a cluster first: `cargo run --release -- dev`, then
-//! `cargo run -p quartet-client --example hello [HOST:PORT]`.
+//! A tour of the blocking client. Start a cluster with `cargo dev`, then run `cargo run -p
+//! quartet-client --example hello [HOST:PORT]`.
 
-#![allow(clippy::print_stdout)] // an example talks to its reader
+#![allow(clippy::print_stdout)] // the example prints its results
 
 use quartet_client::blocking::Client;
 use quartet_client::{Error, Ladder, Level, Options, Session, SetOptions, Ttl};
@@ -25,11 +25,11 @@ pub(crate) fn hello(address: &str) -> Result<(), Error> {
         println!("… for another {} s", left.as_secs());
     }
 
-    // Compare and set: of several clients that read "hello", only one can replace it.
+    // Compare-and-set: if several clients read "hello", only one can replace it.
     assert!(client.cas("greeting", Some(b"hello"), "bonjour")?);
     assert!(!client.cas("greeting", Some(b"hello"), "hola")?);
 
-    // The client may send a write several times, and the cluster still applies it once.
+    // The cluster applies a write once, even if the client retries it.
     client.del("visits")?;
     println!("visits = {}", client.incr("visits", 1)?);
 
@@ -38,20 +38,20 @@ pub(crate) fn hello(address: &str) -> Result<(), Error> {
     assert_eq!(values[0].as_deref(), Some(&b"Ada"[..]));
     assert_eq!(values[2], None);
 
-    // An answer has the version of the value, too.
+    // `ask` also returns the version of the value.
     let answer = client.ask(&["GET", "visits"])?;
     println!("visits has version {}", answer.achieved.expect("GET has a key").version);
     one_session_in_two_clients(address, &client)
 }
 
-/// One client writes, and another one reads the same at any replica. The token carries how new that
-/// replica must be.
+/// Writes with one client and reads with another, from any replica. The session token ensures that
+/// the replica has applied the write.
 fn one_session_in_two_clients(address: &str, client: &Client) -> Result<(), Error> {
     let session = Session::new();
     client.in_session(&session).set("order:7", "paid", &SetOptions::new())?;
-    let token = session.token().expect("it has written something");
+    let token = session.token().expect("the session has a write");
 
-    // This part may run in another process, behind a queue that carries the token along.
+    // This part could run in another process that receives the token.
     let session: Session = token.parse()?;
     let password = std::env::var("QUARTET_REQUIREPASS").ok();
     let other = Client::connect(&[address], Options { password, ..Options::default() })?;
@@ -61,8 +61,8 @@ fn one_session_in_two_clients(address: &str, client: &Client) -> Result<(), Erro
     assert_eq!(answer.value()?.as_deref(), Some(&b"paid"[..]));
     println!("order:7 was read at {} from node {}", achieved.level, achieved.served_by);
 
-    // The newest value if it can be had within 100 ms, else a replica's. The answer names the
-    // level.
+    // Try a linearizable read for 100 ms, then fall back to a sequential one. The result includes
+    // the achieved level.
     let ladder: Ladder = "linearizable;100ms, sequential".parse().expect("two levels");
     let answer = client.at(ladder).ask(&["GET", "order:7"])?;
     println!("and then at {}", answer.achieved.expect("GET has a key").level);

@@ -1,7 +1,7 @@
-//! The async client in one page. Start a cluster first: `cargo run --release -- dev`, then
-//! `cargo run -p quartet-client --example hello_async [HOST:PORT]`.
+//! A tour of the async client. Start a cluster with `cargo dev`, then run `cargo run -p
+//! quartet-client --example hello_async [HOST:PORT]`.
 
-#![allow(clippy::print_stdout)] // an example talks to its reader
+#![allow(clippy::print_stdout)] // the example prints its results
 
 use quartet_client::nonblocking::Client;
 use quartet_client::{Error, Level, Options, SetOptions};
@@ -20,7 +20,7 @@ pub(crate) async fn hello(address: &str) -> Result<(), Error> {
     let value = client.get("async:greeting").await?.expect("it was just written");
     println!("async:greeting = {}", String::from_utf8_lossy(&value));
 
-    // Many writes at once: each task has its own handle, and all handles share their connections.
+    // Concurrent writes: each task has its own handle, and the handles share a connection pool.
     client.del("async:visits").await?;
     let visits: Vec<_> = (0..10)
         .map(|_| {
@@ -29,13 +29,13 @@ pub(crate) async fn hello(address: &str) -> Result<(), Error> {
         })
         .collect();
     for visit in visits {
-        visit.await.expect("the task ran to its end")?;
+        visit.await.expect("the task does not panic")?;
     }
     let count = client.get("async:visits").await?;
     assert_eq!(count.as_deref(), Some(&b"10"[..]));
     println!("async:visits = 10");
 
-    // A client is one session, so a read at any replica sees what the client wrote before.
+    // A client is one session, so a read from any replica sees the client's earlier writes.
     let anywhere = client.at(Level::Sequential);
     assert_eq!(anywhere.get("async:greeting").await?.as_deref(), Some(&b"hello"[..]));
     Ok(())

@@ -1,4 +1,4 @@
-//! Answers: the reply of a command, and what the operation achieved.
+//! Replies and their metadata.
 
 use crate::error::{Error, ErrorKind};
 use bytes::Bytes;
@@ -9,62 +9,63 @@ use proto::outcome::State;
 use proto::reply::Reply;
 use std::time::Duration;
 
-/// A reply, and what is certain about it.
+/// A reply and its metadata.
 ///
-/// `Client::ask` and `Client::perform` return it. There is a reader for each kind of reply.
+/// `Client::ask` and `Client::perform` return this type. Its methods convert the reply to Rust
+/// types.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
     /// The reply of the command.
     pub reply: Reply,
-    /// The level, version and time of the answer. `None` for a command without a key, and for a
-    /// `WITH` of the caller's own.
+    /// The metadata of the reply. `None` for a command without a key, and for a command that the
+    /// caller wrapped in `WITH`.
     pub achieved: Option<Achieved>,
 }
 
-/// The level that an answer had, and the value, time and session that it stands for.
+/// The metadata of a reply: achieved level, version, timestamp and session token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Achieved {
-    /// The level that was met: the first rung of the ladder that could be kept.
+    /// The achieved level: the first step of the ladder that succeeded.
     pub level: Level,
-    /// The state that answered was at most so old, as far as the nodes' clocks can be trusted.
-    /// [`Duration::MAX`] where nothing proves an age.
+    /// An upper bound on the staleness of the result, within the accuracy of the nodes' clocks.
+    /// [`Duration::MAX`] if no bound is known.
     pub age: Duration,
-    /// The commit timestamp of the value that was read or written. It rises with every write of the
-    /// key.
+    /// The commit timestamp of the value that was read or written. It increases with every write to
+    /// the key.
     ///
-    /// An absent key has that of its slot's newest deletion, or 0. A tentative value has that of
-    /// the committed value beneath it. A command of several keys has 0.
+    /// For a missing key, this is the timestamp of the latest deletion in its slot, or 0. For a
+    /// tentative value, it is that of the underlying committed value. For a multi-key command, it
+    /// is 0.
     pub version: Timestamp,
-    /// `Tentative` if the answer shows something that the log has not resolved, so that it may
-    /// still change.
+    /// `Tentative` if the result depends on an unresolved write and may still change.
     pub state: State,
-    /// A tentative write's own name, under which the conflict log lists it.
+    /// The ID of a tentative write, as listed in the conflict log.
     pub dot: Option<String>,
-    /// The time that the answer stands for.
+    /// The timestamp at which the result is valid.
     ///
-    /// At `sequential` it is the place of the answer in the one order of the cluster. At
-    /// `linearizable` it is the time of the last log entry that the leader had applied, at the
-    /// weaker levels of the last one that the replica had applied.
+    /// At `sequential`, this is the position of the operation in the cluster's total order. At
+    /// `linearizable`, it is the timestamp of the last log entry that the leader had applied, and
+    /// at the weaker levels that of the last entry that the replica had applied.
     pub as_of: Timestamp,
-    /// The node whose state answered.
+    /// The node that served the request.
     pub served_by: NodeId,
-    /// The token of the session after this operation.
+    /// The session token after this operation.
     pub token: Option<String>,
 }
 
-/// How long a key has to live.
+/// The remaining time to live of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ttl {
-    /// There is no such key.
+    /// The key does not exist.
     Absent,
-    /// The key lives until it is deleted.
+    /// The key has no expiry.
     Forever,
-    /// The key is deleted after this time.
+    /// The key expires after this duration.
     Left(Duration),
 }
 
 impl Answer {
-    /// Takes a reply apart. If the command was sent with `META`, the reply is `[reply, {…}]`.
+    /// Parses a reply. If the command was sent with `META`, the reply is `[reply, {…}]`.
     pub(crate) fn from_reply(reply: Reply, wrapped: bool) -> Result<Answer, String> {
         if !wrapped {
             return Ok(Answer { reply, achieved: None });
@@ -73,7 +74,7 @@ impl Answer {
             Reply::Array(items) => <[Reply; 2]>::try_from(items).map_err(Reply::Array),
             other => Err(other),
         };
-        let [reply, meta] = pair.map_err(|reply| format!("not a reply with what was achieved: {reply:?}"))?;
+        let [reply, meta] = pair.map_err(|reply| format!("expected a reply with metadata, got {reply:?}"))?;
         let achieved = Achieved {
             level: entry(&meta, "level").and_then(|level| Level::of(level.as_bytes())).unwrap_or_default(),
             age: number(&meta, "age_ms").map_or(Duration::MAX, Duration::from_millis),
@@ -90,10 +91,10 @@ impl Answer {
         Ok(Answer { reply, achieved: Some(achieved) })
     }
 
-    /// The value, or `None` for an absent key.
+    /// Returns the value, or `None` for a missing key.
     ///
     /// # Errors
-    /// `Refused` if the reply is of another kind.
+    /// `Refused` if the reply has a different type.
     pub fn value(self) -> Result<Option<Bytes>, Error> {
         match self.reply {
             Reply::Nil => Ok(None),
@@ -105,7 +106,7 @@ impl Answer {
     /// Whether the write took effect: `true` for OK, `false` for nil.
     ///
     /// # Errors
-    /// `Refused` if the reply is of another kind.
+    /// `Refused` if the reply has a different type.
     pub fn took_effect(self) -> Result<bool, Error> {
         match self.reply {
             Reply::Simple("OK") => Ok(true),
@@ -115,10 +116,10 @@ impl Answer {
         }
     }
 
-    /// A number.
+    /// Returns an integer reply.
     ///
     /// # Errors
-    /// `Refused` if the reply is of another kind.
+    /// `Refused` if the reply has a different type.
     pub fn integer(self) -> Result<i64, Error> {
         match self.reply {
             Reply::Int(number) => Ok(number),
@@ -126,18 +127,18 @@ impl Answer {
         }
     }
 
-    /// A number that means yes or no: `false` for 0.
+    /// Returns an integer reply as a boolean: `false` for 0.
     ///
     /// # Errors
-    /// `Refused` if the reply is of another kind.
+    /// `Refused` if the reply has a different type.
     pub fn truth(self) -> Result<bool, Error> {
         self.integer().map(|number| number != 0)
     }
 
-    /// The time to live that `PTTL` answers in milliseconds.
+    /// Returns the reply to `PTTL` as a time to live.
     ///
     /// # Errors
-    /// `Refused` if the reply is of another kind.
+    /// `Refused` if the reply has a different type.
     pub fn ttl(self) -> Result<Ttl, Error> {
         match self.integer()? {
             -1 => Ok(Ttl::Forever),
@@ -145,19 +146,19 @@ impl Answer {
         }
     }
 
-    /// The values that `MGET` answers, in the order of the keys.
+    /// Returns the values of an `MGET` reply, in key order.
     ///
     /// # Errors
-    /// `Refused` if the reply is of another kind.
+    /// `Refused` if the reply has a different type.
     pub fn values(self) -> Result<Vec<Option<Bytes>>, Error> {
         let Reply::Array(items) = self.reply else { return Err(unexpected(&self.reply)) };
         items.into_iter().map(|reply| Answer { reply, achieved: None }.value()).collect()
     }
 
-    /// The next cursor and the keys that one `SCAN` answers.
+    /// Returns the next cursor and the keys of a `SCAN` reply.
     ///
     /// # Errors
-    /// `Refused` if the reply is of another kind.
+    /// `Refused` if the reply has a different type.
     pub fn page(self) -> Result<(u64, Vec<Bytes>), Error> {
         let Reply::Array(items) = &self.reply else { return Err(unexpected(&self.reply)) };
         let [Reply::Bulk(cursor), Reply::Array(keys)] = &items[..] else {
@@ -180,7 +181,7 @@ fn value<'a>(meta: &'a Reply, name: &str) -> Option<&'a Reply> {
     pairs.iter().find(|(key, _)| text(key) == Some(name)).map(|(_, value)| value)
 }
 
-/// The names of the tentative writes that a reply with `META` rests on.
+/// Returns the IDs of the tentative writes that a `META` reply depends on.
 pub(crate) fn dots(reply: &Reply) -> Vec<String> {
     let Reply::Array(pair) = reply else { return Vec::new() };
     match pair.get(1).and_then(|meta| value(meta, "dots")) {
@@ -189,7 +190,7 @@ pub(crate) fn dots(reply: &Reply) -> Vec<String> {
     }
 }
 
-/// The token of the session after a reply with `META`. A command's own error has one too.
+/// Returns the session token of a `META` reply. A reply that wraps a command error has one too.
 pub(crate) fn token(reply: &Reply) -> Option<&str> {
     let Reply::Array(pair) = reply else { return None };
     pair.get(1).and_then(|meta| entry(meta, "token"))
@@ -199,7 +200,7 @@ fn entry<'a>(meta: &'a Reply, name: &str) -> Option<&'a str> {
     value(meta, name).and_then(text)
 }
 
-/// An integer, or its digits as text.
+/// Reads a field that is an integer or a decimal string.
 fn number(meta: &Reply, name: &str) -> Option<u64> {
     match value(meta, name)? {
         Reply::Int(number) => u64::try_from(*number).ok(),
@@ -216,9 +217,10 @@ fn text(reply: &Reply) -> Option<&str> {
     }
 }
 
-/// A command of the caller's own choice has a reply of another kind, or the server is not Quartet.
+/// The error for a reply of the wrong type: the caller used the wrong conversion, or the server is
+/// not Quartet.
 fn unexpected(reply: &Reply) -> Error {
-    Error::new(ErrorKind::Refused, format!("the reply is none that this command has: {reply:?}"))
+    Error::new(ErrorKind::Refused, format!("unexpected reply type for this command: {reply:?}"))
 }
 
 #[cfg(test)]
@@ -226,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrapped_reply_comes_apart_into_reply_and_what_was_achieved() {
+    fn wrapped_reply_is_split_into_reply_and_metadata() {
         let meta = Reply::Map(vec![
             (Reply::bulk("level"), Reply::bulk("sequential")),
             (Reply::bulk("token"), Reply::bulk("abc")),
@@ -254,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_to_live_has_three_shapes() {
+    fn ttl_reply_maps_to_three_variants() {
         let ttl = |number| Answer { reply: Reply::Int(number), achieved: None }.ttl().unwrap();
         assert_eq!(ttl(-2), Ttl::Absent);
         assert_eq!(ttl(-1), Ttl::Forever);

@@ -1,32 +1,33 @@
-//! Errors, in as few kinds as a program can act on.
+//! The client's error type. Each kind calls for a different action by the caller.
 //!
-//! Each kind names the next step. `Unknown` never becomes part of another kind: a write that may
-//! have been applied must not look as if it had failed.
+//! `Unknown` is never merged into another kind: a write that may have been applied must not appear
+//! to have failed.
 
 use proto::printable::escape;
 use std::fmt;
 
-/// The kinds of errors. Each one names the next step.
+/// The category of an [`Error`].
 ///
-/// After every kind but `Unknown`, nothing was applied.
+/// For every kind except `Unknown`, the operation was not applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ErrorKind {
-    /// The request makes no sense, passes a limit, or has a wrong password. Correct it.
+    /// The request is malformed, exceeds a limit, or has a wrong password. Correct the request.
     Invalid,
-    /// The data, or a full memory or disk, did not allow it: a value of another type, or one that
-    /// is no number. Decide anew.
+    /// The cluster rejected the command, because of the stored value (such as a wrong type) or
+    /// because memory or disk is full. A retry fails until that changes.
     Refused,
-    /// A node could be reached, but no majority answered by the deadline. Try again later.
+    /// A node was reachable, but no quorum was available before the deadline. Retry later.
     NoQuorum,
-    /// By the deadline no replica was as new as the session, or the staleness bound, asks for. Try
-    /// again later, ask for less, or begin a new session.
+    /// No replica satisfied the session or the staleness bound before the deadline. Retry later,
+    /// relax the bound, or start a new session.
     Behind,
-    /// The client handed the write over and got no answer: it was applied, or will be, or never.
-    /// Read before you repeat it.
+    /// The write was sent, but no reply arrived. It may have been applied, or may be applied later.
+    /// Read the key before you repeat the write.
     Unknown,
-    /// The client reached no node by the deadline. Look at the addresses and the network.
+    /// No node was reachable before the deadline. Check the addresses and the network.
     Unreachable,
-    /// The operating system gave no random bits when the client was made. Nothing was sent.
+    /// The operating system's random number generator failed when the client was created. Nothing
+    /// was sent.
     Closed,
 }
 
@@ -44,17 +45,17 @@ impl fmt::Display for ErrorKind {
     }
 }
 
-/// An operation that did not succeed.
+/// The error of a failed operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// For the program: it names the next step.
+    /// The category, for programs to match on.
     pub kind: ErrorKind,
-    /// For people: one sentence.
+    /// A human-readable description.
     pub message: String,
 }
 
 impl Error {
-    /// An error of this kind, with its sentence.
+    /// Creates an error.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Error {
         Error { kind, message: message.into() }
     }

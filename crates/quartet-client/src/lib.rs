@@ -1,33 +1,43 @@
-//! The Rust client of Quartet, a distributed key-value store in which every request picks its
-//! consistency level.
+//! The Rust client for Quartet, a distributed key-value store with a consistency level per request.
 //!
 //! ```no_run
 //! use quartet_client::blocking::Client;
-//! use quartet_client::{Options, SetOptions};
+//! use quartet_client::{Level, Options, SetOptions};
 //!
 //! # fn main() -> Result<(), quartet_client::Error> {
 //! let client = Client::connect(&["127.0.0.1:7001"], Options::default())?;
 //! client.set("greeting", "hello", &SetOptions::new())?;
 //! assert_eq!(client.get("greeting")?.as_deref(), Some(&b"hello"[..]));
+//!
+//! // The same client at a weaker level: any replica can serve these reads.
+//! let anywhere = client.at(Level::Sequential);
+//! assert_eq!(anywhere.get("greeting")?.as_deref(), Some(&b"hello"[..]));
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! For a program the client
+//! # Main types
 //!
-//! * learns the nodes from one address, and sends a key's requests to the leader of its shard;
-//! * avoids a node that does not answer, each time for twice as long;
-//! * makes each operation at the level of its handle, in a [`Session`] that may go from process to
-//!   process;
-//! * numbers its writes, so that the cluster applies each of them once, and tries again until the
-//!   deadline;
-//! * ends every operation by its deadline, with an [`ErrorKind`] that names the next step.
+//! * [`blocking::Client`] uses the standard library. `nonblocking::Client` uses tokio (feature
+//!   `async`, enabled by default). Both have the same operations.
+//! * [`Level`] and [`Ladder`] set the consistency of an operation. The default is linearizable.
+//! * [`Session`] makes reads see the session's earlier writes, at any node and across processes.
+//! * [`Options`] sets the password, the deadline and the timeout per attempt.
+//! * [`ErrorKind`] indicates how to handle a failed operation.
+//! * [`Achieved`] holds the version of a value and the level that an operation achieved.
 //!
-//! [`blocking::Client`] and `nonblocking::Client` are two drivers of one [`core`]. The core decides
-//! where a request goes, when it is tried again, and what its end means. It has no socket and no
-//! clock, so tests run its rules in virtual time, and the simulator can drive it too.
+//! # Routing and retries
 //!
-//! Not here: levels of commands without a key, transactions, pipelining of one caller's requests.
+//! * The client discovers the cluster from one address and sends each request to the leader of its
+//!   shard.
+//! * It retries at other nodes until the deadline. Writes carry a request ID, so the cluster
+//!   applies each at most once.
+//! * It backs off exponentially from nodes that fail.
+//!
+//! Both clients are drivers of [`core`], which implements these rules without sockets or clocks.
+//! Tests and the simulator run it in virtual time.
+//!
+//! The client does not support transactions, pipelining, or levels for commands without a key.
 
 pub mod answer;
 pub mod blocking;

@@ -1,7 +1,6 @@
-//! The words of each operation, shared by both drivers. `answer` reads the replies.
+//! Builds the command for each operation of the two clients.
 //!
-//! A program needs these functions only with `Client::perform`, to learn what an operation achieved
-//! besides its reply.
+//! Use these functions with `Client::perform` to get the metadata of a reply.
 
 use crate::core::{Access, Command};
 use crate::error::Error;
@@ -19,8 +18,7 @@ fn number(number: impl ToString) -> Bytes {
     Bytes::from(number.to_string())
 }
 
-/// A time to live in whole milliseconds. Less than one becomes one, because zero is no time to
-/// live.
+/// Rounds a time to live down to milliseconds, but to at least 1, because 0 is invalid.
 fn whole_ms(ttl: Duration) -> Bytes {
     number(ttl.as_millis().max(1))
 }
@@ -32,16 +30,16 @@ fn copied(bytes: &[u8]) -> Bytes {
 /// `GET`. [`Answer::value`](crate::Answer::value) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn get(key: &[u8]) -> Result<Command, Error> {
     Command::new(vec![word("GET"), copied(key)], 1, Access::Read)
 }
 
-/// `SET` on the conditions of the options. [`Answer::took_effect`](crate::Answer::took_effect)
+/// `SET` with the given options. [`Answer::took_effect`](crate::Answer::took_effect)
 /// reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn set(key: &[u8], value: &[u8], options: &SetOptions) -> Result<Command, Error> {
     let mut words = vec![word("SET"), copied(key), copied(value)];
     match &options.condition {
@@ -60,7 +58,7 @@ pub fn set(key: &[u8], value: &[u8], options: &SetOptions) -> Result<Command, Er
 /// [`Answer::took_effect`](crate::Answer::took_effect) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn cas(key: &[u8], expected: Option<&[u8]>, new: &[u8]) -> Result<Command, Error> {
     let options = match expected {
         Some(expected) => SetOptions::new().if_equals(copied(expected)),
@@ -72,7 +70,7 @@ pub fn cas(key: &[u8], expected: Option<&[u8]>, new: &[u8]) -> Result<Command, E
 /// `DEL` of one key. [`Answer::truth`](crate::Answer::truth) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn del(key: &[u8]) -> Result<Command, Error> {
     Command::new(vec![word("DEL"), copied(key)], 1, Access::Numbered)
 }
@@ -80,7 +78,7 @@ pub fn del(key: &[u8]) -> Result<Command, Error> {
 /// `INCRBY`. [`Answer::integer`](crate::Answer::integer) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn incr(key: &[u8], by: i64) -> Result<Command, Error> {
     Command::new(vec![word("INCRBY"), copied(key), number(by)], 1, Access::Numbered)
 }
@@ -88,7 +86,7 @@ pub fn incr(key: &[u8], by: i64) -> Result<Command, Error> {
 /// `APPEND`. [`Answer::integer`](crate::Answer::integer) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn append(key: &[u8], suffix: &[u8]) -> Result<Command, Error> {
     Command::new(vec![word("APPEND"), copied(key), copied(suffix)], 1, Access::Numbered)
 }
@@ -96,15 +94,15 @@ pub fn append(key: &[u8], suffix: &[u8]) -> Result<Command, Error> {
 /// `EXISTS` of one key. [`Answer::truth`](crate::Answer::truth) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn exists(key: &[u8]) -> Result<Command, Error> {
     Command::new(vec![word("EXISTS"), copied(key)], 1, Access::Read)
 }
 
-/// `CONFLICTS`: the newest writes of a key that were superseded, and by what.
+/// `CONFLICTS`: the latest superseded writes to a key, and the writes that superseded them.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn conflicts(key: &[u8]) -> Result<Command, Error> {
     Command::new(vec![word("CONFLICTS"), copied(key)], 1, Access::Read)
 }
@@ -112,7 +110,7 @@ pub fn conflicts(key: &[u8]) -> Result<Command, Error> {
 /// `PEXPIRE`. [`Answer::truth`](crate::Answer::truth) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn expire(key: &[u8], ttl: Duration) -> Result<Command, Error> {
     Command::new(vec![word("PEXPIRE"), copied(key), whole_ms(ttl)], 1, Access::Numbered)
 }
@@ -120,7 +118,7 @@ pub fn expire(key: &[u8], ttl: Duration) -> Result<Command, Error> {
 /// `PTTL`. [`Answer::ttl`](crate::Answer::ttl) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn ttl(key: &[u8]) -> Result<Command, Error> {
     Command::new(vec![word("PTTL"), copied(key)], 1, Access::Read)
 }
@@ -128,19 +126,19 @@ pub fn ttl(key: &[u8]) -> Result<Command, Error> {
 /// `MGET`. [`Answer::values`](crate::Answer::values) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit, or if there is no key.
+/// `Invalid` if the command exceeds a limit, or if there is no key.
 pub fn mget<K: AsRef<[u8]>>(keys: &[K]) -> Result<Command, Error> {
     let mut words = vec![word("MGET")];
     words.extend(keys.iter().map(|key| copied(key.as_ref())));
     Command::new(words, 1, Access::Read)
 }
 
-/// One `MSET` for each slot, because a number belongs to one shard. The pairs of one slot are
-/// written at once; the last pair of a repeated key wins.
+/// One `MSET` per slot, because a request ID is valid for one shard. The pairs of one slot are
+/// written atomically, and the last pair of a repeated key wins.
 /// [`Answer::took_effect`](crate::Answer::took_effect) reads each reply.
 ///
 /// # Errors
-/// `Invalid` if one of the commands passes a limit.
+/// `Invalid` if one of the commands exceeds a limit.
 pub fn mset<K: AsRef<[u8]>, V: AsRef<[u8]>>(pairs: &[(K, V)]) -> Result<Vec<Command>, Error> {
     let mut by_slot: BTreeMap<u16, Vec<Bytes>> = BTreeMap::new();
     for (key, value) in pairs {
@@ -153,7 +151,7 @@ pub fn mset<K: AsRef<[u8]>, V: AsRef<[u8]>>(pairs: &[(K, V)]) -> Result<Vec<Comm
 /// One step of `SCAN`. [`Answer::page`](crate::Answer::page) reads the reply.
 ///
 /// # Errors
-/// `Invalid` if the command passes a limit.
+/// `Invalid` if the command exceeds a limit.
 pub fn scan(cursor: u64, pattern: Option<&[u8]>, count: usize) -> Result<Command, Error> {
     let mut words = vec![word("SCAN"), number(cursor), word("COUNT"), number(count)];
     if let Some(pattern) = pattern {

@@ -1,21 +1,21 @@
-//! The caller's choices, for a whole client and for one SET.
+//! Options for a client and for `SET`.
 
 use bytes::Bytes;
 use std::fmt;
 use std::time::Duration;
 
-/// Choices for a whole client. `Options::default()` fits a cluster without a password.
+/// Client options. The default works for a cluster without a password.
 #[derive(Clone)]
 pub struct Options {
     /// The cluster's password for clients, if it has one.
     pub password: Option<String>,
-    /// How long one operation may take, all its tries together: 5 s unless set.
+    /// The time limit for one operation, including retries. The default is 5 s.
     pub deadline: Duration,
-    /// How long the client waits for one node before it tries another: 1 s unless set. A node that
-    /// is paused or cut off costs this much once.
+    /// The time limit for one attempt, after which the client tries another node. The default is 1
+    /// s. A paused or partitioned node delays an operation by this much.
     ///
-    /// The node gets nine tenths of it as the deadline of the request. So the rungs of a
-    /// [`Ladder`](crate::Ladder) share this time, and not that of `deadline`.
+    /// The node gets 90% of this time as the request deadline. The steps of a
+    /// [`Ladder`](crate::Ladder) therefore share this time, not `deadline`.
     pub attempt: Duration,
 }
 
@@ -36,8 +36,7 @@ impl fmt::Debug for Options {
     }
 }
 
-/// Choices for one SET. The default overwrites the value that is there, and the new one never
-/// expires.
+/// Options for `SET`. The default overwrites any existing value and sets no expiry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SetOptions {
     pub(crate) ttl: Option<Duration>,
@@ -55,12 +54,12 @@ pub(crate) enum Condition {
 }
 
 impl SetOptions {
-    /// Overwrites the value that is there, without a time to live.
+    /// Returns options with no condition and no expiry.
     pub fn new() -> SetOptions {
         SetOptions::default()
     }
 
-    /// The key is deleted after `ttl`: whole milliseconds, at least one.
+    /// Expires the key after `ttl`, rounded down to milliseconds (at least 1 ms).
     pub fn ttl(mut self, ttl: Duration) -> SetOptions {
         self.ttl = Some(ttl);
         self

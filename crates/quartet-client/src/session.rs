@@ -1,21 +1,20 @@
-//! Sessions: what a program has written and seen, so that its operations keep their order at every
-//! node.
+//! Sessions, which keep a program's operations in order across nodes.
 //!
-//! Every answer brings a token. The client keeps it and sends it with the next operation. So a read
-//! at `sequential` sees what the session wrote before, at whatever node. A token is text: another
-//! process, another client, the HTTP header `Session` or `SESSION RESUME` can go on from it.
+//! Every reply carries a token, which the client sends with the next operation. A `sequential` read
+//! at any node therefore sees the session's earlier writes. A token is text, so another process or
+//! client can resume the session, as can the HTTP header `Session` and `SESSION RESUME`.
 //!
-//! An operation stands after those of its session whose answers had come when it began. Operations
-//! of one session may be under way at once. They are not ordered among themselves, and afterwards
-//! the session has seen what all of them have.
+//! An operation is ordered after the operations of its session that completed before it started.
+//! Concurrent operations are not ordered among themselves, and afterwards the session depends on
+//! all of them.
 //!
-//! Neither of two such tokens need cover the other, and only a node can join them. So the session
-//! keeps both and sends them together. It drops them when an answer comes to an operation that was
-//! sent with them, or one whose token covers them. There are seldom more than two, and never more
-//! than there were operations under way.
+//! The tokens of concurrent operations may not cover each other, and only a node can merge them.
+//! The session keeps them all and sends them together. It drops a token when an operation that was
+//! sent with it completes, or when a new token covers it. There are rarely more than two, and never
+//! more than there were concurrent operations.
 //!
-//! Invariant: a session never forgets what it has seen. Not here: whether a token is genuine; the
-//! nodes check that.
+//! Invariant: a session never loses a dependency. Nodes verify that tokens are authentic; the
+//! client does not.
 
 use crate::error::Error;
 use proto::limits::{MAX_JOINED_TOKENS, MAX_TOKEN_BYTES};
@@ -24,16 +23,16 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Stands between tokens that are sent together.
-const BETWEEN: char = BETWEEN_TOKENS as char;
+/// The separator between tokens that are sent together.
+const SEPARATOR: char = BETWEEN_TOKENS as char;
 
-/// All that a program has written and seen, so that its reads never go back in time.
+/// Tracks what a program has written and read, so that its reads never go back in time.
 ///
-/// A client and its clones are one session by themselves. `Client::in_session` chooses another one.
-/// Clones of a `Session` are the same session.
+/// By default, a client and its clones share one session. `Client::in_session` selects another.
+/// Clones of a `Session` refer to the same session.
 ///
-/// [`Session::token`] writes the session down, and `parse` reads it again, in another process if
-/// you like. A read there sees what was written here:
+/// [`Session::token`] serializes a session, and `parse` restores it, possibly in another process.
+/// Reads in the restored session see the writes of the original:
 ///
 /// ```no_run
 /// use quartet_client::blocking::Client;
@@ -43,7 +42,7 @@ const BETWEEN: char = BETWEEN_TOKENS as char;
 /// let client = Client::connect(&["127.0.0.1:7001"], Options::default())?;
 /// let session = Session::new();
 /// client.in_session(&session).set("order:7", "paid", &SetOptions::new())?;
-/// let token = session.token().expect("it has written");
+/// let token = session.token().expect("the session has a write");
 ///
 /// let session: Session = token.parse()?;
 /// let value = client.at(Level::Sequential).in_session(&session).get("order:7")?;
@@ -53,28 +52,28 @@ const BETWEEN: char = BETWEEN_TOKENS as char;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Session {
-    kept: Arc<Mutex<Kept>>,
+    kept: Arc<Mutex<TokenSet>>,
 }
 
 /// The tokens of a session, the newest last. None of them is known to cover another.
 #[derive(Debug, Default)]
-struct Kept {
+struct TokenSet {
     tokens: Vec<(Arc<str>, Claim)>,
     /// All tokens as they are sent, with dots between them.
     joined: Option<Arc<str>>,
 }
 
-impl Kept {
-    /// Keeps a token. Drops those that the operation was sent with (`after`), and those that the
+impl TokenSet {
+    /// Adds a token. Drops the tokens that the operation was sent with (`after`) and those that the
     /// new one covers.
     fn take(&mut self, token: &str, after: Option<&str>) {
-        // A token that this version cannot read covers nothing. Only an answer that came after it
-        // replaces it.
+        // A token that this version cannot parse covers nothing. It is replaced only by the reply
+        // to an operation that was sent with it.
         let claim = Claim::claimed(token.as_bytes());
-        let went_out = |kept: &str| after.is_some_and(|after| after.split(BETWEEN).any(|sent| sent == kept));
+        let was_sent = |kept: &str| after.is_some_and(|after| after.split(SEPARATOR).any(|sent| sent == kept));
         self.tokens.retain(|(kept, seen)| {
             &**kept != token
-                && !went_out(kept)
+                && !was_sent(kept)
                 && !claim.as_ref().is_some_and(|claim| !seen.is_empty() && claim.covers(seen))
         });
         let is_covered =
@@ -83,20 +82,20 @@ impl Kept {
             self.tokens.push((token.into(), claim.unwrap_or_default()));
         }
         let all: Vec<&str> = self.tokens.iter().map(|(token, _)| &**token).collect();
-        self.joined = Some(all.join(&BETWEEN.to_string()).into());
+        self.joined = Some(all.join(&SEPARATOR.to_string()).into());
     }
 }
 
 impl Session {
-    /// A session that depends on nothing.
+    /// Creates a session without dependencies.
     pub fn new() -> Session {
         Session::default()
     }
 
-    /// The session as text, or `None` while it depends on nothing.
+    /// Returns the session token, or `None` if the session has no dependencies yet.
     ///
-    /// After operations that were under way at once it may be several tokens with dots between
-    /// them. Every node and client takes them as one token.
+    /// After concurrent operations, the result may be several tokens separated by dots. Nodes and
+    /// clients accept it as one token.
     pub fn token(&self) -> Option<String> {
         self.newest().map(|token| token.to_string())
     }
@@ -106,19 +105,19 @@ impl Session {
         self.locked().joined.clone()
     }
 
-    /// Keeps the token of an answer to an operation that was sent with `after`. Answers may come in
-    /// any order: the session drops only what this token, or another, has certainly seen.
-    pub(crate) fn saw(&self, token: &str, after: Option<&str>) {
+    /// Records the token from the reply to an operation that was sent with `after`. Replies can
+    /// arrive in any order, so only tokens that are certainly covered are dropped.
+    pub(crate) fn observe(&self, token: &str, after: Option<&str>) {
         self.locked().take(token, after);
     }
 
-    /// Begins anew, because the cluster that the session had seen is no more.
-    pub(crate) fn forget(&self) {
-        *self.locked() = Kept::default();
+    /// Clears the session, because the cluster that issued its tokens no longer exists.
+    pub(crate) fn clear(&self) {
+        *self.locked() = TokenSet::default();
     }
 
-    /// No code stops halfway under this lock, so the tokens are whole even after a panic elsewhere.
-    fn locked(&self) -> MutexGuard<'_, Kept> {
+    /// Locks the tokens and ignores poisoning: no critical section leaves them inconsistent.
+    fn locked(&self) -> MutexGuard<'_, TokenSet> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -126,25 +125,25 @@ impl Session {
 impl FromStr for Session {
     type Err = Error;
 
-    /// A session that goes on from the one that this token stands for.
+    /// Resumes a session from its token.
     fn from_str(text: &str) -> Result<Session, Error> {
         let is_token = |token: &str| {
             let is_text =
                 token.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
             is_text && !token.is_empty() && token.len() <= MAX_TOKEN_BYTES
         };
-        if text.split(BETWEEN).count() > MAX_JOINED_TOKENS || !text.split(BETWEEN).all(is_token) {
+        if text.split(SEPARATOR).count() > MAX_JOINED_TOKENS || !text.split(SEPARATOR).all(is_token) {
             return Err(Error::invalid(
-                "this is no session token; pass one as a client, SESSION TOKEN or the Session header gave it",
+                "invalid session token; use one returned by a client, SESSION TOKEN or the Session header",
             ));
         }
         let session = Session::new();
-        text.split(BETWEEN).for_each(|token| session.saw(token, None));
+        text.split(SEPARATOR).for_each(|token| session.observe(token, None));
         Ok(session)
     }
 }
 
-/// The token, or an empty text while the session depends on nothing.
+/// The token, or an empty string if the session has no dependencies.
 impl fmt::Display for Session {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.newest().as_deref().unwrap_or_default())
@@ -170,38 +169,37 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_come_late_do_not_take_the_session_back() {
+    fn late_replies_do_not_roll_the_session_back() {
         let session = Session::new();
         assert_eq!((session.token(), &*session.to_string()), (None, ""));
-        session.clone().saw(&token(7), None);
-        session.saw(&token(5), None);
+        session.clone().observe(&token(7), None);
+        session.observe(&token(5), None);
         assert_eq!(session.token(), Some(token(7)));
-        session.saw(&token(9), None);
+        session.observe(&token(9), None);
         assert_eq!(session.token(), Some(token(9)));
     }
 
     #[test]
-    fn tokens_of_which_neither_covers_the_other_go_out_together_until_one_answer_has_both() {
+    fn concurrent_tokens_are_sent_together_until_merged() {
         let session = Session::new();
         let (one, two) = (sealed(5, &[(1, 7)]), sealed(5, &[(2, 3)]));
-        session.saw(&one, None);
-        session.saw(&two, None);
-        let both = session.token().expect("it has seen something");
+        session.observe(&one, None);
+        session.observe(&two, None);
+        let both = session.token().expect("the session has tokens");
         assert_eq!(both, format!("{one}.{two}"));
         assert_eq!(both.parse::<Session>().unwrap().token(), Some(both.clone()));
         let third = sealed(5, &[(3, 1)]);
-        session.saw(&third, None);
-        // The node that answered has replaced a dot by a time, so this token covers neither by its
-        // claim.
+        session.observe(&third, None);
+        // The node has replaced a dot with a timestamp, so the claim of this token covers neither.
         let joined = sealed(6, &[(2, 3)]);
-        session.saw(&joined, Some(&both));
+        session.observe(&joined, Some(&both));
         assert_eq!(session.token(), Some(format!("{third}.{joined}")));
-        session.saw(&sealed(6, &[(2, 4), (3, 1)]), None);
+        session.observe(&sealed(6, &[(2, 4), (3, 1)]), None);
         assert_eq!(session.token(), Some(sealed(6, &[(2, 4), (3, 1)])));
     }
 
     #[test]
-    fn what_is_no_token_is_refused_before_it_is_sent() {
+    fn malformed_tokens_are_rejected_locally() {
         for text in ["", "two words", "a..b", ".", "a\r\nb", &"A".repeat(MAX_TOKEN_BYTES + 1)] {
             assert!(text.parse::<Session>().is_err(), "{text:?}");
         }

@@ -1,6 +1,6 @@
-//! The terms of a client's operations: levels, staleness, deadline, session.
+//! Operation settings: levels, staleness bound, deadline and session.
 //!
-//! They belong to a handle and not to each call, so no operation needs another argument:
+//! They are stored in the handle, so operations need no extra argument:
 //! `client.at(Level::Sequential).get("k")`.
 
 use crate::answer::Answer;
@@ -11,35 +11,35 @@ use proto::session::BadToken;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The terms of one operation.
+/// The settings of one operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Terms {
-    /// The levels that the node tries, one after the other.
+    /// The levels that the node tries, in order.
     pub ladder: Ladder,
-    /// How old the state that answers a read may be. `None`: as old as the level allows.
+    /// The staleness bound for reads. With `None`, only the level limits staleness.
     pub max_staleness: Option<Duration>,
-    /// On how many nodes a tentative write must be durable before it is answered. `None`: on one.
+    /// The number of nodes on which a tentative write must be durable before it is acknowledged.
+    /// `None` means one.
     pub acks: Option<u8>,
-    /// The token of the operation's session, or several with dots between them. `None` while the
-    /// session depends on nothing.
+    /// The session token, or several separated by dots. `None` if the session has no dependencies.
     pub after: Option<Arc<str>>,
 }
 
-/// The terms that all operations of one handle have in common.
+/// The settings that the operations of one handle share.
 #[derive(Clone, Debug)]
-pub(crate) struct Habits {
+pub(crate) struct Settings {
     pub ladder: Ladder,
     pub max_staleness: Option<Duration>,
     pub acks: Option<u8>,
     pub deadline: Duration,
     pub session: Session,
-    /// The client made the session itself; no caller handed it in.
+    /// Whether the client created the session, rather than the caller.
     pub has_own_session: bool,
 }
 
-impl Habits {
-    pub(crate) fn new(deadline: Duration) -> Habits {
-        Habits {
+impl Settings {
+    pub(crate) fn new(deadline: Duration) -> Settings {
+        Settings {
             ladder: Ladder::default(),
             max_staleness: None,
             acks: None,
@@ -49,7 +49,7 @@ impl Habits {
         }
     }
 
-    /// The terms of an operation that begins now.
+    /// Returns the terms for an operation that starts now.
     pub(crate) fn terms(&self) -> Terms {
         Terms {
             ladder: self.ladder,
@@ -59,19 +59,19 @@ impl Habits {
         }
     }
 
-    /// Passes the token that an operation has brought to the session. `after` are the tokens that
+    /// Updates the session with the token that an operation returned. `after` holds the tokens that
     /// the operation was sent with.
     pub(crate) fn ended(&self, result: &Result<Answer, Error>, token: Option<&str>, after: Option<&str>) {
         if let Some(token) = token {
-            self.session.saw(token, after);
+            self.session.observe(token, after);
         }
-        // The cluster was founded anew while the client lived on. No caller handed this session in,
-        // so no caller loses anything.
+        // The cluster was bootstrapped again during the client's lifetime. The session is internal,
+        // so clearing it breaks no guarantee that a caller asked for.
         if let Err(error) = result
             && self.has_own_session
             && error.message.contains(&BadToken::Foreign.to_string())
         {
-            self.session.forget();
+            self.session.clear();
         }
     }
 }
@@ -82,12 +82,12 @@ mod tests {
     use crate::error::ErrorKind;
 
     #[test]
-    fn a_session_has_seen_what_a_refusal_showed_until_its_cluster_is_no_more() {
-        let habits = Habits::new(Duration::from_secs(1));
+    fn errors_advance_the_session_and_a_foreign_token_clears_it() {
+        let settings = Settings::new(Duration::from_secs(1));
         let refused = Err(Error::new(ErrorKind::Refused, "WRONGTYPE"));
-        habits.ended(&refused, Some("abc"), None);
-        assert_eq!(habits.terms().after.as_deref(), Some("abc"));
-        habits.ended(&Err(Error::invalid(format!("ERR {}", BadToken::Foreign))), None, Some("abc"));
-        assert_eq!(habits.terms().after, None);
+        settings.ended(&refused, Some("abc"), None);
+        assert_eq!(settings.terms().after.as_deref(), Some("abc"));
+        settings.ended(&Err(Error::invalid(format!("ERR {}", BadToken::Foreign))), None, Some("abc"));
+        assert_eq!(settings.terms().after, None);
     }
 }

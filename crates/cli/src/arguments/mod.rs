@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(get.consistency.session.unwrap().to_string(), "abc");
         assert!(args(&["--consistency", "strong"]).unwrap_err().contains("unknown consistency level"));
         assert!(args(&["--max-staleness", "0ms"]).unwrap_err().contains("500ms"));
-        assert!(args(&["--session", "a b"]).unwrap_err().contains("no session token"));
+        assert!(args(&["--session", "a b"]).unwrap_err().contains("invalid session token"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! One connection to one node: sends commands and reads their replies, with a time limit for both.
+//! A blocking connection to one node, with timeouts for sending and receiving.
 
 use crate::core::{Failed, HTTP_ANSWERS, is_http};
 use crate::error::{Error, ErrorKind};
@@ -10,9 +10,9 @@ use std::io::{ErrorKind as IoErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-/// A connection to one node, for programs that need this node and no other.
+/// A connection to one specific node.
 ///
-/// The node has accepted its `HELLO`. After an error the connection is of no more use.
+/// The node has accepted the `HELLO` handshake. Discard the connection after an error.
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
@@ -24,7 +24,7 @@ impl Connection {
     /// Connects to `HOST:PORT` and authenticates, all within `limit`.
     ///
     /// # Errors
-    /// `Unreachable` if no node answers there in time, `Invalid` if the node refuses the password.
+    /// `Unreachable` if the connection fails or times out, `Invalid` if the password is rejected.
     pub fn open(address: &str, password: Option<&str>, limit: Duration) -> Result<Connection, Error> {
         Connection::open_until(address, password, Instant::now() + limit).map_err(|(how, what)| {
             let kind = if how == Failed::Denied { ErrorKind::Invalid } else { ErrorKind::Unreachable };
@@ -32,17 +32,16 @@ impl Connection {
         })
     }
 
-    /// Sends one command and waits for its reply, at most for `limit`. An error that the node
-    /// answers is a reply.
+    /// Sends one command and waits up to `limit` for the reply. An error reply is returned as `Ok`.
     ///
     /// # Errors
-    /// `Unknown` if no whole reply came: the node may have carried the command out.
+    /// `Unknown` if no complete reply arrived. The node may have executed the command.
     pub fn call(&mut self, words: &[&[u8]], limit: Duration) -> Result<Reply, Error> {
         let words = words.iter().map(|word| Bytes::copy_from_slice(word)).collect();
         let replies = self
             .exchange(&[words], Instant::now() + limit)
             .map_err(|(_, what)| Error::new(ErrorKind::Unknown, what))?;
-        Ok(replies.into_iter().next().expect("one reply a command"))
+        Ok(replies.into_iter().next().expect("one reply per command"))
     }
 
     pub(crate) fn open_until(
@@ -51,7 +50,7 @@ impl Connection {
         until: Instant,
     ) -> Result<Connection, (Failed, String)> {
         let not_sent = |error: std::io::Error| (Failed::NotSent, error.to_string());
-        let mut last = (Failed::NotSent, "the name has no address".to_owned());
+        let mut last = (Failed::NotSent, "the host name resolves to no address".to_owned());
         for socket in address.to_socket_addrs().map_err(not_sent)? {
             let left = until.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
             match TcpStream::connect_timeout(&socket, left) {
@@ -59,7 +58,7 @@ impl Connection {
                     stream.set_nodelay(true).map_err(not_sent)?;
                     let mut connection =
                         Connection { stream, inbox: BytesMut::new(), decoder: ReplyDecoder::default() };
-                    // Nothing of the caller's has been sent yet, whatever goes wrong here.
+                    // The caller's command has not been sent yet, so any failure here is `NotSent`.
                     let replies = connection
                         .exchange(&[crate::core::greeting(password)], until)
                         .map_err(|(_, what)| (Failed::NotSent, what))?;
@@ -112,14 +111,14 @@ impl Connection {
                     }
                 }
                 Err(_) if is_http(&self.inbox) => return Err((Failed::Broken, HTTP_ANSWERS.to_owned())),
-                Err(error) => return Err((Failed::Broken, format!("what came back is no reply: {error}"))),
+                Err(error) => return Err((Failed::Broken, format!("invalid RESP reply: {error}"))),
             }
         }
         Ok(replies)
     }
 
-    /// Whether the node has neither closed the connection nor sent anything that was not asked for.
-    pub(crate) fn is_quiet(&self) -> bool {
+    /// Whether the connection is still open and has no unexpected input.
+    pub(crate) fn is_reusable(&self) -> bool {
         let mut byte = [0];
         let quiet = self.stream.set_nonblocking(true).is_ok()
             && matches!(self.stream.peek(&mut byte), Err(error) if error.kind() == IoErrorKind::WouldBlock);
@@ -129,7 +128,7 @@ impl Connection {
     fn set_timeouts(&self, until: Instant) -> Result<(), (Failed, String)> {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {
-            return Err((Failed::TimedOut, "no reply in time".to_owned()));
+            return Err((Failed::TimedOut, "timed out waiting for a reply".to_owned()));
         }
         let set =
             self.stream.set_read_timeout(Some(left)).and_then(|()| self.stream.set_write_timeout(Some(left)));
@@ -139,7 +138,7 @@ impl Connection {
 
 fn failure(error: &std::io::Error) -> (Failed, String) {
     match error.kind() {
-        IoErrorKind::WouldBlock | IoErrorKind::TimedOut => (Failed::TimedOut, "no reply in time".to_owned()),
+        IoErrorKind::WouldBlock | IoErrorKind::TimedOut => (Failed::TimedOut, "timed out waiting for a reply".to_owned()),
         _ => (Failed::Broken, error.to_string()),
     }
 }

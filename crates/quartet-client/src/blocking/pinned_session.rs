@@ -1,10 +1,10 @@
-//! A session at a node that the program chooses.
+//! A session that is pinned to a node of the caller's choice.
 //!
-//! [`core`](crate::core) judges the replies; this module has the connection and the clock.
+//! [`core`](crate::core) classifies the replies. This module owns the connection and the clock.
 
 use super::Connection;
 use crate::answer;
-use crate::core::{Access, Command, PinnedAnswer, PinnedCall, Refusal};
+use crate::core::{Access, Command, PinnedAnswer, PinnedCall, AttemptError};
 use crate::error::Error;
 use crate::options::Options;
 use crate::session::Session;
@@ -16,15 +16,15 @@ use proto::reply::Reply;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// The pause between two tries.
-const PAUSE: Duration = Duration::from_millis(50);
+/// The delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// A node of the cluster, and its address.
+/// The ID and address of a node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Place {
-    /// The id of the node.
+    /// The node ID.
     pub node: u64,
-    /// `HOST:PORT` of the Redis protocol.
+    /// The Redis protocol address, as `HOST:PORT`.
     pub address: String,
 }
 
@@ -38,15 +38,14 @@ impl fmt::Debug for Place {
     }
 }
 
-/// A session at a node that the program chooses.
+/// A session that is pinned to a node of the caller's choice.
 ///
-/// A [`Client`](super::Client) sends each request to the leader of its key and spreads reads, so it
-/// hides how a certain node answers. A pinned session asks one node at a time. When that node does
-/// not carry an operation out, the session moves on to the next one, unless it
-/// [stays](PinnedSession::that_stays).
+/// A [`Client`](super::Client) routes requests to shard leaders and spreads reads over replicas,
+/// which hides the behavior of individual nodes. A pinned session uses one node at a time. If that
+/// node cannot execute an operation, the session fails over to the next one, unless
+/// [`that_stays`](PinnedSession::that_stays) is set.
 ///
-/// A write has one number through all its tries, so the cluster applies it once, however often it
-/// is sent.
+/// A write keeps its request ID across retries, so the cluster applies it at most once.
 #[derive(Debug)]
 pub struct PinnedSession {
     places: Vec<Place>,
@@ -61,13 +60,13 @@ pub struct PinnedSession {
 }
 
 impl PinnedSession {
-    /// A session that begins at `places[home]`. It numbers its writes under `name`, which no other
-    /// session may have.
+    /// Creates a session that starts at `places[home]`. `name` is the prefix of its request IDs and
+    /// must be unique among sessions.
     ///
     /// # Panics
-    /// If there is no such place.
+    /// If `home` is out of bounds.
     pub fn new(places: Vec<Place>, home: usize, name: String, options: Options) -> PinnedSession {
-        assert!(home < places.len(), "a place to begin at");
+        assert!(home < places.len(), "`home` must be an index into `places`");
         PinnedSession {
             places,
             here: home,
@@ -81,62 +80,62 @@ impl PinnedSession {
         }
     }
 
-    /// Whether the session stays at its first node. A refusal of that node is then the answer, and
-    /// only a failed connection is tried again.
+    /// Disables failover if `stays` is true. An error from the first node is then returned to the
+    /// caller, and only connection failures are retried.
     #[must_use]
     pub fn that_stays(mut self, stays: bool) -> PinnedSession {
         self.stays = stays;
         self
     }
 
-    /// Makes tentative writes durable on this many nodes before they are answered. `None` is one
-    /// node.
+    /// Sets the number of nodes on which a tentative write must be durable before it is
+    /// acknowledged. `None` means one.
     #[must_use]
     pub fn with_acks(mut self, nodes: Option<u8>) -> PinnedSession {
         self.acks = nodes;
         self
     }
 
-    /// Makes the operations in this session, and not in one of their own.
+    /// Runs operations in `session` instead of a new session.
     #[must_use]
     pub fn in_session(mut self, session: &Session) -> PinnedSession {
         self.session = session.clone();
         self
     }
 
-    /// The token of the session, or `None` while it depends on nothing. Operations at `eventual`
-    /// are in no session.
+    /// Returns the session token, or `None` if the session has no dependencies yet. Operations at
+    /// `eventual` do not affect the session.
     pub fn token(&self) -> Option<String> {
         self.session.token()
     }
 
-    /// The node that the session is at.
+    /// Returns the current node.
     pub fn place(&self) -> &Place {
         &self.places[self.here]
     }
 
-    /// All nodes, in the order in which the session moves on.
+    /// Returns all nodes, in failover order.
     pub fn places(&self) -> &[Place] {
         &self.places
     }
 
-    /// The id of the next operation.
+    /// Returns the request ID of the next operation.
     pub fn next_id(&self) -> String {
         format!("{}:{}", self.name, self.number + 1)
     }
 
-    /// A read at this level, in the words of the Redis protocol. `words[1]` is its key.
+    /// Runs a read command at this level. `words[1]` must be its key.
     ///
     /// # Errors
-    /// The error of the node, whose message begins with the error word, or that of the connection.
+    /// The node's error, whose message starts with the error code, or a connection error.
     pub fn read(&mut self, level: Level, words: &[&[u8]]) -> Result<PinnedAnswer, Error> {
         self.ask(level, words, Access::Read)
     }
 
-    /// A write at this level to keys of one slot. `words[1]` is the first key.
+    /// Runs a write command on keys of one slot at this level. `words[1]` must be its first key.
     ///
     /// # Errors
-    /// As [`PinnedSession::read`]; `Unknown` if the write may have been applied.
+    /// See [`PinnedSession::read`]. `Unknown` if the write may have been applied.
     pub fn write(&mut self, level: Level, words: &[&[u8]]) -> Result<PinnedAnswer, Error> {
         self.ask(level, words, Access::Numbered)
     }
@@ -145,7 +144,7 @@ impl PinnedSession {
         let end = Instant::now() + self.options.deadline;
         let id = Some(self.next_id()).filter(|_| access == Access::Numbered);
         self.number += 1;
-        // An eventual operation is in no session.
+        // Eventual operations do not use the session.
         let after = self.session.newest().filter(|_| level > Level::Eventual);
         let acks = self.acks.filter(|_| access == Access::Numbered);
         let terms = Terms { ladder: level.into(), max_staleness: None, acks, after: after.clone() };
@@ -155,15 +154,15 @@ impl PinnedSession {
         loop {
             let left = end.saturating_duration_since(Instant::now());
             let limit = if stays { left } else { left.min(self.options.attempt) };
-            let refusal = match self.exchange(&call.words(limit), limit) {
+            let rejection = match self.exchange(&call.words(limit), limit) {
                 Ok(reply) => {
-                    // The command's own error shows what the key holds, so it counts as seen.
+                    // A command error reveals the state of the key, so it advances the session too.
                     if let (Some(token), true) = (answer::token(&reply), level > Level::Eventual) {
-                        self.session.saw(token, after.as_deref());
+                        self.session.observe(token, after.as_deref());
                     }
                     match call.answered(reply) {
                         Ok(answer) => return Ok(answer),
-                        Err(refusal) => Refusal { is_final: refusal.is_final || stays, ..refusal },
+                        Err(rejection) => AttemptError { is_final: rejection.is_final || stays, ..rejection },
                     }
                 }
                 Err(error) => {
@@ -171,14 +170,14 @@ impl PinnedSession {
                     call.failed(self.place().node, error)
                 }
             };
-            if refusal.is_final || Instant::now() + PAUSE >= end {
-                return Err(refusal.error);
+            if rejection.is_final || Instant::now() + RETRY_DELAY >= end {
+                return Err(rejection.error);
             }
             if !stays {
                 self.connection = None;
                 self.here = (self.here + 1) % self.places.len();
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(RETRY_DELAY);
         }
     }
 

@@ -1,13 +1,13 @@
-//! One operation from its beginning to its one end: which node, which words, when again.
+//! The state machine of one operation: node selection, retries and the final result.
 //!
-//! One question decides the end: may an earlier try have been applied? Once a write was handed over
-//! without an answer, it ends with an answer from the data, or as *unknown*. Reads, and tries that
-//! the node expressly refused, leave no such doubt.
+//! The result depends on whether an earlier attempt may have been applied. Once a write has been
+//! sent without a reply, the call ends either with the result of executing the command or as
+//! `Unknown`. Reads, and attempts that a node explicitly rejected, cause no such ambiguity.
 
 use super::command::{Access, Command};
-use super::lanes::Number;
-use super::routing::{Choice, Routing, map_question};
-use super::verdict::{Verdict, judge};
+use super::lanes::RequestId;
+use super::routing::{Choice, Routing, slot_map_request};
+use super::verdict::{Verdict, classify};
 use crate::answer::{self, Answer};
 use crate::error::{Error, ErrorKind};
 use crate::terms::Terms;
@@ -17,63 +17,63 @@ use proto::time::Mono;
 use std::sync::Arc;
 use std::time::Duration;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The driver's next step for a call.
 #[derive(Debug)]
 pub enum Step {
-    /// Make this try, then pass its replies or its failure to the call.
+    /// Send this attempt, then pass its replies or its failure to the call.
     Attempt(Attempt),
-    /// Ask again at this time.
+    /// Call [`Call::next`] again at this time.
     Wait(Mono),
-    /// The call is over. Do not ask again.
+    /// The call has finished. Do not call [`Call::next`] again.
     Done(Result<Answer, Error>),
 }
 
-/// One try at one node.
+/// One attempt at one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     /// The node, as `HOST:PORT`.
     pub to: Arc<str>,
     /// The commands to send, in this order, on one connection. Each has one reply.
     pub commands: Vec<Vec<Bytes>>,
-    /// The time at which the driver gives up, with `Failed::TimedOut`.
+    /// The time at which the driver must report `Failed::TimedOut`.
     pub until: Mono,
 }
 
-/// How a try failed.
+/// How an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failed {
     /// There was no connection, so nothing was sent.
     NotSent,
-    /// The node refused the connection for good, such as after a wrong password. The call ends.
+    /// The node rejected the connection permanently, as for a wrong password. The call ends.
     Denied,
-    /// The connection ended, or brought bytes that are no reply, before all replies had come.
+    /// The connection closed, or returned invalid data, before all replies arrived.
     Broken,
-    /// The time was over before all replies had come.
+    /// The attempt timed out before all replies arrived.
     TimedOut,
 }
 
-/// One operation under way.
+/// An operation in progress.
 #[derive(Debug)]
 pub struct Call {
     command: Command,
     terms: Terms,
-    number: Option<Number>,
+    number: Option<RequestId>,
     deadline: Mono,
     attempt: Duration,
     pause: Duration,
     not_before: Mono,
-    /// The node of the last try, if another node is to get the next one.
+    /// The node of the last attempt, if the next attempt should use another one.
     avoid: Option<Arc<str>>,
-    under_way: Option<Arc<str>>,
+    in_flight: Option<Arc<str>>,
     maybe_applied: bool,
-    /// A node answered or took a connection, so the cluster is not unreachable.
-    heard: bool,
-    /// The last node that answered had no replica that was new enough.
+    /// A node replied or accepted a connection, so the cluster is reachable.
+    reached_node: bool,
+    /// The last node that replied had no sufficiently recent replica.
     behind: bool,
-    trouble: String,
+    last_error: String,
     /// The token of the last reply that had one.
     token: Option<String>,
     end: Option<Result<Answer, Error>>,
@@ -83,7 +83,7 @@ impl Call {
     pub(crate) fn new(
         command: Command,
         terms: Terms,
-        number: Option<Number>,
+        number: Option<RequestId>,
         deadline: Mono,
         attempt: Duration,
     ) -> Call {
@@ -93,73 +93,74 @@ impl Call {
             number,
             deadline,
             attempt,
-            pause: FIRST_PAUSE,
+            pause: INITIAL_RETRY_DELAY,
             not_before: Mono::default(),
             avoid: None,
-            under_way: None,
+            in_flight: None,
             maybe_applied: false,
-            heard: false,
+            reached_node: false,
             behind: false,
-            trouble: "the deadline had passed before anything was tried".to_owned(),
+            last_error: "the deadline expired before the first attempt".to_owned(),
             token: None,
             end: None,
         }
     }
 
-    /// The next step.
+    /// Returns the driver's next step.
     ///
     /// # Panics
-    /// If a try is under way.
+    /// If an attempt is in flight.
     pub fn next(&mut self, now: Mono, routing: &mut Routing) -> Step {
-        assert!(self.under_way.is_none(), "one attempt at a time");
+        assert!(self.in_flight.is_none(), "one attempt at a time");
         if let Some(end) = self.end.take() {
             return Step::Done(end);
         }
         if now >= self.deadline {
-            return Step::Done(Err(self.out_of_time()));
+            return Step::Done(Err(self.deadline_error()));
         }
         if now < self.not_before {
             return Step::Wait(self.not_before.min(self.deadline));
         }
-        // Any replica may answer this read, so the client spreads such reads over all nodes.
+        // Reads that any replica can serve are spread over all nodes.
         let slot = self.command.slot().filter(|_| !self.command.is_for_any_node(&self.terms));
         match routing.choose(now, slot, self.avoid.as_deref()) {
             Choice::WaitUntil(until) => Step::Wait(until.min(self.deadline)),
             Choice::Node(to) => {
-                self.under_way = Some(to.clone());
+                self.in_flight = Some(to.clone());
                 let until = (now + self.attempt).min(self.deadline);
                 let mut commands = vec![self.command.words(&self.terms, self.number, until - now)];
-                if routing.ask_for_map(now) {
-                    commands.push(map_question());
+                if routing.should_refresh_map(now) {
+                    commands.push(slot_map_request());
                 }
                 Step::Attempt(Attempt { to, commands, until })
             }
         }
     }
 
-    /// Takes all replies to the commands of the try, in their order.
+    /// Handles the replies to the commands of the current attempt, in order.
     pub fn answered(&mut self, now: Mono, routing: &mut Routing, replies: Vec<Reply>) {
-        let from = self.under_way.take().expect("an attempt is under way");
+        let from = self.in_flight.take().expect("an attempt is in flight");
         let mut replies = replies.into_iter();
-        let reply = replies.next().expect("one reply a command");
+        let reply = replies.next().expect("one reply per command");
         routing.answered(&from);
         if let Some(map) = replies.next() {
             routing.learn(&from, &map);
         }
-        self.heard = true;
+        self.reached_node = true;
         self.behind = false;
         if let Some(token) = answer::token(&reply).filter(|_| self.command.wrapped()) {
             self.token = Some(token.to_owned());
         }
-        match judge(reply, self.command.wrapped()) {
+        match classify(reply, self.command.wrapped()) {
             Verdict::Final(answer) => self.end = Some(Ok(answer)),
             Verdict::Refused(message) => self.end = Some(Err(Error::new(ErrorKind::Refused, message))),
-            // This error does not come from the data, so earlier tries may still have been applied.
+            // This error is not a result of executing the command, so an earlier attempt may still
+            // have been applied.
             Verdict::Error(kind, message) => {
                 self.end = Some(Err(Error::new(self.unless_applied(kind), message)));
             }
             Verdict::Retry(message) => {
-                routing.doubt();
+                routing.mark_stale();
                 self.again(now, message, None);
             }
             Verdict::Behind(message) => {
@@ -167,25 +168,25 @@ impl Call {
                 self.again(now, message, Some(from));
             }
             Verdict::Elsewhere(message) => {
-                routing.doubt();
+                routing.mark_stale();
                 self.again(now, message, Some(from));
             }
             Verdict::Moved(slot, address) => {
                 routing.moved(slot, &address);
-                self.trouble = format!("{from} sent us to {address}");
+                self.last_error = format!("{from} redirected to {address}");
                 self.avoid = None;
-                self.hold_back(now);
+                self.back_off(now);
             }
             Verdict::Unknown(message) => {
-                routing.doubt();
-                self.handed_over(now, message, None);
+                routing.mark_stale();
+                self.outcome_unknown(now, message, None);
             }
         }
     }
 
-    /// Takes the failure of the try. `what` is the reason, for a person.
+    /// Handles the failure of the current attempt. `what` is a human-readable reason.
     pub fn failed(&mut self, now: Mono, routing: &mut Routing, how: Failed, what: &str) {
-        let from = self.under_way.take().expect("an attempt is under way");
+        let from = self.in_flight.take().expect("an attempt is in flight");
         let message = format!("{from}: {what}");
         if how == Failed::Denied {
             self.end = Some(Err(Error::new(self.unless_applied(ErrorKind::Invalid), message)));
@@ -194,29 +195,29 @@ impl Call {
         routing.failed(now, &from);
         match how {
             Failed::NotSent => {
-                self.trouble = message;
+                self.last_error = message;
                 self.avoid = Some(from);
             }
             Failed::Broken | Failed::TimedOut => {
-                self.heard = true;
-                self.handed_over(now, message, Some(from));
+                self.reached_node = true;
+                self.outcome_unknown(now, message, Some(from));
             }
             Failed::Denied => unreachable!("returned above"),
         }
     }
 
-    /// The token of the session after this call, if a node has returned one. A refusal shows what
-    /// the key holds, so it brings a token too.
+    /// The session token after this call, if a node returned one. A command error reveals the state
+    /// of the key, so it carries a token too.
     pub(crate) fn token(&self) -> Option<&str> {
         self.token.as_deref()
     }
 
-    pub(crate) fn take_number(&mut self) -> Option<Number> {
+    pub(crate) fn take_request_id(&mut self) -> Option<RequestId> {
         self.number.take()
     }
 
-    /// The try was handed over, and its fate is not known.
-    fn handed_over(&mut self, now: Mono, message: String, from: Option<Arc<str>>) {
+    /// Handles an attempt that was sent and whose outcome is unknown.
+    fn outcome_unknown(&mut self, now: Mono, message: String, from: Option<Arc<str>>) {
         match self.command.access() {
             Access::Read => self.again(now, message, from),
             Access::Numbered => {
@@ -228,27 +229,27 @@ impl Call {
     }
 
     fn again(&mut self, now: Mono, message: String, avoid: Option<Arc<str>>) {
-        self.trouble = message;
+        self.last_error = message;
         self.avoid = avoid;
-        self.hold_back(now);
+        self.back_off(now);
     }
 
-    fn hold_back(&mut self, now: Mono) {
+    fn back_off(&mut self, now: Mono) {
         self.not_before = now + self.pause;
-        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        self.pause = (self.pause * 2).min(MAX_RETRY_DELAY);
     }
 
     fn unless_applied(&self, kind: ErrorKind) -> ErrorKind {
         if self.maybe_applied { ErrorKind::Unknown } else { kind }
     }
 
-    fn out_of_time(&self) -> Error {
-        let kind = self.unless_applied(match (self.heard, self.behind) {
+    fn deadline_error(&self) -> Error {
+        let kind = self.unless_applied(match (self.reached_node, self.behind) {
             (_, true) => ErrorKind::Behind,
             (true, false) => ErrorKind::NoQuorum,
             (false, false) => ErrorKind::Unreachable,
         });
-        Error::new(kind, format!("no answer by the deadline; last: {}", self.trouble))
+        Error::new(kind, format!("deadline exceeded; last error: {}", self.last_error))
     }
 }
 
@@ -277,7 +278,7 @@ mod tests {
             match call.next(*now, core.routing()) {
                 Step::Attempt(attempt) => return attempt,
                 Step::Wait(until) => {
-                    assert!(until > *now, "waiting must get on");
+                    assert!(until > *now, "a wait must advance the clock");
                     *now = until;
                 }
                 Step::Done(result) => panic!("done: {result:?}"),
@@ -295,7 +296,7 @@ mod tests {
         }
     }
 
-    fn said(attempt: &Attempt) -> String {
+    fn command_line(attempt: &Attempt) -> String {
         let words: Vec<_> = attempt.commands[0].iter().map(|word| String::from_utf8_lossy(word)).collect();
         words.join(" ")
     }
@@ -311,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_script_does_not_prove_that_an_earlier_try_failed() {
+    fn missing_script_does_not_prove_that_an_earlier_attempt_failed() {
         for (text, missing) in
             [("EVALSHA s 1 k", "NOSCRIPT No matching"), ("FCALL f 1 k", "ERR Function not found")]
         {
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_keeps_its_number_through_all_tries_and_goes_to_another_node() {
+    fn retry_keeps_the_request_id_and_uses_another_node() {
         let mut core = core();
         let mut call = begin(&mut core, "SET k v");
         let mut now = Mono(0);
@@ -339,27 +340,27 @@ mod tests {
         let second = attempt(&mut core, &mut call, &mut now);
         assert_ne!(first.to, second.to);
         let id = format!(" ID {:032x}.1:1 ", 7);
-        assert!(said(&first).contains(&id), "{}", said(&first));
-        assert!(said(&second).contains(&id), "{}", said(&second));
+        assert!(command_line(&first).contains(&id), "{}", command_line(&first));
+        assert!(command_line(&second).contains(&id), "{}", command_line(&second));
         answer(&mut core, &mut call, now, &second, with_certificate(Reply::OK));
         assert_eq!(end(&mut core, &mut call, now).unwrap().reply, Reply::OK);
     }
 
     #[test]
-    fn a_write_that_was_handed_over_and_never_answered_is_unknown_and_not_failed() {
+    fn write_without_a_reply_ends_as_unknown() {
         let mut core = core();
         let mut call = begin(&mut core, "SET k v");
         let mut now = Mono(0);
         attempt(&mut core, &mut call, &mut now);
         call.failed(now, core.routing(), Failed::TimedOut, "silent");
         let second = attempt(&mut core, &mut call, &mut now);
-        answer(&mut core, &mut call, now, &second, Reply::error("NOQUORUM nobody there"));
+        answer(&mut core, &mut call, now, &second, Reply::error("NOQUORUM no quorum"));
         let error = end(&mut core, &mut call, Mono(0) + 5 * SECOND).unwrap_err();
         assert_eq!(error.kind, ErrorKind::Unknown);
     }
 
     #[test]
-    fn a_write_with_the_callers_own_number_is_repeated_as_it_is_and_ends_as_unknown() {
+    fn write_with_callers_request_id_is_retried_unchanged() {
         let mut core = core();
         let text = "WITH k linearizable ID me:1 DO SET k v";
         let mut call = begin(&mut core, text);
@@ -367,14 +368,14 @@ mod tests {
         let first = attempt(&mut core, &mut call, &mut now);
         call.failed(now, core.routing(), Failed::TimedOut, "silent");
         let second = attempt(&mut core, &mut call, &mut now);
-        assert_eq!((&*said(&first), &*said(&second)), (text, text));
-        answer(&mut core, &mut call, now, &second, Reply::error("NOQUORUM nobody there"));
+        assert_eq!((&*command_line(&first), &*command_line(&second)), (text, text));
+        answer(&mut core, &mut call, now, &second, Reply::error("NOQUORUM no quorum"));
         let error = end(&mut core, &mut call, Mono(0) + 5 * SECOND).unwrap_err();
         assert_eq!(error.kind, ErrorKind::Unknown);
     }
 
     #[test]
-    fn a_write_that_was_only_refused_has_no_quorum_and_is_not_unknown() {
+    fn rejected_write_ends_as_no_quorum() {
         let mut core = core();
         let mut call = begin(&mut core, "SET k v");
         let mut now = Mono(0);
@@ -385,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_behind_is_left_for_another_and_the_end_says_behind() {
+    fn lagging_replicas_are_skipped_and_the_call_ends_as_behind() {
         let mut core = core();
         let mut call = begin(&mut core, "GET@sequential k");
         let mut now = Mono(0);
@@ -424,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_listens_is_unreachable() {
+    fn failed_connections_end_as_unreachable() {
         let mut core = core();
         let mut call = begin(&mut core, "GET k");
         let mut now = Mono(0);
@@ -442,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_number_is_not_repeated_once_it_was_handed_over() {
+    fn write_without_request_id_is_not_retried_once_sent() {
         let mut core = core();
         let mut call = begin(&mut core, "FLUSHALL");
         let mut now = Mono(0);
@@ -452,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_by_the_state_is_the_end_whatever_happened_before() {
+    fn command_error_is_final_even_after_an_ambiguous_attempt() {
         let mut core = core();
         let mut call = begin(&mut core, "INCR k");
         let mut now = Mono(0);
@@ -464,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_by_the_state_brings_a_token_as_every_answer_does() {
+    fn command_error_carries_a_session_token() {
         let mut core = core();
         let mut call = begin(&mut core, "GET k");
         let mut now = Mono(0);
@@ -481,7 +482,7 @@ mod tests {
         let mut call = begin(&mut core, "GET k");
         let mut now = Mono(0);
         let first = attempt(&mut core, &mut call, &mut now);
-        assert_eq!(first.commands[1], map_question());
+        assert_eq!(first.commands[1], slot_map_request());
         let leader = Reply::Array(vec![Reply::bulk("leader"), Reply::Int(9)]);
         let map = Reply::Array(vec![Reply::Array(vec![Reply::Int(0), Reply::Int(16383), leader])]);
         call.answered(now, core.routing(), vec![with_certificate(Reply::Nil), map]);
@@ -494,12 +495,12 @@ mod tests {
     }
 
     #[test]
-    fn a_try_leaves_the_node_time_to_say_how_it_ended() {
+    fn node_deadline_is_shorter_than_the_attempt_timeout() {
         let mut core = core();
         let mut call = begin(&mut core, "GET k");
         let mut now = Mono(0);
         let first = attempt(&mut core, &mut call, &mut now);
         assert_eq!(first.until, Mono(0) + SECOND);
-        assert!(said(&first).contains("DEADLINE 900 "), "{}", said(&first));
+        assert!(command_line(&first).contains("DEADLINE 900 "), "{}", command_line(&first));
     }
 }

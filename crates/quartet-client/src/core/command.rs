@@ -1,14 +1,14 @@
-//! A command as the client sends it: its words, its key, and whether it may be sent again.
+//! A command ready to send: its arguments, its key, and whether it can be retried.
 //!
 //! A command with a key is sent as `WITH key ladder AFTER token [MAXSTALE ms] [ACKS n] [ID …]
-//! DEADLINE ms META DO …`. So the node has its session, its levels and its deadline. It applies a
-//! numbered write once, and returns what was achieved. A command without a key is sent bare,
-//! outside of the client's level and session.
+//! DEADLINE ms META DO …`, which passes the levels, session and deadline to the node. The node
+//! applies a write with a request ID at most once and returns metadata with the reply. A command
+//! without a key is sent unwrapped and ignores the client's level and session.
 //!
-//! Invariant: a command with a key always names its session, also a new one. Sessions share the
-//! connections, and a connection has a session of its own.
+//! Invariant: a command with a key always specifies its session, even a new one. Sessions share
+//! connections, and without `AFTER` the node would use the connection's own session.
 
-use super::lanes::Number;
+use super::lanes::RequestId;
 use crate::error::Error;
 use crate::terms::Terms;
 use bytes::Bytes;
@@ -22,69 +22,69 @@ use proto::session::NEW_SESSION;
 use proto::slots::slot_of;
 use std::time::Duration;
 
-/// Commands that change settings, statistics or faults, and no data. A second try could reach a
-/// node that was not meant.
+/// Commands that change a node's settings, statistics or injected faults, but no data. A retry
+/// could reach a different node.
 const CHANGES_NODES: &[&str] = &["config|resetstat", "config|set", "quartet|fault"];
 
-/// Whether a command may be sent a second time.
+/// Whether a command can be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Yes: the command changes nothing.
+    /// Safe to retry: the command changes nothing.
     Read,
-    /// Yes: the command changes the keys of one slot, and has a number, from the client or in the
-    /// caller's own `WITH`. The cluster applies it once, however often it is sent.
+    /// Safe to retry: the command writes to one slot and has a request ID, assigned by the client
+    /// or in the caller's own `WITH`. The cluster applies it at most once.
     Numbered,
-    /// No: it might be applied twice. The client sends it again only while it is certain that
-    /// nothing was applied.
+    /// Not idempotent. The client retries it only if it was certainly not applied.
     Bare,
 }
 
-/// A command that is within the limits.
+/// A command that is within the size limits.
 #[derive(Clone, Debug)]
 pub struct Command {
     words: Vec<Bytes>,
     key: Option<Bytes>,
-    /// The level at the end of its own name (`GET@sequential`).
+    /// The level suffix of the command name (`GET@sequential`).
     ladder: Option<Ladder>,
     access: Access,
 }
 
 impl Command {
-    /// A command whose first key is `words[key]`.
+    /// Creates a command whose first key is `words[key]`.
     ///
     /// # Errors
-    /// `Invalid` if there is no such word, or if the first key, an argument or the whole command
-    /// passes its limit. The node checks the other keys.
+    /// `Invalid` if `key` is out of bounds, or if the first key, an argument or the whole command
+    /// exceeds its limit. The node checks the other keys.
     pub fn new(words: Vec<Bytes>, key: usize, access: Access) -> Result<Command, Error> {
         let Some(first) = words.get(key).cloned() else {
-            return Err(Error::invalid("a key is missing: name at least one"));
+            return Err(Error::invalid("the command requires at least one key"));
         };
         if first.len() > MAX_KEY_BYTES {
             return Err(Error::invalid(format!(
-                "the key has {} bytes; {MAX_KEY_BYTES} is the most",
+                "the key is {} bytes long; the limit is {MAX_KEY_BYTES}",
                 first.len()
             )));
         }
         Command { words, key: Some(first), ladder: None, access }.within_limits()
     }
 
-    /// A command without a key.
+    /// Creates a command without a key.
     ///
     /// # Errors
-    /// `Invalid` if the command is empty, or if an argument or the whole command passes its limit.
+    /// `Invalid` if the command is empty, or if an argument or the whole command exceeds its limit.
     pub fn without_key(words: Vec<Bytes>, access: Access) -> Result<Command, Error> {
         if words.is_empty() {
-            return Err(Error::invalid("the command is empty; name one, such as PING"));
+            return Err(Error::invalid("the command is empty; specify a command name, such as PING"));
         }
         Command { words, key: None, ladder: None, access }.within_limits()
     }
 
-    /// Any command in the words of the Redis protocol. The command table shows its keys and whether
-    /// it writes. The client sends a command that it cannot read as it is, and the node judges it.
+    /// Creates a command from its name and arguments. The command table determines its keys and
+    /// whether it writes. A command that does not parse is sent unchanged, and the node validates
+    /// it.
     ///
     /// # Errors
-    /// `Invalid` if the command is empty or passes a limit, or if it is about one connection:
-    /// callers share the connections.
+    /// `Invalid` if the command is empty, exceeds a limit, or depends on a connection: connections
+    /// are pooled.
     pub fn from_words(mut words: Vec<Bytes>) -> Result<Command, Error> {
         if words.is_empty() {
             return Command::without_key(words, Access::Bare);
@@ -101,13 +101,13 @@ impl Command {
                 if !matches!(command, ConnectionCommand::Ping | ConnectionCommand::Echo) =>
             {
                 return Err(Error::invalid(format!(
-                    "{} is about one connection, and this client has many: set it in the options",
+                    "{} is not supported on pooled connections; use the client options instead",
                     row.name.to_ascii_uppercase()
                 )));
             }
             Family::Transaction(_) | Family::Subscription(_) => {
                 return Err(Error::invalid(format!(
-                    "{} is about one connection, and this client has many: open a Connection of its own for that",
+                    "{} is not supported on pooled connections; open a dedicated Connection",
                     row.name.to_ascii_uppercase()
                 )));
             }
@@ -124,13 +124,13 @@ impl Command {
             Family::Data(_) if row.is_connection_scoped() => {
                 return Err(Error::invalid(match row.name {
                     "wait" => {
-                        "WAIT is about one connection, and this client has many: ask for acks with each write"
+                        "WAIT is not supported on pooled connections; use Client::acks instead"
                     }
                     "watch" => {
-                        "WATCH is about one connection, and this client has many: open a Connection for a transaction"
+                        "WATCH is not supported on pooled connections; open a dedicated Connection"
                     }
                     _ => {
-                        "SESSION is about one connection, and this client has many: give the client a session of its own"
+                        "SESSION is not supported on pooled connections; use Client::in_session instead"
                     }
                 }));
             }
@@ -138,8 +138,8 @@ impl Command {
         };
         let Ok(parsed) = parsed else { return Command::without_key(words, Access::Bare) };
         if matches!(row.family, Family::Wrapper) {
-            // The client sends the caller's own wrapper as it is. The caller's number makes a write
-            // safe to repeat.
+            // The caller's own `WITH` is sent unchanged. A write is safe to retry if the caller
+            // gave it a request ID.
             let access = match (changes(&parsed.request.command), &parsed.request.client) {
                 (false, _) => Access::Read,
                 (true, Some(_)) => Access::Numbered,
@@ -150,7 +150,7 @@ impl Command {
         let key = row.key_positions(&words).first().copied();
         let ladder = parsed.request.level_chosen.then_some(parsed.request.ladder);
         if let (Some(_), Some(_), Some(at)) = (key, ladder, words[0].iter().position(|&byte| byte == b'@')) {
-            // The command is sent inside `WITH`, where the level has another place.
+            // The level moves from the command name to the `WITH` wrapper.
             words[0].truncate(at);
         }
         let command = match (&parsed.request.command, key) {
@@ -174,20 +174,20 @@ impl Command {
     fn within_limits(self) -> Result<Command, Error> {
         if let Some(long) = self.words.iter().find(|word| word.len() > MAX_VALUE_BYTES) {
             return Err(Error::invalid(format!(
-                "a value has {} bytes; {MAX_VALUE_BYTES} is the most: store it in pieces",
+                "a value is {} bytes long and the limit is {MAX_VALUE_BYTES}; split it into smaller values",
                 long.len()
             )));
         }
         let all: usize = self.words.iter().map(Bytes::len).sum();
         if all > MAX_COMMAND_BYTES {
             return Err(Error::invalid(format!(
-                "the command has {all} bytes; {MAX_COMMAND_BYTES} is the most: send it in pieces"
+                "the command is {all} bytes long and the limit is {MAX_COMMAND_BYTES}; split it into smaller commands"
             )));
         }
         Ok(self)
     }
 
-    /// Whether any replica may answer the command on these terms.
+    /// Whether any replica can serve the command under these terms.
     pub(crate) fn is_for_any_node(&self, terms: &Terms) -> bool {
         self.access == Access::Read && self.ladder(terms).strongest() < Level::Linearizable
     }
@@ -196,7 +196,7 @@ impl Command {
         self.ladder.unwrap_or(terms.ladder)
     }
 
-    /// Whether the command may be sent a second time.
+    /// Whether the command can be retried.
     pub fn access(&self) -> Access {
         self.access
     }
@@ -206,8 +206,8 @@ impl Command {
         self.key.as_ref().map(|key| slot_of(key))
     }
 
-    /// Whether the client numbers it. A command without a key has its number in its own words.
-    pub(crate) fn wants_number(&self) -> bool {
+    /// Whether the client must assign a request ID. An unwrapped command already contains its own.
+    pub(crate) fn needs_request_id(&self) -> bool {
         self.access == Access::Numbered && self.wrapped()
     }
 
@@ -216,13 +216,13 @@ impl Command {
         self.key.is_some()
     }
 
-    /// The words to send for a try that ends after `left`. The node gets nine tenths of that as its
-    /// deadline, so that its answer can still arrive in time.
-    pub(crate) fn words(&self, terms: &Terms, number: Option<Number>, left: Duration) -> Vec<Bytes> {
+    /// Returns the arguments for an attempt that times out after `left`. The node gets 90% of that
+    /// as its deadline, so that its reply arrives before the timeout.
+    pub(crate) fn words(&self, terms: &Terms, number: Option<RequestId>, left: Duration) -> Vec<Bytes> {
         self.words_with_id(terms, number.map(|number| number.id()), left)
     }
 
-    /// The same words for a write with this id, `NAME:NUMBER`.
+    /// Like `words`, with an explicit request ID (`NAME:NUMBER`).
     pub(crate) fn words_with_id(&self, terms: &Terms, id: Option<String>, left: Duration) -> Vec<Bytes> {
         let Some(key) = &self.key else { return self.words.clone() };
         let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -231,9 +231,9 @@ impl Command {
         let mut words = vec![Bytes::from_static(b"WITH"), key.clone(), ladder];
         let after = terms.after.as_deref().unwrap_or(NEW_SESSION);
         words.extend([Bytes::from_static(b"AFTER"), Bytes::copy_from_slice(after.as_bytes())]);
-        if let Some(most) = terms.max_staleness {
-            let most_ms = u64::try_from(most.as_millis()).unwrap_or(u64::MAX).clamp(1, MAX_DEADLINE_MS);
-            words.extend([Bytes::from_static(b"MAXSTALE"), Bytes::from(most_ms.to_string())]);
+        if let Some(max) = terms.max_staleness {
+            let max_ms = u64::try_from(max.as_millis()).unwrap_or(u64::MAX).clamp(1, MAX_DEADLINE_MS);
+            words.extend([Bytes::from_static(b"MAXSTALE"), Bytes::from(max_ms.to_string())]);
         }
         if let Some(acks) = terms.acks {
             words.extend([Bytes::from_static(b"ACKS"), Bytes::from(acks.to_string())]);
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn only_writes_to_one_slot_are_numbered() {
+    fn only_single_slot_writes_get_a_request_id() {
         assert_eq!(access("SET k v"), Access::Numbered);
         assert_eq!(access("INCR k"), Access::Numbered);
         assert_eq!(access("DEL k"), Access::Numbered);
@@ -329,8 +329,8 @@ mod tests {
     }
 
     #[test]
-    fn the_terms_stand_in_the_wrapper_and_a_suffix_goes_before_them() {
-        let said = |text: &str, terms: &Terms| {
+    fn wrapper_carries_the_terms_and_a_level_suffix_overrides_them() {
+        let command_line = |text: &str, terms: &Terms| {
             let words = text.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
             let words = Command::from_words(words).unwrap().words(terms, None, Duration::from_secs(1));
             let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
@@ -343,28 +343,28 @@ mod tests {
             after: Some("abc".into()),
         };
         assert_eq!(
-            said("GET k", &Terms::default()),
+            command_line("GET k", &Terms::default()),
             "WITH k linearizable AFTER new DEADLINE 900 META DO GET k",
-            "the connection's own session is another one"
+            "a new session must not inherit the connection's session"
         );
         assert_eq!(
-            said("GET k", &terms),
+            command_line("GET k", &terms),
             "WITH k linearizable;50ms, causal AFTER abc MAXSTALE 2000 ACKS 2 DEADLINE 900 META DO GET k"
         );
         assert_eq!(
-            said("GET@sequential k", &Terms::default()),
+            command_line("GET@sequential k", &Terms::default()),
             "WITH k sequential AFTER new DEADLINE 900 META DO GET k"
         );
         assert_eq!(
-            said("DEL a b", &Terms { after: Some("abc".into()), ..Terms::default() }),
+            command_line("DEL a b", &Terms { after: Some("abc".into()), ..Terms::default() }),
             "WITH a linearizable AFTER abc DEADLINE 900 META DO DEL a b",
-            "what cannot be numbered belongs to the session all the same"
+            "a write without a request ID still belongs to the session"
         );
-        assert_eq!(said("DBSIZE", &terms), "DBSIZE");
+        assert_eq!(command_line("DBSIZE", &terms), "DBSIZE");
     }
 
     #[test]
-    fn what_would_change_a_shared_connection_is_refused() {
+    fn connection_commands_are_rejected() {
         let refused = [
             vec!["AUTH", "x"],
             vec!["CLIENT", "REPLY", "OFF"],
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_the_limits_is_refused_before_it_is_sent() {
+    fn oversized_commands_are_rejected_locally() {
         let word = |len| Bytes::from(vec![0; len]);
         assert!(Command::new(vec![word(3), word(MAX_KEY_BYTES)], 1, Access::Read).is_ok());
         assert!(Command::new(vec![word(3), word(MAX_KEY_BYTES + 1)], 1, Access::Read).is_err());

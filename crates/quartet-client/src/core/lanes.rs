@@ -1,23 +1,23 @@
-//! The numbers of writes. Each lane is a client name of its own, with one write under way at a
-//! time.
+//! Request IDs for idempotent writes. Each lane is a separate client name with at most one write in
+//! flight.
 //!
-//! The cluster remembers the newest 64 replies of a client name, and refuses older numbers. If all
-//! writes of a program shared one name, 64 later writes could push out one that is still being sent
-//! again. With a lane for each write under way that cannot happen. A free lane is used again, so
-//! there are no more names than there were writes at the same time.
+//! The cluster keeps the latest 64 replies per client name and rejects older sequence numbers. If
+//! all writes shared one name, 64 later writes could evict one that is still being retried. One
+//! lane per write in flight prevents that. Free lanes are reused, so the number of names is bounded
+//! by the peak number of concurrent writes.
 //!
-//! A lane whose write ended as *unknown* goes on with the next number, because the client does not
-//! send the old one again.
+//! After a write ends as `Unknown`, its lane continues with the next sequence number, because the
+//! client never sends the old one again.
 
-/// The number of a write in its lane.
+/// The request ID of a write: client name, lane and sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Number {
+pub(crate) struct RequestId {
     name: u128,
     lane: u32,
     number: u64,
 }
 
-impl Number {
+impl RequestId {
     /// The argument of `ID` in `WITH`.
     pub(crate) fn id(&self) -> String {
         format!("{:032x}.{}:{}", self.name, self.lane, self.number)
@@ -29,7 +29,7 @@ impl Number {
 pub(crate) struct Lanes {
     name: u128,
     opened: u32,
-    free: Vec<Number>,
+    free: Vec<RequestId>,
 }
 
 impl Lanes {
@@ -37,19 +37,19 @@ impl Lanes {
         Lanes { name, opened: 0, free: Vec::new() }
     }
 
-    /// A number that no write has had, in a lane that no write is using.
-    pub(crate) fn take(&mut self) -> Number {
+    /// Returns an unused request ID in a free lane.
+    pub(crate) fn take(&mut self) -> RequestId {
         match self.free.pop() {
-            Some(last) => Number { number: last.number + 1, ..last },
+            Some(last) => RequestId { number: last.number + 1, ..last },
             None => {
                 self.opened += 1;
-                Number { name: self.name, lane: self.opened, number: 1 }
+                RequestId { name: self.name, lane: self.opened, number: 1 }
             }
         }
     }
 
-    /// Frees the lane of a write that has ended, however it ended.
-    pub(crate) fn put_back(&mut self, number: Number) {
+    /// Frees the lane of a finished write, whatever its outcome.
+    pub(crate) fn release(&mut self, number: RequestId) {
         self.free.push(number);
     }
 }
@@ -64,14 +64,14 @@ mod tests {
         let (first, second) = (lanes.take(), lanes.take());
         assert_eq!(first.id(), format!("{:032x}.1:1", 0xab));
         assert_eq!(second.id(), format!("{:032x}.2:1", 0xab));
-        lanes.put_back(first);
+        lanes.release(first);
         assert_eq!(lanes.take().id(), format!("{:032x}.1:2", 0xab));
         assert_eq!(lanes.take().id(), format!("{:032x}.3:1", 0xab));
     }
 
     #[test]
     fn the_longest_name_is_within_the_clusters_limit() {
-        let number = Number { name: u128::MAX, lane: u32::MAX, number: u64::MAX };
+        let number = RequestId { name: u128::MAX, lane: u32::MAX, number: u64::MAX };
         let id = number.id();
         let (name, _) = id.rsplit_once(':').unwrap();
         assert!(name.len() <= proto::limits::MAX_CLIENT_NAME_BYTES);

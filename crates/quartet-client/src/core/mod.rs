@@ -1,25 +1,24 @@
-//! The client's decisions, without sockets, clocks, threads or random numbers.
+//! The client's routing and retry logic, without sockets, clocks, threads or randomness.
 //!
-//! The contract with a driver (blocking, async, or simulated):
+//! The contract with a driver (blocking, async or simulated):
 //!
-//! 1. [`Core::begin`] makes a [`Call`] from a [`Command`]. The driver asks [`Call::next`] for the
-//!    next step until the call is done:
-//!    * [`Step::Attempt`]: send all its commands to that node on one connection. Pass the replies
-//!      to [`Call::answered`], or the failure to [`Call::failed`], at the latest at its `until`.
-//!    * [`Step::Wait`]: ask again at that time.
-//!    * [`Step::Done`]: return the result to the caller.
-//! 2. The driver passes every call that was begun to [`Core::finish`], whether done or dropped.
-//! 3. Time comes in as [`Mono`], from one clock for all calls of a core.
+//! 1. [`Core::begin`] creates a [`Call`] from a [`Command`].
+//! 2. The driver calls [`Call::next`] until it returns [`Step::Done`] with the result. On
+//!    [`Step::Wait`], it waits until the given time. On [`Step::Attempt`], it sends all commands to
+//!    that node on one connection, and passes the replies to [`Call::answered`] or the failure to
+//!    [`Call::failed`], no later than the attempt's `until`.
+//! 3. The driver passes every call to [`Core::finish`], whether it completed or was cancelled.
+//! 4. All calls of one core get their time, as [`Mono`], from the same clock.
 //!
-//! Why it is safe to send a write again: every write to one slot carries a number, and the cluster
-//! applies each number once. A number belongs to a *lane*, and a lane has one write under way at a
-//! time. So no number falls below the window of replies that the cluster remembers.
+//! Retries are safe because every write to a single slot has a request ID, and the cluster applies
+//! each ID at most once. An ID belongs to a *lane*, which has one write in flight at a time, so it
+//! cannot fall out of the cluster's deduplication window.
 //!
-//! Same inputs, same outputs, byte for byte.
+//! The core is deterministic: the same inputs produce the same outputs.
 
 mod call;
 mod command;
-mod greeting;
+mod handshake;
 mod lanes;
 mod pinned;
 mod routing;
@@ -27,10 +26,10 @@ mod verdict;
 
 pub use call::{Attempt, Call, Failed, Step};
 pub use command::{Access, Command};
-pub(crate) use greeting::is_http;
-pub use greeting::{HTTP_ANSWERS, greeted, greeting, without_arguments};
+pub(crate) use handshake::is_http;
+pub use handshake::{HTTP_ANSWERS, greeted, greeting, without_arguments};
 pub use pinned::PinnedAnswer;
-pub(crate) use pinned::{PinnedCall, Refusal};
+pub(crate) use pinned::{PinnedCall, AttemptError};
 pub use routing::Routing;
 
 use crate::error::Error;
@@ -39,8 +38,7 @@ use lanes::Lanes;
 use proto::time::Mono;
 use std::time::Duration;
 
-/// All that the calls of one client share: the map of leaders, the nodes to avoid, the numbers of
-/// writes.
+/// The state that the calls of one client share: the slot map, node backoffs and request IDs.
 #[derive(Debug)]
 pub struct Core {
     routing: Routing,
@@ -48,17 +46,16 @@ pub struct Core {
 }
 
 impl Core {
-    /// A core that begins with these addresses (`HOST:PORT`) and numbers its writes under `name`:
-    /// 128 random bits, which the driver draws.
+    /// Creates a core with these initial addresses (`HOST:PORT`). `name` is the prefix of its
+    /// request IDs: 128 random bits from the driver.
     ///
     /// # Errors
-    /// `Invalid` if there is no address, or one is not `HOST:PORT`.
+    /// `Invalid` if `addresses` is empty or an address is not `HOST:PORT`.
     pub fn new(addresses: &[String], name: u128) -> Result<Core, Error> {
         Ok(Core { routing: Routing::new(addresses)?, lanes: Lanes::new(name) })
     }
 
-    /// Begins a call on these terms. It ends by `now + deadline`, and each try takes at most
-    /// `attempt`.
+    /// Starts a call. It finishes by `now + deadline`, and each attempt takes at most `attempt`.
     pub fn begin(
         &mut self,
         now: Mono,
@@ -67,18 +64,18 @@ impl Core {
         deadline: Duration,
         attempt: Duration,
     ) -> Call {
-        let number = command.wants_number().then(|| self.lanes.take());
+        let number = command.needs_request_id().then(|| self.lanes.take());
         Call::new(command, terms, number, now + deadline, attempt)
     }
 
-    /// Ends a call. The next write may then use the lane of its number.
+    /// Finishes a call and frees the lane of its request ID.
     pub fn finish(&mut self, call: &mut Call) {
-        if let Some(number) = call.take_number() {
-            self.lanes.put_back(number);
+        if let Some(number) = call.take_request_id() {
+            self.lanes.release(number);
         }
     }
 
-    /// The nodes and the map of leaders.
+    /// Returns the known nodes and the slot map.
     pub fn routing(&mut self) -> &mut Routing {
         &mut self.routing
     }

@@ -1,14 +1,14 @@
 //! One operation at nodes that the caller chooses.
 //!
-//! A [`Call`](super::Call) chooses its nodes itself and tries until the deadline. Here the refusal
-//! of a node comes back to the caller, who takes it as the answer or asks another node.
+//! A [`Call`](super::Call) selects nodes and retries until the deadline. A pinned call instead
+//! returns each failure to the caller, which reports it or tries another node.
 //!
-//! Invariant: once a write was handed over without an answer, it ends with an answer or as unknown.
-//! Another node's refusal does not end that doubt: below `sequential` each node takes a write by
-//! itself.
+//! Invariant: once a write has been sent without a reply, it ends with a result or as `Unknown`. A
+//! rejection by another node does not remove the ambiguity, because below `sequential` each node
+//! accepts writes independently.
 
 use super::command::{Access, Command};
-use super::verdict::{Verdict, judge};
+use super::verdict::{Verdict, classify};
 use crate::answer::{self, Achieved, Answer};
 use crate::error::{Error, ErrorKind};
 use crate::terms::Terms;
@@ -16,35 +16,35 @@ use bytes::Bytes;
 use proto::reply::Reply;
 use std::time::Duration;
 
-/// An answer from a node that the caller chose.
+/// The result of an operation in a pinned session.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PinnedAnswer {
     /// The reply of the command.
     pub reply: Reply,
-    /// The level, version, time and session of the answer.
+    /// The metadata of the reply.
     pub achieved: Achieved,
-    /// The names of the tentative writes that the answer rests on, without those that the node has
-    /// found resolved.
+    /// The IDs of the tentative writes that the result depends on, except those that the node has
+    /// seen resolved.
     pub dots: Vec<String>,
-    /// Whether the operation was sent before to a node that did not answer. That node may have
-    /// taken a tentative write too; only one of the two takes effect.
+    /// Whether an earlier attempt got no reply. That node may also have accepted the tentative
+    /// write; only one of the two takes effect.
     pub was_resent: bool,
 }
 
-/// Why a try brought no answer.
+/// A failed attempt.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Refusal {
+pub(crate) struct AttemptError {
     pub error: Error,
-    /// Another node would refuse too.
+    /// Another node would reject the command too.
     pub is_final: bool,
 }
 
-/// One operation under way.
+/// An operation in progress.
 #[derive(Debug)]
 pub(crate) struct PinnedCall {
     command: Command,
     terms: Terms,
-    /// `NAME:NUMBER` of a write.
+    /// The request ID of a write, as `NAME:NUMBER`.
     id: Option<String>,
     maybe_applied: bool,
 }
@@ -54,15 +54,15 @@ impl PinnedCall {
         PinnedCall { command, terms, id, maybe_applied: false }
     }
 
-    /// The words to send for a try that ends after `left`.
+    /// Returns the arguments for an attempt that times out after `left`.
     pub(crate) fn words(&self, left: Duration) -> Vec<Bytes> {
         self.command.words_with_id(&self.terms, self.id.clone(), left)
     }
 
-    /// Takes the reply of a node.
-    pub(crate) fn answered(&mut self, reply: Reply) -> Result<PinnedAnswer, Refusal> {
+    /// Handles the reply of a node.
+    pub(crate) fn answered(&mut self, reply: Reply) -> Result<PinnedAnswer, AttemptError> {
         let dots = answer::dots(&reply);
-        let (kind, message, is_final) = match judge(reply, self.command.wrapped()) {
+        let (kind, message, is_final) = match classify(reply, self.command.wrapped()) {
             Verdict::Final(Answer { reply, achieved }) => {
                 let achieved = achieved.unwrap_or_default();
                 return Ok(PinnedAnswer { reply, achieved, dots, was_resent: self.maybe_applied });
@@ -75,31 +75,31 @@ impl PinnedCall {
                 (ErrorKind::NoQuorum, format!("MOVED {} {address}", slot.0), false)
             }
             Verdict::Unknown(message) => {
-                self.handed_over();
+                self.outcome_unknown();
                 (ErrorKind::Unknown, message, false)
             }
         };
-        Err(self.refusal(kind, message, is_final))
+        Err(self.attempt_error(kind, message, is_final))
     }
 
-    /// Takes the failure of the connection to a node.
-    pub(crate) fn failed(&mut self, node: u64, error: Error) -> Refusal {
+    /// Handles a connection failure.
+    pub(crate) fn failed(&mut self, node: u64, error: Error) -> AttemptError {
         match error.kind {
-            // The node refused the connection for good, such as after a wrong password.
-            ErrorKind::Invalid => return self.refusal(error.kind, error.message, true),
-            ErrorKind::Unknown => self.handed_over(),
+            // The node rejected the connection permanently, as for a wrong password.
+            ErrorKind::Invalid => return self.attempt_error(error.kind, error.message, true),
+            ErrorKind::Unknown => self.outcome_unknown(),
             _ => {}
         }
-        self.refusal(ErrorKind::Unreachable, format!("node {node}: {}", error.message), false)
+        self.attempt_error(ErrorKind::Unreachable, format!("node {node}: {}", error.message), false)
     }
 
-    fn handed_over(&mut self) {
+    fn outcome_unknown(&mut self) {
         self.maybe_applied |= self.command.access() != Access::Read;
     }
 
-    fn refusal(&self, kind: ErrorKind, message: String, is_final: bool) -> Refusal {
+    fn attempt_error(&self, kind: ErrorKind, message: String, is_final: bool) -> AttemptError {
         let kind = if self.maybe_applied { ErrorKind::Unknown } else { kind };
-        Refusal { error: Error::new(kind, message), is_final }
+        AttemptError { error: Error::new(kind, message), is_final }
     }
 }
 
@@ -123,13 +123,13 @@ mod tests {
     }
 
     fn refused(call: &mut PinnedCall, text: &str) -> (ErrorKind, bool) {
-        let refusal = call.answered(Reply::error(text)).unwrap_err();
-        assert_eq!(refusal.error.message, text);
-        (refusal.error.kind, refusal.is_final)
+        let rejection = call.answered(Reply::error(text)).unwrap_err();
+        assert_eq!(rejection.error.message, text);
+        (rejection.error.kind, rejection.is_final)
     }
 
     #[test]
-    fn an_answer_has_all_that_the_node_returned() {
+    fn result_includes_all_metadata() {
         let meta = Reply::Map(vec![
             (Reply::bulk("level"), Reply::bulk("causal")),
             (Reply::bulk("dot"), Reply::bulk("n2.0.1:5")),
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn each_refusal_has_its_kind_and_some_are_final() {
+    fn error_codes_map_to_kind_and_finality() {
         assert_eq!(refused(&mut write(), "NOQUORUM alone"), (ErrorKind::NoQuorum, false));
         assert_eq!(refused(&mut write(), "TRYAGAIN busy"), (ErrorKind::NoQuorum, false));
         assert_eq!(refused(&mut read(), "BEHIND you"), (ErrorKind::Behind, false));
@@ -158,13 +158,13 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_the_cluster_has_forgotten_leaves_the_outcome_unknown() {
+    fn expired_request_id_ends_as_unknown() {
         let text = "ERR expired: this number is older than the 64 newest of its client";
         assert_eq!(refused(&mut write(), text), (ErrorKind::Unknown, true));
     }
 
     #[test]
-    fn a_write_that_was_handed_over_keeps_its_number_and_its_doubt() {
+    fn ambiguous_write_keeps_its_request_id_and_stays_unknown() {
         let mut call = write();
         let words = call.words(Duration::from_secs(1));
         assert!(words.windows(2).any(|pair| pair[0] == "ID" && pair[1] == "me:7"), "{words:?}");
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_in_doubt_where_nothing_was_handed_over_or_written() {
+    fn reads_and_unsent_writes_are_never_unknown() {
         let mut unsent = write();
         let refused_there = unsent.failed(3, Error::new(ErrorKind::Unreachable, "refused"));
         assert_eq!(refused_there.error, Error::new(ErrorKind::Unreachable, "node 3: refused"));

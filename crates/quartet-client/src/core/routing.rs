@@ -1,11 +1,12 @@
-//! Which node to ask: the map of slot leaders, and the nodes to avoid for a while.
+//! Node selection: the map from slots to leaders, and the backoff for failed nodes.
 //!
-//! The map is a hint. Every node forwards requests for every key, so a wrong map costs one hop and
-//! never a wrong answer. The client therefore asks for the map along with other commands, and never
-//! waits for it.
+//! The map is only an optimization. Every node forwards requests for any key, so a stale map costs
+//! one hop and never a wrong result. The client therefore pipelines map refreshes with other
+//! commands and never waits for one.
 //!
-//! The client avoids a node that fails: first for 100 ms, then twice as long each time, up to 5 s,
-//! until the node answers again. If it avoids all nodes, it waits for the one that is free first.
+//! After a failure, the client avoids a node for 100 ms. The backoff doubles with each failure, up
+//! to 5 s, until the node replies. If all nodes are in backoff, the client waits for the earliest
+//! one.
 
 use crate::error::Error;
 use bytes::Bytes;
@@ -18,49 +19,49 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-const FIRST_SHUN: Duration = Duration::from_millis(100);
-const LONGEST_SHUN: Duration = Duration::from_secs(5);
-/// How old the map may grow while nothing contradicts it.
-const MAP_LIFETIME: Duration = Duration::from_secs(5);
-/// The least time between two questions for the map while something contradicts it.
-const MAP_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// The refresh interval for a map that appears to be correct.
+const MAP_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// The minimum refresh interval for a map that appears to be stale.
+const STALE_MAP_REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 struct Node {
     address: Arc<str>,
-    /// Failures since the node's last answer.
+    /// Failures since the node's last reply.
     failures: u32,
-    /// Has no meaning while `failures` is 0.
-    shunned_until: Mono,
+    /// Ignored while `failures` is 0.
+    backoff_until: Mono,
 }
 
-/// A run of slots with one leader. `node` is an index into `Routing::nodes`.
+/// A range of slots with one leader. `node` is an index into `Routing::nodes`.
 #[derive(Debug)]
-struct Run {
+struct SlotRange {
     first: u16,
     last: u16,
     node: usize,
 }
 
-/// Which node to ask next.
+/// The node for the next attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
     Node(Arc<str>),
-    /// The client avoids every node until then.
+    /// Every node is in backoff until this time.
     WaitUntil(Mono),
 }
 
-/// The nodes of a cluster, as far as one client has learned of them.
+/// The nodes and slot leaders that a client has discovered.
 #[derive(Debug)]
 pub struct Routing {
     nodes: Vec<Node>,
     /// Sorted, without overlaps.
-    runs: Vec<Run>,
-    /// Single slots that a node corrected (`MOVED`) since the client learned the map.
+    ranges: Vec<SlotRange>,
+    /// Slots redirected with `MOVED` since the last map refresh.
     moved: BTreeMap<u16, usize>,
-    asked_at: Option<Mono>,
-    doubted: bool,
-    /// Whether addresses that nodes name are ignored, unless they are known already.
+    refreshed_at: Option<Mono>,
+    is_stale: bool,
+    /// Whether advertised addresses are ignored unless they are already known.
     is_restricted: bool,
     turn: usize,
 }
@@ -69,10 +70,10 @@ impl Routing {
     pub(crate) fn new(addresses: &[String]) -> Result<Routing, Error> {
         let mut routing = Routing {
             nodes: Vec::new(),
-            runs: Vec::new(),
+            ranges: Vec::new(),
             moved: BTreeMap::new(),
-            asked_at: None,
-            doubted: true,
+            refreshed_at: None,
+            is_stale: true,
             is_restricted: false,
             turn: 0,
         };
@@ -80,18 +81,19 @@ impl Routing {
             if split(address).is_none() {
                 let address = redact_url(address);
                 return Err(Error::invalid(format!(
-                    "{address:?} is no address; write HOST:PORT, the RESP address of any node"
+                    "invalid address {address:?}: expected HOST:PORT, the Redis protocol address of any node"
                 )));
             }
             routing.index_of(address);
         }
         match routing.nodes.is_empty() {
-            true => Err(Error::invalid("no address was given; name at least one node as HOST:PORT")),
+            true => Err(Error::invalid("no address given; specify at least one node as HOST:PORT")),
             false => Ok(routing),
         }
     }
 
-    /// Learns no further addresses. Slots whose leader has another one go to any known node.
+    /// Stops discovering addresses. Requests for a slot with an unknown leader go to any known
+    /// node.
     pub(crate) fn restrict(&mut self) {
         self.is_restricted = true;
     }
@@ -100,19 +102,19 @@ impl Routing {
         !self.is_restricted || self.find(address).is_some()
     }
 
-    /// All addresses, beginning with those that the client was given.
+    /// Returns all known addresses, the initial ones first.
     pub fn addresses(&self) -> impl Iterator<Item = &Arc<str>> {
         self.nodes.iter().map(|node| &node.address)
     }
 
-    /// The address of the node that leads this slot, by the map.
+    /// Returns the address of the slot's leader, according to the map.
     pub fn leader_of(&self, slot: Slot) -> Option<&Arc<str>> {
         self.leader_index(slot).map(|node| &self.nodes[node].address)
     }
 
-    /// A node for this slot, and another one than `avoid` if possible.
+    /// Selects a node for this slot, other than `avoid` if possible.
     pub(crate) fn choose(&mut self, now: Mono, slot: Option<Slot>, avoid: Option<&str>) -> Choice {
-        let usable = |node: &Node| node.failures == 0 || node.shunned_until <= now;
+        let usable = |node: &Node| node.failures == 0 || node.backoff_until <= now;
         let avoided = |node: &Node| Some(&*node.address) == avoid;
         if let Some(leader) = slot.and_then(|slot| self.leader_index(slot)) {
             let leader = &self.nodes[leader];
@@ -129,67 +131,67 @@ impl Routing {
         if let Some(node) = in_turn().find(|node| usable(node)) {
             return Choice::Node(node.address.clone());
         }
-        let until = self.nodes.iter().map(|node| node.shunned_until).min().expect("there is always a node");
+        let until = self.nodes.iter().map(|node| node.backoff_until).min().expect("there is always a node");
         Choice::WaitUntil(until)
     }
 
-    /// Whether the next try should ask for the map, too. If so, it counts as asked.
-    pub(crate) fn ask_for_map(&mut self, now: Mono) -> bool {
-        let pause = if self.doubted { MAP_PAUSE } else { MAP_LIFETIME };
-        let due = self.asked_at.is_none_or(|asked| now - asked >= pause);
+    /// Whether the next attempt should also refresh the map. If so, records the refresh time.
+    pub(crate) fn should_refresh_map(&mut self, now: Mono) -> bool {
+        let pause = if self.is_stale { STALE_MAP_REFRESH_INTERVAL } else { MAP_REFRESH_INTERVAL };
+        let due = self.refreshed_at.is_none_or(|asked| now - asked >= pause);
         if due {
-            self.asked_at = Some(now);
+            self.refreshed_at = Some(now);
         }
         due
     }
 
-    /// This node answered: the client no longer avoids it.
+    /// Resets the backoff of a node that replied.
     pub(crate) fn answered(&mut self, address: &str) {
         if let Some(node) = self.find(address) {
             self.nodes[node].failures = 0;
         }
     }
 
-    /// This node did not answer: the client avoids it for a while.
+    /// Starts or extends the backoff of a node that failed.
     pub(crate) fn failed(&mut self, now: Mono, address: &str) {
-        self.doubted = true;
+        self.is_stale = true;
         let Some(node) = self.find(address) else { return };
         let node = &mut self.nodes[node];
-        let shun = (FIRST_SHUN * 2u32.pow(node.failures.min(16))).min(LONGEST_SHUN);
+        let backoff = (INITIAL_BACKOFF * 2u32.pow(node.failures.min(16))).min(MAX_BACKOFF);
         node.failures += 1;
-        node.shunned_until = now + shun;
+        node.backoff_until = now + backoff;
     }
 
-    /// A node answered that the node at `address` leads this slot.
+    /// Records a `MOVED` redirect.
     pub(crate) fn moved(&mut self, slot: Slot, address: &str) {
-        self.doubted = true;
+        self.is_stale = true;
         if split(address).is_some() && slot.0 < SLOT_COUNT && self.may_use(address) {
             let node = self.index_of(address);
             self.moved.insert(slot.0, node);
         }
     }
 
-    /// A node answered something that the map does not explain, such as an election or a refusal.
-    pub(crate) fn doubt(&mut self) {
-        self.doubted = true;
+    /// Marks the map as possibly stale, for example after an error caused by an election.
+    pub(crate) fn mark_stale(&mut self) {
+        self.is_stale = true;
     }
 
-    /// Takes the reply to `CLUSTER SLOTS` from the node at `from`. If it is no whole map, the old
-    /// one stays.
+    /// Replaces the map with the reply to `CLUSTER SLOTS` from the node at `from`. A malformed
+    /// reply leaves the map unchanged.
     pub fn learn(&mut self, from: &str, reply: &Reply) {
         let Reply::Array(rows) = reply else { return };
         let Some((from_host, _)) = split(from) else { return };
-        let mut runs = Vec::with_capacity(rows.len());
+        let mut ranges = Vec::with_capacity(rows.len());
         for row in rows {
             let Some((first, last, address)) = slots_row(row, from_host) else { return };
             if self.may_use(&address) {
                 let node = self.index_of(&address);
-                runs.push(Run { first, last, node });
+                ranges.push(SlotRange { first, last, node });
             }
         }
-        runs.sort_by_key(|run| run.first);
-        self.doubted = rows.is_empty();
-        self.runs = runs;
+        ranges.sort_by_key(|run| run.first);
+        self.is_stale = rows.is_empty();
+        self.ranges = ranges;
         self.moved.clear();
     }
 
@@ -197,21 +199,21 @@ impl Routing {
         if let Some(&node) = self.moved.get(&slot.0) {
             return Some(node);
         }
-        let run = self.runs.partition_point(|run| run.last < slot.0);
-        self.runs.get(run).filter(|run| run.first <= slot.0).map(|run| run.node)
+        let run = self.ranges.partition_point(|run| run.last < slot.0);
+        self.ranges.get(run).filter(|run| run.first <= slot.0).map(|run| run.node)
     }
 
     fn find(&self, address: &str) -> Option<usize> {
         self.nodes.iter().position(|node| &*node.address == address)
     }
 
-    /// The index of this address, which is added if it is new. Addresses come from outside, so the
-    /// table has a limit: a new address replaces the last one when the table is full.
+    /// Returns the index of an address, adding it if it is new. Addresses are untrusted input, so
+    /// the table is bounded: when it is full, a new address replaces the last one.
     fn index_of(&mut self, address: &str) -> usize {
         if let Some(node) = self.find(address) {
             return node;
         }
-        let node = Node { address: address.into(), failures: 0, shunned_until: Mono::default() };
+        let node = Node { address: address.into(), failures: 0, backoff_until: Mono::default() };
         if self.nodes.len() == MAX_NODES {
             self.nodes.pop();
         }
@@ -229,7 +231,7 @@ fn split(address: &str) -> Option<(&str, u16)> {
         .then_some((host, port))
 }
 
-/// Reads `[first, last, [host, port, id, …], …]`. An empty host means the node that was asked.
+/// Parses `[first, last, [host, port, id, …], …]`. An empty host means the node that replied.
 fn slots_row(row: &Reply, from_host: &str) -> Option<(u16, u16, String)> {
     let Reply::Array(row) = row else { return None };
     let [Reply::Int(first), Reply::Int(last), Reply::Array(leader), ..] = &row[..] else { return None };
@@ -250,8 +252,8 @@ fn slots_row(row: &Reply, from_host: &str) -> Option<(u16, u16, String)> {
     Some((slot(*first)?, slot(*last)?, address))
 }
 
-/// The command whose reply `learn` takes.
-pub(crate) fn map_question() -> Vec<Bytes> {
+/// The command that fetches the slot map for `learn`.
+pub(crate) fn slot_map_request() -> Vec<Bytes> {
     vec![Bytes::from_static(b"CLUSTER"), Bytes::from_static(b"SLOTS")]
 }
 
@@ -283,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_goes_to_its_leader_and_elsewhere_while_the_leader_is_shunned() {
+    fn slot_routes_to_its_leader_except_during_backoff() {
         let mut routing = routing();
         assert_eq!(at(routing.choose(Mono(0), Some(Slot(9000)), None)), "h:2");
         assert_eq!(at(routing.choose(Mono(0), Some(Slot(0)), None)), "h:1");
@@ -293,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_out_doubles_until_the_node_answers() {
+    fn backoff_doubles_until_the_node_replies() {
         let mut routing = Routing::new(&["h:1".to_owned()]).unwrap();
         for expected in [100, 200, 400, 800, 1600, 3200, 5000, 5000] {
             routing.failed(Mono(0), "h:1");

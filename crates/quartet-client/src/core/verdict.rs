@@ -1,7 +1,7 @@
-//! Judges a node's reply: the call is over, goes on here or elsewhere, or its fate is not known.
+//! Classifies a reply: final, retryable at the same or another node, or of unknown outcome.
 //!
-//! `docs/reference/redis-protocol.md` has the error words. Any other word ends the call as refused, because another
-//! try is not sure to help.
+//! `docs/reference/redis-protocol.md` lists the error codes. Any other code ends the call as
+//! `Refused`, because a retry may not help.
 
 use crate::answer::Answer;
 use crate::error::ErrorKind;
@@ -11,41 +11,42 @@ use proto::reply::Reply;
 /// The meaning of a reply for its call.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Verdict {
-    /// The command was carried out: this is its answer.
+    /// The command succeeded.
     Final(Answer),
-    /// The data did not allow the command.
+    /// The command was executed and returned an error.
     Refused(String),
-    /// The call is over, with an error that does not come from the data.
+    /// The call ends with an error that is not a result of executing the command.
     Error(ErrorKind, String),
-    /// Nothing was applied, and the same node may soon be able to.
+    /// Nothing was applied, and a retry at the same node may succeed.
     Retry(String),
-    /// No replica that this node reaches is new enough.
+    /// The node cannot reach a sufficiently recent replica.
     Behind(String),
-    /// Nothing was applied, and this node will not do it.
+    /// Nothing was applied, and the retry should use another node.
     Elsewhere(String),
     /// The node at this address leads the slot.
     Moved(Slot, String),
-    /// The write was handed over, and its fate is not known.
+    /// The write was submitted, and its outcome is unknown.
     Unknown(String),
 }
 
-/// Judges a reply. `wrapped`: the command was sent as `WITH … META DO …`, so success is a pair.
-pub(crate) fn judge(reply: Reply, wrapped: bool) -> Verdict {
+/// Classifies a reply. If `wrapped`, the command was sent as `WITH … META DO …`, so a successful
+/// reply is a pair.
+pub(crate) fn classify(reply: Reply, wrapped: bool) -> Verdict {
     let text = match reply {
         Reply::Error(text) => text,
         reply => {
             return match Answer::from_reply(reply, wrapped) {
-                // The command's own error may stand inside the pair.
-                Ok(Answer { reply: Reply::Error(text), .. }) => judge_error(text),
+                // The pair may contain a command error.
+                Ok(Answer { reply: Reply::Error(text), .. }) => classify_error(text),
                 Ok(answer) => Verdict::Final(answer),
                 Err(message) => Verdict::Unknown(message),
             };
         }
     };
-    judge_error(text)
+    classify_error(text)
 }
 
-fn judge_error(text: String) -> Verdict {
+fn classify_error(text: String) -> Verdict {
     let (word, rest) = text.split_once(' ').unwrap_or((&text, ""));
     match word {
         "UNKNOWN" => Verdict::Unknown(text),
@@ -55,21 +56,21 @@ fn judge_error(text: String) -> Verdict {
         },
         "TRYAGAIN" | "BUSY" => Verdict::Retry(text),
         "BEHIND" => Verdict::Behind(text),
-        // Only this node may have the trouble: it stops, or is cut off from a majority that others
-        // reach.
+        // The problem may be local to this node: it is shutting down, or is partitioned from a
+        // quorum that other nodes can reach.
         "CLUSTERDOWN" | "NOQUORUM" | "LOADING" | "MASTERDOWN" => Verdict::Elsewhere(text),
         "ERR" if rest.starts_with("max number of clients") => Verdict::Elsewhere(text),
-        "ERR" if is_of_the_request(rest) => Verdict::Error(ErrorKind::Invalid, text),
+        "ERR" if is_invalid_request(rest) => Verdict::Error(ErrorKind::Invalid, text),
         "NOAUTH" | "WRONGPASS" | "NOPERM" | "NOPROTO" | "CROSSSLOT" | "LEVEL" => {
             Verdict::Error(ErrorKind::Invalid, text)
         }
-        // The cluster did not apply this number now, because it is older than those that it
-        // remembers. It may have applied it long ago.
+        // The request ID is older than the deduplication window. The write was not applied now, but
+        // may have been applied earlier.
         "ERR" if rest.starts_with("expired:") => Verdict::Error(ErrorKind::Unknown, text),
-        // The leader refuses before it proposes. So this is no answer from the data, and an earlier
-        // try may still take effect.
+        // The leader rejects the write before proposing it, so an earlier attempt may still take
+        // effect.
         "OOM" | "DISKFULL" => Verdict::Error(ErrorKind::Refused, text),
-        // The node did not find the script, and so did not look the request ID up. An earlier try
+        // The node did not find the script, and so did not look the request ID up. An earlier attempt
         // may have run at a node that had the script.
         "NOSCRIPT" => Verdict::Error(ErrorKind::Refused, text),
         "ERR" if rest == "Function not found" => Verdict::Error(ErrorKind::Refused, text),
@@ -77,9 +78,9 @@ fn judge_error(text: String) -> Verdict {
     }
 }
 
-/// Whether the text of an `ERR` is about the words of the command and not about the data.
-fn is_of_the_request(rest: &str) -> bool {
-    const BEGINNINGS: [&str; 17] = [
+/// Whether an `ERR` message describes an invalid request rather than the state of the data.
+fn is_invalid_request(rest: &str) -> bool {
+    const PREFIXES: [&str; 17] = [
         "unknown command",
         "unknown subcommand",
         "wrong number of arguments",
@@ -98,7 +99,7 @@ fn is_of_the_request(rest: &str) -> bool {
         "ACKS ",
         "the answer would be larger than",
     ];
-    BEGINNINGS.iter().any(|beginning| rest.starts_with(beginning))
+    PREFIXES.iter().any(|prefix| rest.starts_with(prefix))
         || rest.contains("too long")
         || rest.contains("too large")
 }
@@ -114,11 +115,11 @@ mod tests {
     use super::*;
 
     fn error(text: &str) -> Verdict {
-        judge(Reply::error(text), false)
+        classify(Reply::error(text), false)
     }
 
     #[test]
-    fn each_word_has_its_consequence() {
+    fn error_codes_are_classified() {
         assert!(matches!(error("UNKNOWN maybe"), Verdict::Unknown(_)));
         assert!(matches!(error("CLUSTERDOWN no leader"), Verdict::Elsewhere(_)));
         assert!(matches!(error("TRYAGAIN busy"), Verdict::Retry(_)));

@@ -1,4 +1,4 @@
-//! One connection to one node: sends commands and reads their replies, with a time limit for both.
+//! An async connection to one node, with timeouts for sending and receiving.
 
 use crate::core::{Failed, HTTP_ANSWERS, greeted, greeting, is_http};
 use bytes::{Bytes, BytesMut};
@@ -9,8 +9,8 @@ use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// A connection whose `HELLO` the node has accepted. After an error, or after an exchange whose
-/// future was dropped, it is of no more use.
+/// A connection that has completed the `HELLO` handshake. Discard it after an error or a cancelled
+/// exchange.
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: TcpStream,
@@ -28,11 +28,11 @@ impl Connection {
         let stream = match connecting.await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => return Err((Failed::NotSent, error.to_string())),
-            Err(_) => return Err((Failed::NotSent, "no connection in time".to_owned())),
+            Err(_) => return Err((Failed::NotSent, "connection timed out".to_owned())),
         };
         stream.set_nodelay(true).map_err(|error| (Failed::NotSent, error.to_string()))?;
         let mut connection = Connection { stream, inbox: BytesMut::new(), decoder: ReplyDecoder::default() };
-        // Nothing of the caller's has been sent yet, whatever goes wrong here.
+        // The caller's command has not been sent yet, so any failure here is `NotSent`.
         let replies = connection
             .exchange(&[greeting(password)], until)
             .await
@@ -46,13 +46,13 @@ impl Connection {
         commands: &[Vec<Bytes>],
         until: Instant,
     ) -> Result<Vec<Reply>, (Failed, String)> {
-        match tokio::time::timeout_at(until.into(), self.exchange_at_leisure(commands)).await {
+        match tokio::time::timeout_at(until.into(), self.exchange_untimed(commands)).await {
             Ok(result) => result,
-            Err(_) => Err((Failed::TimedOut, "no reply in time".to_owned())),
+            Err(_) => Err((Failed::TimedOut, "timed out waiting for a reply".to_owned())),
         }
     }
 
-    async fn exchange_at_leisure(&mut self, commands: &[Vec<Bytes>]) -> Result<Vec<Reply>, (Failed, String)> {
+    async fn exchange_untimed(&mut self, commands: &[Vec<Bytes>]) -> Result<Vec<Reply>, (Failed, String)> {
         let broken = |error: std::io::Error| (Failed::Broken, error.to_string());
         let mut out = BytesMut::new();
         for words in commands {
@@ -71,14 +71,14 @@ impl Connection {
                     }
                 }
                 Err(_) if is_http(&self.inbox) => return Err((Failed::Broken, HTTP_ANSWERS.to_owned())),
-                Err(error) => return Err((Failed::Broken, format!("what came back is no reply: {error}"))),
+                Err(error) => return Err((Failed::Broken, format!("invalid RESP reply: {error}"))),
             }
         }
         Ok(replies)
     }
 
-    /// Whether the node has neither closed the connection nor sent anything that was not asked for.
-    pub(super) fn is_quiet(&self) -> bool {
+    /// Whether the connection is still open and has no unexpected input.
+    pub(super) fn is_reusable(&self) -> bool {
         let mut byte = [0];
         matches!(self.stream.try_read(&mut byte), Err(error) if error.kind() == IoErrorKind::WouldBlock)
             && self.inbox.is_empty()

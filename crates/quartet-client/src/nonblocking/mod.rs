@@ -1,8 +1,7 @@
-//! The async client, on the sockets and timers of tokio.
+//! The async client, built on tokio.
 //!
-//! A [`Client`] is a handle. Use one for each task: clones share connections and everything that
-//! the client has learned. Each operation under way uses one connection; the client keeps some idle
-//! ones for each node. It has no task of its own.
+//! A [`Client`] is a handle; clone it for each task. Clones share the connection pool and the
+//! routing state. Each operation in flight uses one connection. The client spawns no tasks.
 //!
 //! ```no_run
 //! use quartet_client::nonblocking::Client;
@@ -17,11 +16,10 @@
 //! }
 //! ```
 //!
-//! If a program drops the future of an operation, the operation ends there. A write may then have
-//! been applied or not.
+//! Dropping the future of an operation cancels it. A cancelled write may still be applied.
 //!
-//! [`core`](crate::core) makes the decisions; this module is its driver. Not here: a runtime. The
-//! program brings a tokio runtime with io and time enabled.
+//! The program must provide a tokio runtime with I/O and timers enabled. This module is a driver:
+//! [`core`](crate::core) handles routing and retries.
 
 mod connection;
 
@@ -30,10 +28,10 @@ use connection::Connection;
 use crate::answer::{Answer, Ttl};
 use crate::core::{Attempt, Call, Command, Core, Failed, Step};
 use crate::error::Error;
-use crate::operations as ask;
+use crate::operations;
 use crate::options::{Options, SetOptions};
 use crate::session::Session;
-use crate::terms::Habits;
+use crate::terms::Settings;
 use bytes::Bytes;
 use proto::level::Ladder;
 use proto::reply::Reply;
@@ -42,18 +40,17 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Idle connections that the client keeps for each node.
-const IDLE_CONNECTIONS: usize = 32;
+/// The maximum number of idle connections per node.
+const MAX_IDLE_CONNECTIONS: usize = 32;
 
 /// A handle to a cluster.
 ///
-/// Clones are cheap and share everything: connections, the map of leaders, and the session. `at`,
-/// `max_staleness`, `acks`, `with_deadline` and `in_session` make a clone that differs in this one
-/// point.
+/// Clones are cheap and share the connections, the slot map and the session. `at`, `max_staleness`,
+/// `acks`, `with_deadline` and `in_session` each return a clone with one setting changed.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
-    habits: Habits,
+    settings: Settings,
 }
 
 #[derive(Debug)]
@@ -61,127 +58,126 @@ struct Shared {
     core: Mutex<Core>,
     idle: Mutex<HashMap<Arc<str>, Vec<Connection>>>,
     options: Options,
-    birth: Instant,
+    created_at: Instant,
 }
 
 impl Client {
-    /// A client of the cluster that these nodes belong to. The address of one node is enough:
-    /// `HOST:PORT`, for the Redis protocol.
+    /// Connects to a cluster. Each address is the Redis protocol port of a node, as `HOST:PORT`.
+    /// One address is enough.
     ///
-    /// The client sends a `PING`, so that a wrong address or password shows at once.
+    /// Sends a `PING`, so that a wrong address or password fails immediately.
     ///
     /// # Errors
-    /// `Invalid` if an address or the password is wrong, `Unreachable` if no node answers by the
-    /// deadline.
+    /// `Invalid` if an address or the password is wrong, `Unreachable` if no node replies before
+    /// the deadline.
     pub async fn connect<A: AsRef<str>>(addresses: &[A], options: Options) -> Result<Client, Error> {
         let client = Client::new(addresses, options)?;
         client.execute(&["PING"]).await?;
         Ok(client)
     }
 
-    /// Like [`Client::connect`], but connects only with the first operation.
+    /// Like [`Client::connect`], but does not connect until the first operation.
     ///
     /// # Errors
-    /// `Invalid` if there is no address, or one is not `HOST:PORT`.
+    /// `Invalid` if `addresses` is empty or an address is not `HOST:PORT`.
     pub fn new<A: AsRef<str>>(addresses: &[A], options: Options) -> Result<Client, Error> {
         let addresses: Vec<String> = addresses.iter().map(|address| address.as_ref().to_owned()).collect();
         let core = Mutex::new(Core::new(&addresses, crate::name::random_name()?)?);
-        let habits = Habits::new(options.deadline);
-        let shared = Shared { core, idle: Mutex::new(HashMap::new()), options, birth: Instant::now() };
-        Ok(Client { shared: Arc::new(shared), habits })
+        let settings = Settings::new(options.deadline);
+        let shared = Shared { core, idle: Mutex::new(HashMap::new()), options, created_at: Instant::now() };
+        Ok(Client { shared: Arc::new(shared), settings })
     }
 
-    /// The same client with another deadline for each operation.
+    /// Returns a handle with a different deadline for each operation.
     pub fn with_deadline(&self, deadline: Duration) -> Client {
-        self.with(|habits| habits.deadline = deadline)
+        self.with(|settings| settings.deadline = deadline)
     }
 
-    /// The same client with operations at this [`Level`](crate::Level), or at a ladder of levels
-    /// that the node tries one after the other.
+    /// Returns a handle whose operations use this [`Level`](crate::Level), or a ladder: a list of
+    /// levels that the node tries in order.
     ///
     /// ```
     /// use quartet_client::Ladder;
     ///
     /// # fn main() -> Result<(), quartet_client::BadLadder> {
-    /// // The newest value if it can be had within 50 ms, else a replica's.
+    /// // Try a linearizable read for 50 ms, then fall back to a sequential one.
     /// let ladder: Ladder = "linearizable;50ms, sequential".parse()?;
     /// # Ok(())
     /// # }
     /// ```
     ///
-    /// Commands without a key ([`Client::scan`], `DBSIZE`) stay at the level of the node's port,
-    /// which is linearizable unless the node was started with another one.
+    /// Commands without a key ([`Client::scan`], `DBSIZE`) use the default level of the node's
+    /// port, which is linearizable unless the node is configured otherwise.
     pub fn at(&self, ladder: impl Into<Ladder>) -> Client {
-        self.with(|habits| habits.ladder = ladder.into())
+        self.with(|settings| settings.ladder = ladder.into())
     }
 
-    /// The same client with reads from a state that is at most this old (1 ms to 10 minutes). A
-    /// read that cannot prove it ends as [`Behind`](crate::ErrorKind::Behind).
+    /// Returns a handle whose reads are at most this stale (1 ms to 10 minutes). A read fails with
+    /// [`Behind`](crate::ErrorKind::Behind) if the node cannot guarantee the bound.
     ///
-    /// Writes and linearizable reads do not change: a linearizable read is never old.
-    pub fn max_staleness(&self, most: Duration) -> Client {
-        self.with(|habits| habits.max_staleness = Some(most))
+    /// This does not affect writes or linearizable reads, which are never stale.
+    pub fn max_staleness(&self, max: Duration) -> Client {
+        self.with(|settings| settings.max_staleness = Some(max))
     }
 
-    /// The same client with tentative writes that are durable on this many nodes before they are
-    /// answered: 1 to 7, and 1 unless set.
+    /// Returns a handle whose tentative writes are acknowledged once they are durable on this many
+    /// nodes: 1 to 7, by default 1.
     ///
-    /// Tentative writes are those at `causal` and `eventual`. Stronger ones are on a majority in
-    /// any case.
+    /// Writes at `causal` and `eventual` are tentative. Stronger writes always wait for a quorum.
     #[must_use]
     pub fn acks(&self, nodes: u8) -> Client {
-        self.with(|habits| habits.acks = Some(nodes))
+        self.with(|settings| settings.acks = Some(nodes))
     }
 
-    /// The same client with operations of this session. Without it a client and its clones are one
-    /// session by themselves.
+    /// Returns a handle whose operations belong to `session`. By default, a client and its clones
+    /// share one session.
     pub fn in_session(&self, session: &Session) -> Client {
-        self.with(|habits| (habits.session, habits.has_own_session) = (session.clone(), false))
+        self.with(|settings| (settings.session, settings.has_own_session) = (session.clone(), false))
     }
 
     /// The session that the operations of this handle belong to.
     pub fn session(&self) -> &Session {
-        &self.habits.session
+        &self.settings.session
     }
 
-    fn with(&self, change: impl FnOnce(&mut Habits)) -> Client {
+    fn with(&self, change: impl FnOnce(&mut Settings)) -> Client {
         let mut client = self.clone();
-        change(&mut client.habits);
+        change(&mut client.settings);
         client
     }
 
-    /// All addresses that the client uses: those that it was given, and those of the nodes that
-    /// lead.
+    /// Returns the addresses in use: the initial ones and those of the discovered shard leaders.
     pub fn addresses(&self) -> Vec<String> {
         locked(&self.shared.core).routing().addresses().map(|address| address.to_string()).collect()
     }
 
-    /// The value of a key, or `None` if the key is absent.
+    /// Returns the value of a key, or `None` if the key does not exist.
     ///
     /// # Errors
-    /// `Refused` if the key holds no string, or any other [`ErrorKind`](crate::ErrorKind).
+    /// `Refused` if the key does not hold a string, or any other [`ErrorKind`](crate::ErrorKind).
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
-        self.run(ask::get(key.as_ref())?).await?.value()
+        self.run(operations::get(key.as_ref())?).await?.value()
     }
 
-    /// Writes a value. `Ok(false)`: the condition of the options did not hold, and nothing changed.
+    /// Sets the value of a key. Returns `false`, and changes nothing, if the condition in `options`
+    /// is not met.
     ///
     /// # Errors
-    /// Any [`ErrorKind`](crate::ErrorKind). After `Unknown` the value may have been written.
+    /// Any [`ErrorKind`](crate::ErrorKind). After `Unknown`, the value may have been written.
     pub async fn set(
         &self,
         key: impl AsRef<[u8]>,
         value: impl AsRef<[u8]>,
         options: &SetOptions,
     ) -> Result<bool, Error> {
-        self.run(ask::set(key.as_ref(), value.as_ref(), options)?).await?.took_effect()
+        self.run(operations::set(key.as_ref(), value.as_ref(), options)?).await?.took_effect()
     }
 
-    /// Compare and set: writes `new` if the key holds exactly `expected` (`None`: if the key is
-    /// absent). `Ok(false)`: it does not, and nothing changed.
+    /// Compare-and-set: writes `new` if the key holds exactly `expected`, or if the key does not
+    /// exist and `expected` is `None`. Otherwise returns `false` and changes nothing.
     ///
     /// # Errors
-    /// `Refused` if a value is expected and the key holds no string, or any other
+    /// `Refused` if a value is expected and the key does not hold a string, or any other
     /// [`ErrorKind`](crate::ErrorKind).
     pub async fn cas(
         &self,
@@ -189,64 +185,63 @@ impl Client {
         expected: Option<&[u8]>,
         new: impl AsRef<[u8]>,
     ) -> Result<bool, Error> {
-        self.run(ask::cas(key.as_ref(), expected, new.as_ref())?).await?.took_effect()
+        self.run(operations::cas(key.as_ref(), expected, new.as_ref())?).await?.took_effect()
     }
 
-    /// Deletes a key. `Ok(false)`: the key was absent.
+    /// Deletes a key. Returns `false` if the key did not exist.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind).
     pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
-        self.run(ask::del(key.as_ref())?).await?.truth()
+        self.run(operations::del(key.as_ref())?).await?.truth()
     }
 
-    /// Adds `by` to the number that the key holds, or to 0 if the key is absent. Returns the new
-    /// number.
+    /// Increments the integer value of a key and returns the result. A missing key counts as 0.
     ///
     /// # Errors
-    /// `Refused` if the value is no 64-bit integer or would leave its range, or any other
+    /// `Refused` if the value is not a 64-bit integer or would overflow, or any other
     /// [`ErrorKind`](crate::ErrorKind).
     pub async fn incr(&self, key: impl AsRef<[u8]>, by: i64) -> Result<i64, Error> {
-        self.run(ask::incr(key.as_ref(), by)?).await?.integer()
+        self.run(operations::incr(key.as_ref(), by)?).await?.integer()
     }
 
-    /// Appends to a value, or to an empty one if the key is absent. Returns the new length in
-    /// bytes.
+    /// Appends to the value of a key and returns the new length in bytes. A missing key counts as
+    /// an empty string.
     ///
     /// # Errors
-    /// `Refused` if the key holds no string or the value would grow too long, or any other
-    /// [`ErrorKind`](crate::ErrorKind).
+    /// `Refused` if the key does not hold a string or the value would exceed the size limit, or any
+    /// other [`ErrorKind`](crate::ErrorKind).
     pub async fn append(&self, key: impl AsRef<[u8]>, suffix: impl AsRef<[u8]>) -> Result<i64, Error> {
-        self.run(ask::append(key.as_ref(), suffix.as_ref())?).await?.integer()
+        self.run(operations::append(key.as_ref(), suffix.as_ref())?).await?.integer()
     }
 
-    /// Whether the key is there.
+    /// Returns whether the key exists.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind).
     pub async fn exists(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
-        self.run(ask::exists(key.as_ref())?).await?.truth()
+        self.run(operations::exists(key.as_ref())?).await?.truth()
     }
 
-    /// Has the key deleted after `ttl`: whole milliseconds, at least one. `Ok(false)`: the key is
-    /// absent.
+    /// Sets the time to live of a key, rounded down to milliseconds (at least 1 ms). Returns
+    /// `false` if the key does not exist.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind).
     pub async fn expire(&self, key: impl AsRef<[u8]>, ttl: Duration) -> Result<bool, Error> {
-        self.run(ask::expire(key.as_ref(), ttl)?).await?.truth()
+        self.run(operations::expire(key.as_ref(), ttl)?).await?.truth()
     }
 
-    /// How long the key has to live.
+    /// Returns the remaining time to live of a key.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind).
     pub async fn ttl(&self, key: impl AsRef<[u8]>) -> Result<Ttl, Error> {
-        self.run(ask::ttl(key.as_ref())?).await?.ttl()
+        self.run(operations::ttl(key.as_ref())?).await?.ttl()
     }
 
-    /// The values of many keys, in the order of the keys. Each is read at the client's level. Each
-    /// shard is read at a moment of its own, so the values together are no snapshot.
+    /// Returns the values of several keys, in order, at the level of this handle. Each shard is
+    /// read independently, so the result is not a snapshot.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind).
@@ -254,24 +249,25 @@ impl Client {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        self.run(ask::mget(keys)?).await?.values()
+        self.run(operations::mget(keys)?).await?.values()
     }
 
-    /// Writes many keys, one hash slot after the other. The pairs of one slot are written at once;
-    /// keys with the same `{tag}` are in one slot.
+    /// Sets several keys, one hash slot at a time. The keys of one slot are written atomically.
+    /// Keys with the same `{tag}` share a slot.
     ///
     /// # Errors
-    /// Any [`ErrorKind`](crate::ErrorKind). It is about the slot that failed: those before it have
-    /// been written, those behind it have not.
+    /// Any [`ErrorKind`](crate::ErrorKind). The error applies to the slot that failed: earlier
+    /// slots have been written, and later ones have not.
     pub async fn mset<K: AsRef<[u8]>, V: AsRef<[u8]>>(&self, pairs: &[(K, V)]) -> Result<(), Error> {
-        for command in ask::mset(pairs)? {
+        for command in operations::mset(pairs)? {
             self.run(command).await?.took_effect()?;
         }
         Ok(())
     }
 
-    /// One step through all keys. Returns the next cursor and some keys; the cursor 0 means that
-    /// the scan is over. Begin with cursor 0. `count` is about how many keys the nodes look at.
+    /// Runs one iteration of `SCAN` and returns the next cursor and a batch of keys. Start with
+    /// cursor 0; the scan is complete when the returned cursor is 0. `count` is a hint for the
+    /// number of keys to examine.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind).
@@ -281,14 +277,14 @@ impl Client {
         pattern: Option<&[u8]>,
         count: usize,
     ) -> Result<(u64, Vec<Bytes>), Error> {
-        self.run(ask::scan(cursor, pattern, count)?).await?.page()
+        self.run(operations::scan(cursor, pattern, count)?).await?.page()
     }
 
-    /// Any command, in the words of the Redis protocol.
+    /// Runs any Redis command, given as its name and arguments.
     ///
-    /// The client numbers a write to one slot, as it does for the operations above. It sends any
-    /// other write again only while it is certain that nothing was applied. Commands about one
-    /// connection, such as `AUTH` or `WAIT`, are `Invalid`: this client has many connections.
+    /// A write to a single slot gets a request ID, so it is retried safely. Other writes are
+    /// retried only if they were certainly not applied. Commands that depend on a connection, such
+    /// as `AUTH` or `WAIT`, fail with `Invalid`, because the client uses a connection pool.
     ///
     /// # Errors
     /// The command's own error as `Refused` or `Invalid`, or any other
@@ -297,28 +293,28 @@ impl Client {
         self.ask(words).await.map(|answer| answer.reply)
     }
 
-    /// Like [`Client::execute`], and returns what was achieved besides the reply: the level, the
-    /// version of the value, the time that the answer stands for.
+    /// Like [`Client::execute`], but also returns the metadata of the reply, such as the achieved
+    /// level and the version of the value.
     ///
     /// # Errors
-    /// As [`Client::execute`].
+    /// See [`Client::execute`].
     pub async fn ask<W: AsRef<[u8]>>(&self, words: &[W]) -> Result<Answer, Error> {
         let words = words.iter().map(|word| Bytes::copy_from_slice(word.as_ref())).collect();
         self.run(Command::from_words(words)?).await
     }
 
-    /// Makes a command of [`operations`](crate::operations), and returns what was achieved besides
-    /// the reply.
+    /// Runs a command built with [`operations`](crate::operations), and returns the reply with its
+    /// metadata.
     ///
     /// # Errors
-    /// As [`Client::execute`].
+    /// See [`Client::execute`].
     pub async fn perform(&self, command: Command) -> Result<Answer, Error> {
         self.run(command).await
     }
 
     async fn run(&self, command: Command) -> Result<Answer, Error> {
         let shared = &*self.shared;
-        let (terms, deadline) = (self.habits.terms(), self.habits.deadline);
+        let (terms, deadline) = (self.settings.terms(), self.settings.deadline);
         let after = terms.after.clone();
         let call = locked(&shared.core).begin(shared.now(), command, terms, deadline, shared.options.attempt);
         let mut running = Running { shared, call };
@@ -326,7 +322,7 @@ impl Client {
             let step = running.call.next(shared.now(), locked(&shared.core).routing());
             match step {
                 Step::Done(result) => {
-                    self.habits.ended(&result, running.call.token(), after.as_deref());
+                    self.settings.ended(&result, running.call.token(), after.as_deref());
                     return result;
                 }
                 Step::Wait(until) => tokio::time::sleep(until - shared.now()).await,
@@ -343,7 +339,7 @@ impl Client {
     }
 }
 
-/// A call that gives its number back when it ends, also if its future is dropped.
+/// Releases the request ID of a call when dropped, even if the call did not finish.
 struct Running<'a> {
     shared: &'a Shared,
     call: Call,
@@ -357,11 +353,11 @@ impl Drop for Running<'_> {
 
 impl Shared {
     fn now(&self) -> Mono {
-        Mono(0) + self.birth.elapsed()
+        Mono(0) + self.created_at.elapsed()
     }
 
     async fn attempt(&self, attempt: &Attempt) -> Result<Vec<Reply>, (Failed, String)> {
-        let until = self.birth + (attempt.until - Mono(0));
+        let until = self.created_at + (attempt.until - Mono(0));
         let mut connection = match self.idle_connection(&attempt.to) {
             Some(connection) => connection,
             None => Connection::open(&attempt.to, self.options.password.as_deref(), until).await?,
@@ -370,7 +366,7 @@ impl Shared {
             Ok(replies) => {
                 let mut idle = locked(&self.idle);
                 let idle = idle.entry(attempt.to.clone()).or_default();
-                if idle.len() < IDLE_CONNECTIONS {
+                if idle.len() < MAX_IDLE_CONNECTIONS {
                     idle.push(connection);
                 }
                 Ok(replies)
@@ -383,12 +379,12 @@ impl Shared {
         }
     }
 
-    /// An idle connection that the node has not closed.
+    /// Takes an idle connection that is still open from the pool.
     fn idle_connection(&self, address: &str) -> Option<Connection> {
         let mut idle = locked(&self.idle);
         let idle = idle.get_mut(address)?;
         while let Some(connection) = idle.pop() {
-            if connection.is_quiet() {
+            if connection.is_reusable() {
                 return Some(connection);
             }
         }
@@ -396,8 +392,7 @@ impl Shared {
     }
 }
 
-/// No code stops halfway under these locks, so the data is whole even after a panic in another
-/// thread.
+/// Locks the mutex and ignores poisoning: no critical section leaves the data inconsistent.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

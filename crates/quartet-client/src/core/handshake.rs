@@ -1,15 +1,14 @@
-//! The greeting: the first command on a connection, and its reply.
+//! The `HELLO` handshake that starts every connection.
 
 use super::Failed;
 use bytes::Bytes;
 use proto::reply::Reply;
 
-/// The reason why an address failed where an HTTP server answers. It is likely to be the port
-/// beside the one that was meant.
-pub const HTTP_ANSWERS: &str = "an HTTP server answers there, and no node's port for the Redis protocol";
+/// The error message for an address at which an HTTP server replies. This usually means that the
+/// node's HTTP port was given instead of its Redis protocol port.
+pub const HTTP_ANSWERS: &str = "this is an HTTP port; use the node's Redis protocol port";
 
-/// Whether these are the first bytes of an HTTP server's answer. No reply of the Redis protocol
-/// begins so.
+/// Whether `bytes` starts like an HTTP response. No RESP reply does.
 pub(crate) fn is_http(bytes: &[u8]) -> bool {
     bytes.starts_with(b"HTTP/")
 }
@@ -24,11 +23,11 @@ pub fn greeting(password: Option<&str>) -> Vec<Bytes> {
     words
 }
 
-/// Judges the reply to the greeting.
+/// Checks the reply to the handshake.
 ///
 /// # Errors
-/// `Denied` where another try would be in vain, such as after a wrong password; `NotSent` after any
-/// other error. The text is the node's.
+/// `Denied` if a retry cannot succeed, as with a wrong password, and `NotSent` for any other error.
+/// The message is the node's.
 pub fn greeted(reply: &Reply) -> Result<(), (Failed, String)> {
     match reply {
         Reply::Error(text) => {
@@ -40,8 +39,8 @@ pub fn greeted(reply: &Reply) -> Result<(), (Failed, String)> {
     }
 }
 
-/// A server's error without the arguments that it quotes. A server that does not know `HELLO` or
-/// `AUTH` quotes the password.
+/// Strips the quoted arguments from a server error. A server that does not support `HELLO` or
+/// `AUTH` would otherwise echo the password.
 pub fn without_arguments(error: &str) -> &str {
     error.split_once(", with args beginning with").map_or(error, |(error, _)| error)
 }

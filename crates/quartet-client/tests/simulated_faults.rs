@@ -1,13 +1,13 @@
-//! The client's core in a simulated world: nodes refuse, close connections, do not answer, and
-//! apply writes without an answer.
+//! Tests the client core against simulated nodes that reject requests, close connections, time out,
+//! and apply writes without replying.
 //!
-//! One counter stands behind three nodes that all forward to it. A seed decides the fate of each
-//! try, and the world keeps the numbers of the writes that it applied. The promises are:
+//! Three nodes forward to one counter. A seed determines the outcome of each attempt, and the world
+//! records the request IDs that it applied. The test checks that:
 //!
 //! * a call ends by its deadline;
-//! * an answer is the answer of the first application;
-//! * a call that ends neither with an answer nor as *unknown* was never applied;
-//! * nothing is applied twice.
+//! * a result is that of the first application;
+//! * a call that fails with an error other than `Unknown` was never applied;
+//! * no write is applied twice.
 
 use quartet_client::core::{Attempt, Call, Command, Core, Failed, Step};
 use quartet_client::{Bytes, Error, ErrorKind, Reply, Terms};
@@ -32,7 +32,7 @@ impl Random {
     }
 }
 
-/// The counter, and its replies by the number of the write.
+/// The counter, and its replies by request ID.
 #[derive(Default)]
 struct World {
     counter: i64,
@@ -40,7 +40,7 @@ struct World {
 }
 
 impl World {
-    /// Applies a numbered `INCR` once. A repetition gets the reply of the first application.
+    /// Applies an `INCR` once per request ID. A retry gets the reply of the first application.
     fn apply(&mut self, attempt: &Attempt) -> i64 {
         let id = id_of(attempt);
         if let Some(&before) = self.remembered.get(&id) {
@@ -54,7 +54,7 @@ impl World {
 
 fn id_of(attempt: &Attempt) -> String {
     let words = &attempt.commands[0];
-    let at = words.iter().position(|word| word == "ID").expect("writes are numbered") + 1;
+    let at = words.iter().position(|word| word == "ID").expect("writes have a request ID") + 1;
     String::from_utf8(words[at].to_vec()).expect("an id is text")
 }
 
@@ -74,8 +74,8 @@ fn all(attempt: &Attempt, reply: Reply) -> Vec<Reply> {
     replies
 }
 
-/// Decides the fate of one try, and returns the time at which it ended.
-fn meet_fate(
+/// Simulates one attempt with a random outcome, and returns the time at which it ended.
+fn simulate_attempt(
     world: &mut World,
     random: &mut Random,
     core: &mut Core,
@@ -85,8 +85,8 @@ fn meet_fate(
 ) -> Mono {
     let certified = |reply| Reply::Array(vec![reply, Reply::Map(Vec::new())]);
     let soon = now + Duration::from_millis(1 + random.below(30));
-    let refusals =
-        ["CLUSTERDOWN no leader", "TRYAGAIN busy", "NOQUORUM nobody", "LOADING", "MOVED 3 c:1", "MOVED x"];
+    let rejections =
+        ["CLUSTERDOWN no leader", "TRYAGAIN busy", "NOQUORUM alone", "LOADING", "MOVED 3 c:1", "MOVED x"];
     match random.below(10) {
         0 => call.failed(soon, core.routing(), Failed::NotSent, "refused"),
         1 => call.failed(soon, core.routing(), Failed::Broken, "hung up before it was read"),
@@ -102,14 +102,14 @@ fn meet_fate(
             return attempt.until;
         }
         4 | 5 => {
-            let refusal = refusals[random.below(refusals.len() as u64) as usize];
-            call.answered(soon, core.routing(), all(attempt, Reply::error(refusal)));
+            let rejection = rejections[random.below(rejections.len() as u64) as usize];
+            call.answered(soon, core.routing(), all(attempt, Reply::error(rejection)));
         }
         6 => {
             if random.below(2) == 0 {
                 world.apply(attempt);
             }
-            call.answered(soon, core.routing(), all(attempt, Reply::error("UNKNOWN who knows")));
+            call.answered(soon, core.routing(), all(attempt, Reply::error("UNKNOWN timed out")));
         }
         7 => call.answered(soon, core.routing(), all(attempt, Reply::error("OOM no memory"))),
         _ => {
@@ -120,13 +120,13 @@ fn meet_fate(
     soon
 }
 
-struct Ended {
+struct Completed {
     result: Result<i64, Error>,
     at: Mono,
     ids: Vec<String>,
 }
 
-fn run(world: &mut World, random: &mut Random, core: &mut Core, begin: Mono) -> Ended {
+fn run(world: &mut World, random: &mut Random, core: &mut Core, begin: Mono) -> Completed {
     let command =
         Command::from_words(vec![Bytes::from_static(b"INCR"), Bytes::from_static(b"n")]).expect("a command");
     let mut call = core.begin(begin, command, Terms::default(), DEADLINE, ATTEMPT);
@@ -136,13 +136,13 @@ fn run(world: &mut World, random: &mut Random, core: &mut Core, begin: Mono) -> 
         match call.next(now, core.routing()) {
             Step::Done(result) => break result,
             Step::Wait(until) => {
-                assert!(until > now, "waiting must get on");
+                assert!(until > now, "a wait must advance the clock");
                 now = until;
             }
             Step::Attempt(attempt) => {
                 assert!(attempt.until > now && attempt.until <= begin + DEADLINE);
                 ids.push(id_of(&attempt));
-                now = meet_fate(world, random, core, &mut call, now, &attempt);
+                now = simulate_attempt(world, random, core, &mut call, now, &attempt);
             }
         }
     };
@@ -151,11 +151,11 @@ fn run(world: &mut World, random: &mut Random, core: &mut Core, begin: Mono) -> 
         Reply::Int(n) => n,
         other => panic!("{other:?}"),
     });
-    Ended { result, at: now, ids }
+    Completed { result, at: now, ids }
 }
 
 #[test]
-fn every_end_is_true() {
+fn results_match_what_was_applied() {
     let mut kinds = BTreeMap::new();
     for seed in 0..3_000 {
         let mut random = Random(seed);
@@ -174,29 +174,29 @@ fn every_end_is_true() {
             );
             assert!(
                 ended.ids.windows(2).all(|pair| pair[0] == pair[1]),
-                "seed {seed}: one number for all tries"
+                "seed {seed}: all attempts use one request ID"
             );
             let applied = ended.ids.first().and_then(|id| world.remembered.get(id)).copied();
             if let Some(id) = ended.ids.first() {
-                assert!(!used.contains(id), "seed {seed}: a number is used for one write");
+                assert!(!used.contains(id), "seed {seed}: a request ID was reused");
                 used.push(id.clone());
             }
             match &ended.result {
-                Ok(n) => assert_eq!(applied, Some(*n), "seed {seed}: the first application's answer"),
+                Ok(n) => assert_eq!(applied, Some(*n), "seed {seed}: not the first application's result"),
                 Err(error) if error.kind == ErrorKind::Unknown => {}
-                Err(error) => assert_eq!(applied, None, "seed {seed}: {error}, and yet it was applied"),
+                Err(error) => assert_eq!(applied, None, "seed {seed}: {error}, but the write was applied"),
             }
             *kinds.entry(ended.result.as_ref().err().map(|error| error.kind)).or_insert(0) += 1;
         }
     }
-    // The world is bad enough to show each end, and good enough for most calls to succeed.
+    // Faults must be frequent enough to produce each of these outcomes.
     for kind in [None, Some(ErrorKind::Unknown), Some(ErrorKind::Refused)] {
         assert!(kinds.get(&kind).is_some_and(|&count| count > 50), "{kinds:?}");
     }
 }
 
 #[test]
-fn the_same_seed_gives_the_same_words() {
+fn same_seed_gives_the_same_trace() {
     let trace = |seed| {
         let mut random = Random(seed);
         let mut world = World::default();
