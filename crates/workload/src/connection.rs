@@ -1,8 +1,7 @@
-//! A non-blocking connection to one address, with its unsent bytes, its incomplete input and its
-//! requests in flight.
+//! A non-blocking connection with its buffers and its requests in flight.
 //!
-//! mio reports readiness on edges, so both directions go on until the socket has no more. Not here:
-//! the next request, and what to do when the connection breaks.
+//! mio is edge-triggered, so reads and writes continue until the socket would block. The caller
+//! chooses the requests and handles failures.
 
 use crate::session::{Outcome, Session};
 use mio::net::TcpStream;
@@ -12,47 +11,47 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// Room for one read. A read that does not fill it has emptied the socket, so there is no second
-/// one.
+/// The size of one read. A shorter read has drained the socket, so no second read follows.
 const READ_BYTES: usize = 16 * 1024;
 
 /// A request in flight.
-struct Flight {
+struct InFlightRequest {
     id: u64,
-    /// The caller's name for it.
+    /// An identifier that the caller chose.
     tag: u64,
-    since: Instant,
+    sent_at: Instant,
 }
 
-/// A request that was answered.
-pub struct Landed {
-    /// The caller's name for it.
+/// The reply to a request.
+pub struct Reply {
+    /// The identifier that the caller gave the request.
     pub tag: u64,
-    /// From the request to the answer.
-    pub took: Duration,
-    /// The answer.
+    /// The time from queuing the request to parsing the reply.
+    pub latency: Duration,
+    /// The result of the request.
     pub outcome: Outcome,
 }
 
 /// One connection.
 pub struct Connection {
+    address: SocketAddr,
     stream: TcpStream,
     session: Session,
     output: Vec<u8>,
     sent: usize,
-    /// It keeps its length: to clear the room for each read would empty the processor's cache.
+    /// Keeps its length, because zeroing the buffer for each read would evict the CPU cache.
     input: Vec<u8>,
-    /// So many bytes of `input` have come and are not used yet.
+    /// The number of unparsed bytes at the start of `input`.
     received: usize,
-    flights: VecDeque<Flight>,
+    requests: VecDeque<InFlightRequest>,
 }
 
 impl Connection {
-    /// Begins to connect. The caller may make requests at once; they are sent when the connection
-    /// stands.
+    /// Starts connecting. Requests can be queued immediately and are sent once the connection is
+    /// established.
     ///
     /// # Errors
-    /// The socket could not be made or registered.
+    /// The socket could not be created or registered.
     pub fn open(
         poll: &Poll,
         token: Token,
@@ -63,67 +62,77 @@ impl Connection {
         stream.set_nodelay(true)?;
         poll.registry().register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
         let mut output = Vec::new();
-        session.greet(&mut output);
+        session.handshake(&mut output);
         Ok(Connection {
+            address,
             stream,
             session,
             output,
             sent: 0,
             input: Vec::new(),
             received: 0,
-            flights: VecDeque::new(),
+            requests: VecDeque::new(),
         })
+    }
+
+    /// The address of the server.
+    pub fn address(&self) -> SocketAddr {
+        self.address
     }
 
     /// The number of requests in flight.
     pub fn in_flight(&self) -> usize {
-        self.flights.len()
+        self.requests.len()
     }
 
-    /// The bytes of requests that the socket has not taken yet.
+    /// The number of queued bytes that the socket has not accepted yet.
     pub fn unsent_bytes(&self) -> usize {
         self.output.len() - self.sent
     }
 
-    /// The time at which the oldest request in flight was made.
-    pub fn waits_since(&self) -> Option<Instant> {
-        self.flights.iter().map(|flight| flight.since).min()
+    /// The time at which the oldest request in flight was queued.
+    pub fn oldest_sent_at(&self) -> Option<Instant> {
+        self.requests.iter().map(|request| request.sent_at).min()
     }
 
-    /// Asks to write a key.
+    /// Queues a write.
     pub fn set(&mut self, key: &[u8], value: &[u8], tag: u64) {
         let id = self.session.set(key, value, &mut self.output);
-        self.flights.push_back(Flight { id, tag, since: Instant::now() });
+        self.requests.push_back(InFlightRequest { id, tag, sent_at: Instant::now() });
     }
 
-    /// Asks for a key's value.
+    /// Queues a read.
     pub fn get(&mut self, key: &[u8], tag: u64) {
         let id = self.session.get(key, &mut self.output);
-        self.flights.push_back(Flight { id, tag, since: Instant::now() });
+        self.requests.push_back(InFlightRequest { id, tag, sent_at: Instant::now() });
     }
 
-    /// Asks for the values of the keys with these numbers.
+    /// Queues a read of the keys with these numbers.
     pub fn scan(&mut self, numbers: std::ops::Range<u64>, tag: u64) {
         let id = self.session.scan(numbers, &mut self.output);
-        self.flights.push_back(Flight { id, tag, since: Instant::now() });
+        self.requests.push_back(InFlightRequest { id, tag, sent_at: Instant::now() });
     }
 
-    /// Asks to put a member into a set, or to remove it.
-    pub fn toggle(&mut self, set: &[u8], member: &[u8], is_in: bool) {
-        let id = self.session.toggle(set, member, is_in, &mut self.output);
-        self.flights.push_back(Flight { id, tag: 0, since: Instant::now() });
+    /// Queues `SADD` if `add` is true, or else `SREM`.
+    pub fn toggle(&mut self, set: &[u8], member: &[u8], add: bool, tag: u64) {
+        let id = self.session.toggle(set, member, add, &mut self.output);
+        self.requests.push_back(InFlightRequest { id, tag, sent_at: Instant::now() });
     }
 
-    /// Sends as much as the socket takes.
+    /// Sends as much as the socket accepts.
     ///
     /// # Errors
-    /// The connection broke, or was never made.
+    /// The connection failed. The message includes the address.
     pub fn flush(&mut self) -> Result<(), String> {
+        self.write_output().map_err(|error| format!("{}: {error}", self.address))
+    }
+
+    fn write_output(&mut self) -> Result<(), String> {
         while self.sent < self.output.len() {
             match self.stream.write(&self.output[self.sent..]) {
-                Ok(0) => return Err("closed".to_owned()),
+                Ok(0) => return Err("connection closed".to_owned()),
                 Ok(count) => self.sent += count,
-                // The connection does not stand yet. The edge for it is still to come.
+                // The socket is full or still connecting. An event follows when it is writable.
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::NotConnected) => {
                     return Ok(());
                 }
@@ -136,20 +145,24 @@ impl Connection {
         Ok(())
     }
 
-    /// Appends the requests that were answered to `landed`.
+    /// Appends the replies that have arrived to `replies`.
     ///
     /// # Errors
-    /// The connection broke, or the input is not of the protocol. `landed` has the earlier answers
-    /// all the same.
-    pub fn receive(&mut self, landed: &mut Vec<Landed>) -> Result<(), String> {
-        let mut answers = Vec::new();
+    /// The connection failed, or the server violated the protocol. The message includes the
+    /// address. `replies` still holds the earlier replies.
+    pub fn receive(&mut self, replies: &mut Vec<Reply>) -> Result<(), String> {
+        self.read_input(replies).map_err(|error| format!("{}: {error}", self.address))
+    }
+
+    fn read_input(&mut self, replies: &mut Vec<Reply>) -> Result<(), String> {
+        let mut parsed = Vec::new();
         loop {
             let room = self.received..self.received + READ_BYTES;
             self.input.resize(self.input.len().max(room.end), 0);
             let read = self.stream.read(&mut self.input[room]);
             self.received += *read.as_ref().unwrap_or(&0);
             let emptied = match read {
-                Ok(0) => return Err("closed by the server".to_owned()),
+                Ok(0) => return Err("connection closed by the server".to_owned()),
                 Ok(count) => count < READ_BYTES,
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::NotConnected) => {
                     return Ok(());
@@ -157,16 +170,16 @@ impl Connection {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => return Err(error.to_string()),
             };
-            let used = self.session.read(&self.input[..self.received], &mut self.output, &mut answers);
+            let used = self.session.read(&self.input[..self.received], &mut self.output, &mut parsed);
             let now = Instant::now();
-            for (id, outcome) in answers.drain(..) {
+            for (id, outcome) in parsed.drain(..) {
                 let index = self
-                    .flights
+                    .requests
                     .iter()
-                    .position(|flight| flight.id == id)
-                    .ok_or("an answer to a request that is not on its way")?;
-                let flight = self.flights.remove(index).expect("just found");
-                landed.push(Landed { tag: flight.tag, took: now - flight.since, outcome });
+                    .position(|request| request.id == id)
+                    .ok_or("received a reply to an unknown request")?;
+                let request = self.requests.remove(index).expect("just found");
+                replies.push(Reply { tag: request.tag, latency: now - request.sent_at, outcome });
             }
             let used = used?;
             if used > 0 {

@@ -1,15 +1,15 @@
-//! etcd's `Put` and `Range`: gRPC over HTTP/2 frames, on plain TCP, written by hand.
+//! A minimal client for etcd's `Put` and `Range`: gRPC over HTTP/2 on plain TCP.
 //!
-//! A gRPC library would cost the generator more than the store under test, and hide where the time
-//! goes. So this file has only what one etcd server on a quiet network needs. It never decodes the
-//! header blocks of answers: both calls always answer with a message, so a call without one was
-//! refused. It uses the header table as a real client would, and sends repeated words once for each
+//! A gRPC library would use more CPU than the store under test and distort the measurement. This
+//! module implements only what an etcd server on a local network requires. It never decodes
+//! response headers: both calls return a message on success, so a response without one is an error.
+//! Like a real client, it uses the HPACK dynamic table to send repeated headers once per
 //! connection.
 //!
-//! Not here: TLS, compression, the server's flow control. Only a few small requests are in flight
-//! at a time, and the server opens its window as it reads.
+//! TLS, compression and the server's flow control are not implemented. Only a few small requests
+//! are in flight, and the server extends its window as it reads.
 
-use crate::session::{Answer, Outcome};
+use crate::session::{ParsedReply, Outcome};
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -34,18 +34,18 @@ const RECEIVE_WINDOW_BYTES: u32 = 1 << 30;
 /// The window of a new connection, by the standard.
 const FIRST_WINDOW_BYTES: u32 = 65_535;
 
-/// A call that has no answer yet.
+/// A call in flight.
 struct Call {
     stream: u32,
     read: bool,
-    /// The answer's DATA so far.
+    /// The response DATA received so far.
     body: Vec<u8>,
 }
 
 /// One HTTP/2 connection.
 pub struct Session {
     authority: String,
-    /// Whether one member may answer reads from its own state.
+    /// Whether a member may serve reads from its local state.
     serializable: bool,
     next_stream: u32,
     calls: Vec<Call>,
@@ -54,7 +54,7 @@ pub struct Session {
 }
 
 /// Appends the preface, our settings (no push), and a WINDOW_UPDATE for a gigabyte.
-pub fn greet(output: &mut Vec<u8>) {
+pub fn handshake(output: &mut Vec<u8>) {
     output.extend_from_slice(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
     frame(output, SETTINGS, 0, 0, &[0, 2, 0, 0, 0, 0]);
     frame(output, WINDOW_UPDATE, 0, 0, &(RECEIVE_WINDOW_BYTES - FIRST_WINDOW_BYTES).to_be_bytes());
@@ -74,7 +74,7 @@ impl Session {
         self.call(b"/etcdserverpb.KV/Put", false, &message, output)
     }
 
-    /// Appends a read, of a key or of all from there up to before `end`, and returns its id.
+    /// Appends a read of `key`, or of the range `key..end`, and returns its id.
     pub fn range(&mut self, key: &[u8], end: Option<&[u8]>, output: &mut Vec<u8>) -> u64 {
         let mut message = Vec::with_capacity(key.len() + 8);
         bytes_field(&mut message, 1, key);
@@ -119,16 +119,16 @@ impl Session {
         block
     }
 
-    /// Reads all complete answers in `input`, appends what the protocol itself answers, and returns
-    /// how many bytes it has used.
+    /// Parses all complete frames in `input`, appends any HTTP/2 acknowledgements to `output`, and
+    /// returns the number of bytes consumed.
     ///
     /// # Errors
-    /// The input is not of the protocol.
+    /// The server violated the protocol or closed the connection with `GOAWAY`.
     pub fn read(
         &mut self,
         input: &[u8],
         output: &mut Vec<u8>,
-        answers: &mut Vec<Answer>,
+        parsed: &mut Vec<ParsedReply>,
     ) -> Result<usize, String> {
         let mut used = 0;
         while let Some((head, rest)) = input[used..].split_first_chunk::<FRAME_HEAD_BYTES>() {
@@ -136,30 +136,30 @@ impl Session {
             let Some(payload) = rest.get(..length) else { break };
             used += FRAME_HEAD_BYTES + length;
             let stream = u32::from_be_bytes([head[5], head[6], head[7], head[8]]) & 0x7fff_ffff;
-            self.frame_arrived(head[3], head[4], stream, payload, output, answers)?;
+            self.handle_frame(head[3], head[4], stream, payload, output, parsed)?;
         }
         Ok(used)
     }
 
-    fn frame_arrived(
+    fn handle_frame(
         &mut self,
         kind: u8,
         flags: u8,
         stream: u32,
         payload: &[u8],
         output: &mut Vec<u8>,
-        answers: &mut Vec<Answer>,
+        parsed: &mut Vec<ParsedReply>,
     ) -> Result<(), String> {
         match kind {
             DATA => {
-                self.make_room(payload.len() as u32, output);
+                self.extend_window(payload.len() as u32, output);
                 if let Some(call) = self.calls.iter_mut().find(|call| call.stream == stream) {
                     call.body.extend_from_slice(payload);
                 }
             }
             SETTINGS if flags & ACK == 0 => frame(output, SETTINGS, ACK, 0, &[]),
             PING if flags & ACK == 0 => frame(output, PING, ACK, 0, payload),
-            GOAWAY => return Err(format!("GOAWAY {}", printable(payload))),
+            GOAWAY => return Err(format!("the server sent GOAWAY: {}", printable(payload))),
             _ => {}
         }
         let ended = matches!(kind, DATA | HEADERS) && flags & END_STREAM != 0;
@@ -168,16 +168,16 @@ impl Session {
         {
             let call = self.calls.swap_remove(index);
             let outcome = match call.body.get(MESSAGE_HEAD_BYTES..) {
-                None => Outcome::Refused(format!("no message: {}", printable(payload))),
+                None => Outcome::Rejected(format!("gRPC call failed: {}", printable(payload))),
                 Some(_) if !call.read => Outcome::Written,
                 Some(message) => value_in(message)?.map_or(Outcome::Absent, Outcome::Value),
             };
-            answers.push((u64::from(stream), outcome));
+            parsed.push((u64::from(stream), outcome));
         }
         Ok(())
     }
 
-    fn make_room(&mut self, bytes: u32, output: &mut Vec<u8>) {
+    fn extend_window(&mut self, bytes: u32, output: &mut Vec<u8>) {
         self.received_bytes += bytes;
         if self.received_bytes > RECEIVE_WINDOW_BYTES / 2 {
             frame(output, WINDOW_UPDATE, 0, 0, &self.received_bytes.to_be_bytes());
@@ -195,7 +195,7 @@ fn frame(output: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8])
 
 /// An HPACK string without Huffman coding. All of ours are shorter than 127 bytes.
 fn text(block: &mut Vec<u8>, bytes: &[u8]) {
-    assert!(bytes.len() < 127, "a header of {} bytes needs a longer length", bytes.len());
+    assert!(bytes.len() < 127, "a header of {} bytes needs a multi-byte length", bytes.len());
     block.push(bytes.len() as u8);
     block.extend_from_slice(bytes);
 }
@@ -228,13 +228,13 @@ fn field(mut message: &[u8], number: u64) -> Result<Option<&[u8]>, String> {
             2 => {
                 let length = varint(&mut message)? as usize;
                 let (bytes, rest) =
-                    message.split_at_checked(length).ok_or("a field that ends after its message")?;
+                    message.split_at_checked(length).ok_or("truncated protobuf field")?;
                 if tag >> 3 == number {
                     return Ok(Some(bytes));
                 }
                 message = rest;
             }
-            kind => return Err(format!("a protobuf field of type {kind}")),
+            kind => return Err(format!("unsupported protobuf wire type {kind}")),
         }
     }
     Ok(None)
@@ -243,14 +243,14 @@ fn field(mut message: &[u8], number: u64) -> Result<Option<&[u8]>, String> {
 fn varint(message: &mut &[u8]) -> Result<u64, String> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
-        let (byte, rest) = message.split_first().ok_or("a number that ends after its message")?;
+        let (byte, rest) = message.split_first().ok_or("truncated protobuf varint")?;
         *message = rest;
         number |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Ok(number);
         }
     }
-    Err("a number of more than ten bytes".to_owned())
+    Err("protobuf varint is longer than ten bytes".to_owned())
 }
 
 fn printable(bytes: &[u8]) -> String {

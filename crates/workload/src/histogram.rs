@@ -1,86 +1,98 @@
-//! Latencies in buckets that grow with the value. Each doubling has 64 equal buckets, so a
-//! percentile is within 1.6 % of the truth.
+//! A latency histogram, built on `hdrhistogram`.
 //!
-//! It is ours because it is short. Invariant: every recorded value is in exactly one bucket. Not
-//! here: the values themselves; only the largest is kept.
+//! Percentiles are accurate to 0.1% and are never too low. The maximum is exact. Latencies above
+//! one hour are recorded as one hour.
 
-/// Buckets in one doubling.
-const STEPS: u64 = 64;
-/// log2 of `STEPS`.
-const STEP_BITS: u32 = STEPS.ilog2();
+use std::time::Duration;
 
-/// Counts of durations in nanoseconds.
+const MAX_LATENCY: Duration = Duration::from_secs(3_600);
+const SIGNIFICANT_DIGITS: u8 = 3;
+
+/// A distribution of latencies.
 #[derive(Clone, Debug)]
 pub struct Histogram {
-    counts: Vec<u64>,
-    total: u64,
-    largest_ns: u64,
+    nanos: hdrhistogram::Histogram<u64>,
+    /// The library rounds its own maximum up to the end of a bucket.
+    max_ns: u64,
 }
 
 impl Default for Histogram {
     fn default() -> Histogram {
-        Histogram::new()
+        let nanos = hdrhistogram::Histogram::new_with_max(MAX_LATENCY.as_nanos() as u64, SIGNIFICANT_DIGITS);
+        Histogram { nanos: nanos.expect("the bounds are valid"), max_ns: 0 }
     }
 }
 
 impl Histogram {
-    /// An empty one.
-    pub fn new() -> Histogram {
-        let doublings = u64::from(u64::BITS - STEP_BITS + 1);
-        Histogram { counts: vec![0; (doublings * STEPS) as usize], total: 0, largest_ns: 0 }
+    /// Records one latency.
+    pub fn record(&mut self, latency: Duration) {
+        let ns = latency.min(MAX_LATENCY).as_nanos() as u64;
+        self.nanos.saturating_record(ns);
+        self.max_ns = self.max_ns.max(ns);
     }
 
-    /// Counts a duration.
-    pub fn record(&mut self, ns: u64) {
-        self.counts[bucket(ns)] += 1;
-        self.total += 1;
-        self.largest_ns = self.largest_ns.max(ns);
-    }
-
-    /// How many values were recorded.
+    /// Returns the number of recorded latencies.
     pub fn count(&self) -> u64 {
-        self.total
+        self.nanos.len()
     }
 
-    /// Takes over what another one has recorded.
-    pub fn add(&mut self, other: &Histogram) {
-        self.counts.iter_mut().zip(&other.counts).for_each(|(count, more)| *count += more);
-        self.total += other.total;
-        self.largest_ns = self.largest_ns.max(other.largest_ns);
+    /// Adds all latencies of `other`.
+    pub fn merge(&mut self, other: &Histogram) {
+        self.nanos.add(&other.nanos).expect("all histograms have the same bounds");
+        self.max_ns = self.max_ns.max(other.max_ns);
     }
 
-    /// The duration in microseconds that a `share` (0 to 1) of the recorded ones does not exceed. 0
-    /// if there are none.
-    pub fn quantile_us(&self, share: f64) -> f64 {
-        let rank = ((self.total as f64 * share).ceil() as u64).max(1);
-        let mut seen = 0;
-        for (index, count) in self.counts.iter().enumerate() {
-            seen += count;
-            if seen >= rank {
-                return upper_end(index).min(self.largest_ns) as f64 / 1e3;
-            }
+    /// Returns the latency at `quantile` (0 to 1) in microseconds, or 0 if the histogram is empty.
+    pub fn quantile_us(&self, quantile: f64) -> f64 {
+        self.nanos.value_at_quantile(quantile).min(self.max_ns) as f64 / 1e3
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn histogram(micros: impl IntoIterator<Item = u64>) -> Histogram {
+        let mut histogram = Histogram::default();
+        micros.into_iter().for_each(|us| histogram.record(Duration::from_micros(us)));
+        histogram
+    }
+
+    #[test]
+    fn percentiles_are_accurate_and_the_maximum_is_exact() {
+        let histogram = histogram(1..=10_000);
+        assert_eq!(histogram.count(), 10_000);
+        for (quantile, exact) in [(0.5, 5_000.0), (0.9, 9_000.0), (0.99, 9_900.0), (0.999, 9_990.0)] {
+            let found = histogram.quantile_us(quantile);
+            // The rank can round up by one, which adds 1 µs here.
+            assert!((exact..=exact * 1.001 + 1.0).contains(&found), "{quantile}: {found}");
         }
-        0.0
+        assert_eq!(histogram.quantile_us(1.0), 10_000.0);
     }
-}
 
-/// The bucket of a value. Values below `STEPS` have a bucket each; of larger ones the leading bits
-/// choose.
-fn bucket(ns: u64) -> usize {
-    if ns < STEPS {
-        return ns as usize;
+    #[test]
+    fn merging_equals_recording_into_one_histogram() {
+        let (mut merged, whole) = (histogram(1..=300), histogram(1..=1_000));
+        merged.merge(&histogram(301..=1_000));
+        merged.merge(&Histogram::default());
+        assert_eq!(merged.count(), whole.count());
+        for quantile in [0.1, 0.3, 0.5, 0.99, 1.0] {
+            assert_eq!(merged.quantile_us(quantile), whole.quantile_us(quantile), "{quantile}");
+        }
     }
-    let shift = ns.ilog2() - STEP_BITS;
-    (u64::from(shift) * STEPS + (ns >> shift)) as usize
-}
 
-/// The largest value of a bucket.
-fn upper_end(index: usize) -> u64 {
-    let index = index as u64;
-    if index < 2 * STEPS {
-        return index;
+    #[test]
+    fn empty_histogram_reports_zero() {
+        let empty = Histogram::default();
+        assert_eq!((empty.count(), empty.quantile_us(0.5), empty.quantile_us(1.0)), (0, 0.0, 0.0));
     }
-    let shift = index / STEPS - 1;
-    let first = (index - shift * STEPS) << shift;
-    first + ((1 << shift) - 1)
+
+    #[test]
+    fn latencies_beyond_the_range_are_clamped_and_counted() {
+        let mut histogram = histogram([0]);
+        histogram.record(2 * MAX_LATENCY);
+        histogram.record(Duration::MAX);
+        assert_eq!((histogram.count(), histogram.quantile_us(0.3)), (3, 0.0));
+        assert_eq!(histogram.quantile_us(1.0), MAX_LATENCY.as_micros() as f64);
+    }
 }

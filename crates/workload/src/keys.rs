@@ -1,7 +1,7 @@
-//! Keys and values. A value follows from its key alone, so the generator can judge a read without
-//! keeping the writes.
+//! Keys and values. A value is derived from its key's number, so the generator can verify a read
+//! without storing its writes.
 
-/// `key:` and twelve digits: 16 bytes. With hash tags, the keys have them in turn, in front.
+/// Returns `key:` and twelve digits (16 bytes), prefixed with one of `tags`, assigned round-robin.
 pub fn key(tags: &[String], number: u64) -> Vec<u8> {
     match tags.get((number % tags.len().max(1) as u64) as usize) {
         None => format!("key:{number:012}").into_bytes(),
@@ -9,41 +9,36 @@ pub fn key(tags: &[String], number: u64) -> Vec<u8> {
     }
 }
 
-/// The set whose members `toggle` removes and adds. With hash tags, it has the first of them.
-pub fn set(tags: &[String]) -> Vec<u8> {
-    tags.first().map_or("set".to_owned(), |tag| format!("{{{tag}}}set")).into_bytes()
+/// Returns the key of the set for the toggle workload, with the first of `tags`, if any.
+pub fn set_key(tags: &[String]) -> Vec<u8> {
+    tags.first().map_or("key:set".to_owned(), |tag| format!("{{{tag}}}key:set")).into_bytes()
 }
 
-/// `m` and eight digits.
+/// Returns a set member: `m` and eight digits.
 pub fn member(number: u64) -> Vec<u8> {
     format!("m{number:08}").into_bytes()
 }
 
-/// The number in 16 digits, filled up to `bytes`.
+/// Returns the number as 16 digits, padded to `bytes`.
 pub fn value(number: u64, bytes: u32) -> Vec<u8> {
     let mut value = format!("{number:016}").into_bytes();
     value.resize(bytes as usize, b'v');
     value
 }
 
-/// A linear congruential generator, of which the high half is used. It spreads the keys and gives
-/// the same sequence in every run.
+/// A linear congruential generator that uses its high bits. It produces the same sequence in every
+/// run.
 #[derive(Debug)]
-pub struct Spread(u64);
+pub struct Rng(u64);
 
-impl Default for Spread {
-    fn default() -> Spread {
-        Spread::new()
+impl Default for Rng {
+    fn default() -> Rng {
+        Rng(0x853c_49e6_748f_ea9b)
     }
 }
 
-impl Spread {
-    /// From the beginning.
-    pub fn new() -> Spread {
-        Spread(0x853c_49e6_748f_ea9b)
-    }
-
-    /// A number below `end`.
+impl Rng {
+    /// Returns a number below `end`.
     pub fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         ((u128::from(self.0) * u128::from(end)) >> 64) as u64

@@ -1,13 +1,12 @@
-//! Loads for stores: requests to Quartet, Redis and etcd, and how long their answers take.
+//! The load generator of `quartet bench`, for Quartet, Redis and etcd.
 //!
-//! * `run`: the loads of `quartet bench`.
-//! * `connection`, `session`, `resp`, `etcd`: one connection, and the protocols. They are written
-//!   by
-//!   hand, so all contestants get the same requests, and the generator costs little beside them.
-//! * `keys`, `zipf`: which keys, and what is in them.
-//! * `histogram`, `processes`: latencies, processor time and memory.
+//! * `scenarios`: the measurements.
+//! * `connection`, `session`, `resp`, `etcd`: connections and protocols. The codecs are minimal, so
+//!   that every store gets the same requests and the generator uses little CPU.
+//! * `keys`, `zipf`: keys, values and key distributions.
+//! * `histogram`, `processes`: latency, CPU time and memory.
 //!
-//! Everything runs in one thread. Not here: starting servers, and what is printed.
+//! This crate does not start servers or print results.
 
 pub mod connection;
 pub mod etcd;
@@ -15,6 +14,6 @@ pub mod histogram;
 pub mod keys;
 pub mod processes;
 pub mod resp;
-pub mod run;
+pub mod scenarios;
 pub mod session;
 pub mod zipf;

@@ -1,32 +1,32 @@
-//! The processor time and memory that processes have used, read from `/proc`. So this works on
-//! Linux only, and for processes of this machine.
+//! CPU time and memory of local processes, read from `/proc`. Linux only.
 //!
-//! Each pid counts for itself, without its children. A process that is gone counts as nothing.
+//! Child processes are not included. A process that has exited counts as 0.
 
 use std::fs::read_to_string;
 
-/// The kernel counts processor time for user space in hundredths of a second, on every platform
-/// that we build for.
+/// `USER_HZ`, which is 100 on every supported platform.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Processor seconds of one process, user and system. `"self"` is this process.
-pub fn cpu_seconds(pid: &str) -> f64 {
+/// Returns the user and system CPU time of this process.
+pub fn own_cpu_seconds() -> f64 {
+    cpu_ticks("self") as f64 / TICKS_PER_SECOND
+}
+
+/// Returns the total user and system CPU time of these processes.
+pub fn cpu_seconds(pids: &[u32]) -> f64 {
+    pids.iter().map(|pid| cpu_ticks(&pid.to_string())).sum::<u64>() as f64 / TICKS_PER_SECOND
+}
+
+fn cpu_ticks(pid: &str) -> u64 {
     let stat = read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The name stands in parentheses and may contain spaces, so fields are counted from its end.
-    // User time is field 14, system time 15.
+    // The process name is in parentheses and may contain spaces, so fields are counted from its
+    // end. User time is field 14, and system time is field 15.
     let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    let ticks: u64 =
-        after_name.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
-    ticks as f64 / TICKS_PER_SECOND
+    after_name.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum()
 }
 
-/// Processor seconds of all these processes.
-pub fn cpu_seconds_of(pids: &[String]) -> f64 {
-    pids.iter().map(|pid| cpu_seconds(pid)).sum()
-}
-
-/// Resident memory of all these processes, in MiB.
-pub fn resident_mib(pids: &[String]) -> f64 {
+/// Returns the total resident memory of these processes, in MiB.
+pub fn resident_mib(pids: &[u32]) -> f64 {
     let kib: u64 = pids
         .iter()
         .filter_map(|pid| read_to_string(format!("/proc/{pid}/status")).ok())

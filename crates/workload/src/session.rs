@@ -1,14 +1,12 @@
-//! The protocol of one connection, without the socket: requests become bytes, and bytes become
-//! answers.
+//! The protocol state of one connection, without I/O: encodes requests and parses replies.
 //!
-//! There are two protocols, in an enum. An answer carries the id that the request returned. Not
-//! here: sockets, clocks, retries.
+//! Each reply carries the id that was returned for its request.
 
 use crate::keys::key;
 use crate::{etcd, resp};
 use std::ops::Range;
 
-/// The answer to one request.
+/// The result of one request.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The server acknowledged a write.
@@ -17,27 +15,27 @@ pub enum Outcome {
     Value(Vec<u8>),
     /// A read found nothing.
     Absent,
-    /// The server refused. The text is the server's, as far as it could be read.
-    Refused(String),
+    /// The server returned an error, with this message.
+    Rejected(String),
 }
 
-/// The id of a request, and its answer.
-pub type Answer = (u64, Outcome);
+/// The id of a request, and its outcome.
+pub type ParsedReply = (u64, Outcome);
 
 /// The state of the protocol on one connection.
 pub enum Session {
-    /// Quartet, Redis and their kin.
+    /// Quartet, Redis or Valkey.
     Resp(resp::Session),
     /// etcd.
     Etcd(etcd::Session),
 }
 
 impl Session {
-    /// Appends what is sent before the first request.
-    pub fn greet(&self, output: &mut Vec<u8>) {
+    /// Appends the handshake that precedes the first request.
+    pub fn handshake(&self, output: &mut Vec<u8>) {
         match self {
-            Session::Resp(session) => session.greet(output),
-            Session::Etcd(_) => etcd::greet(output),
+            Session::Resp(session) => session.handshake(output),
+            Session::Etcd(_) => etcd::handshake(output),
         }
     }
 
@@ -57,8 +55,8 @@ impl Session {
         }
     }
 
-    /// Appends a read of the keys with these numbers and returns its id. Only etcd keeps keys in
-    /// their order; the others are asked for each by its name.
+    /// Appends a read of the keys with these numbers and returns its id. etcd gets a range request.
+    /// The other stores do not order keys, so they get `MGET`.
     pub fn scan(&mut self, numbers: Range<u64>, output: &mut Vec<u8>) -> u64 {
         match self {
             Session::Resp(session) => {
@@ -70,28 +68,31 @@ impl Session {
         }
     }
 
-    /// Appends a change of a set and returns its id. etcd has no sets.
-    pub fn toggle(&mut self, set: &[u8], member: &[u8], is_in: bool, output: &mut Vec<u8>) -> u64 {
+    /// Appends `SADD` if `add` is true, or else `SREM`, and returns its id.
+    ///
+    /// # Panics
+    /// For etcd, which has no sets.
+    pub fn toggle(&mut self, set: &[u8], member: &[u8], add: bool, output: &mut Vec<u8>) -> u64 {
         match self {
-            Session::Resp(session) => session.toggle(set, member, is_in, output),
+            Session::Resp(session) => session.toggle(set, member, add, output),
             Session::Etcd(_) => panic!("etcd has no sets"),
         }
     }
 
-    /// Reads all complete answers in `input`, appends any replies of the protocol itself to
-    /// `output`, and returns how many bytes it has used.
+    /// Parses all complete replies in `input`, appends any protocol-level responses to `output`,
+    /// and returns the number of bytes consumed.
     ///
     /// # Errors
-    /// The input is not of the protocol. The connection is of no more use.
+    /// The server violated the protocol. The connection must be discarded.
     pub fn read(
         &mut self,
         input: &[u8],
         output: &mut Vec<u8>,
-        answers: &mut Vec<Answer>,
+        parsed: &mut Vec<ParsedReply>,
     ) -> Result<usize, String> {
         match self {
-            Session::Resp(session) => session.read(input, answers),
-            Session::Etcd(session) => session.read(input, output, answers),
+            Session::Resp(session) => session.read(input, parsed),
+            Session::Etcd(session) => session.read(input, output, parsed),
         }
     }
 }

@@ -1,13 +1,13 @@
-//! Numbers of which a few come very often, as keys do in most caches.
+//! A Zipfian distribution, which models the key popularity of most caches.
 //!
-//! This is the generator of Gray and others ("Quickly generating billion-record synthetic
-//! databases", 1994), with the constant 0.99 of YCSB.
+//! This is the generator of Gray et al. ("Quickly generating billion-record synthetic databases",
+//! 1994), with YCSB's constant of 0.99.
 
-use crate::keys::Spread;
+use crate::keys::Rng;
 
 const THETA: f64 = 0.99;
 
-/// Draws numbers from 0 on. The lower a number, the more often it comes.
+/// Generates numbers from 0. Lower numbers are more frequent.
 #[derive(Debug)]
 pub struct Zipf {
     count: u64,
@@ -17,7 +17,7 @@ pub struct Zipf {
 }
 
 impl Zipf {
-    /// For numbers below `count`.
+    /// Creates a distribution over `0..count`.
     pub fn new(count: u64) -> Zipf {
         let zeta_of = |count: u64| (1..=count).map(|number| (number as f64).powf(-THETA)).sum::<f64>();
         let zeta = zeta_of(count.max(1));
@@ -25,9 +25,9 @@ impl Zipf {
         Zipf { count: count.max(1), zeta, eta, alpha: 1.0 / (1.0 - THETA) }
     }
 
-    /// The next number.
-    pub fn draw(&self, spread: &mut Spread) -> u64 {
-        let share = spread.below(1 << 53) as f64 / (1_u64 << 53) as f64;
+    /// Returns the next number.
+    pub fn sample(&self, rng: &mut Rng) -> u64 {
+        let share = rng.below(1 << 53) as f64 / (1_u64 << 53) as f64;
         let weight = share * self.zeta;
         if weight < 1.0 || self.count == 1 {
             return 0;
@@ -40,9 +40,8 @@ impl Zipf {
     }
 }
 
-/// Puts a number into another place below `count`, always the same. So keys that come often are
-/// spread over all of them.
-pub fn scattered(number: u64, count: u64) -> u64 {
+/// Maps a number deterministically into `0..count`, to spread popular keys over the key space.
+pub fn scramble(number: u64, count: u64) -> u64 {
     let mixed = (number ^ (number >> 31)).wrapping_add(1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     ((u128::from(mixed ^ (mixed >> 29)).wrapping_mul(u128::from(count))) >> 64) as u64
 }
@@ -52,13 +51,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_few_numbers_come_very_often_and_none_is_too_large() {
+    fn low_numbers_dominate_and_all_are_in_range() {
         for count in [1, 2, 3, 1_000] {
-            let (zipf, mut spread, mut seen) = (Zipf::new(count), Spread::new(), vec![0_u32; count as usize]);
-            (0..100_000).for_each(|_| seen[zipf.draw(&mut spread) as usize] += 1);
+            let (zipf, mut rng, mut seen) = (Zipf::new(count), Rng::default(), vec![0_u32; count as usize]);
+            (0..100_000).for_each(|_| seen[zipf.sample(&mut rng) as usize] += 1);
             assert!(seen.is_sorted_by(|first, second| f64::from(*first) * 1.3 + 50.0 > f64::from(*second)));
             if count == 1_000 {
-                // 1 of 7.7, by the formula.
+                // The formula gives a probability of 1 in 7.7.
                 assert!((12_000..14_000).contains(&seen[0]), "{}", seen[0]);
                 assert!(seen.iter().filter(|times| **times > 0).count() > 900);
             }
@@ -66,8 +65,8 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_often_is_spread_over_all() {
-        let places: Vec<u64> = (0..10).map(|number| scattered(number, 1_000_000)).collect();
+    fn popular_keys_are_spread_over_the_key_space() {
+        let places: Vec<u64> = (0..10).map(|number| scramble(number, 1_000_000)).collect();
         assert!(places.iter().all(|place| *place < 1_000_000));
         let (least, most) = (places.iter().min().unwrap(), places.iter().max().unwrap());
         assert!(most - least > 500_000, "{places:?}");

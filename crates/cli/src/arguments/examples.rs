@@ -219,15 +219,17 @@ pub(super) const MAN: &str = "Examples:
 
 pub(super) const BENCH: &str = "Examples:
   quartet bench
-      Half reads and half writes, as fast as 64 connections get answers.
+      Half reads and half writes over 64 connections, as fast as possible.
   quartet bench --load b --consistency eventual --html report.html
   quartet bench --load get --rate 5000
-      5,000 requests a second, whatever the answers take. A latency counts from
-      the moment at which the request was due.
+      5,000 requests per second. Latency counts from each request's scheduled
+      time.
   quartet bench --store redis --at 127.0.0.1:6379
   quartet bench --store etcd --at 127.0.0.1:2379,127.0.0.1:22379
+  quartet bench failover --kill-pid 4242
+      Kills a node during writes, then reports the pause and any lost writes.
 
-It writes keys from key:000000000000 on, and leaves them there. Compare only figures of one machine and one hour, in turns.";
+The benchmark overwrites keys from key:000000000000 upward and does not delete them. Compare only results from the same machine, measured in alternation.";
 
 #[cfg(test)]
 mod tests {

@@ -6,7 +6,7 @@
 //! * `examples` has the text below the options, and `usage` redacts usage errors.
 //! * `sources` adds options of `start` from the environment and from a `config_file`.
 
-mod admin;
+pub(crate) mod admin;
 mod bench;
 pub(crate) mod config_file;
 mod data;
@@ -25,7 +25,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser, Subcommand};
 
 pub(crate) use admin::{Doctor, Fault, FaultAction, Status, Trace, Wait, Where};
-pub(crate) use bench::{Bench, Keys as BenchKeys, Load as BenchLoad, Store as BenchStore};
+pub(crate) use bench::Bench;
 pub(crate) use data::{Append, Cas, Conflicts, Del, Get, Incr, Keys, Put};
 pub(crate) use members::{Drain, Leave, Plan, Recover, SafetyChecks, Settings};
 pub(crate) use node::{Dev, Rebuild, Start};

@@ -18,7 +18,7 @@ const ADDRESSES: [&str; 4] = ["at", "join", "listen", "advertise"];
 pub(super) fn parse<T: Parser>(words: &[OsString]) -> Result<T, Error> {
     let mut matches =
         command::<T>().try_get_matches_from(words).map_err(|error| redacted::<T>(error, words))?;
-    if let Some(url) = matches.subcommand().and_then(|(_, matches)| url_with_credentials(matches)) {
+    if let Some(url) = url_with_credentials(&matches) {
         let why = format!("'{url}' has credentials, which only `import --from-redis` accepts in a URL");
         return Err(invalid(T::command(), &why));
     }
@@ -69,12 +69,13 @@ fn redacted_word(word: &OsString) -> OsString {
 
 /// The first address or path that contains credentials, redacted.
 fn url_with_credentials(matches: &ArgMatches) -> Option<String> {
-    matches.ids().find_map(|id| {
+    let nested = matches.subcommand().and_then(|(_, matches)| url_with_credentials(matches));
+    nested.or_else(|| matches.ids().find_map(|id| {
         let values = matches.try_get_raw(id.as_str()).ok()??.map(|value| value.to_string_lossy());
         let value = values.collect::<Vec<_>>().join(",");
         let is_path = matches.try_get_one::<PathBuf>(id.as_str()).is_ok();
         let is_checked = ADDRESSES.contains(&id.as_str()) || is_path && value.contains("://");
         let shown = redact_url(&value);
         (is_checked && shown != value).then(|| shown.into_owned())
-    })
+    }))
 }

@@ -1,142 +1,99 @@
-//! `bench`: how fast a cluster answers, or a Redis or etcd beside it.
+//! `bench`: measures a Quartet cluster, Redis or etcd.
 //!
-//! `workload::run` makes the load. Here are who gets it, and what is told of it.
+//! `workload::scenarios` generates the load. Each submodule validates the arguments of one scenario
+//! and prints its results. This module finds the servers.
 
+mod failover;
+mod levels;
+mod overload;
 mod page;
 mod report;
+mod throughput;
 
-use crate::arguments::{Bench, BenchKeys, BenchLoad, BenchStore};
-use crate::connect::view::View;
-use crate::connect::{self, Retry};
+use crate::connect::access::Access;
+use crate::arguments::bench::{Bench, Scenario, Shared, Store};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::terminal::progress::Progress;
-use proto::level::Level;
-use report::Report;
+use crate::connect::{self, Retry};
+use crate::connect::view::{NodeView, View};
+use serde_json::Value;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::Path;
 use std::time::Duration;
-use workload::run::{Choice, Load};
-use workload::session::Session;
-use workload::{etcd, resp};
+use workload::scenarios::{Protocol, Stats, Target};
 
-/// Time at the beginning that does not count.
+/// The default warmup, unless the measurement is shorter.
 const WARMUP: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
-    let password = connect::password(&arguments.access)?;
-    let load = load_of(arguments, addresses(arguments)?);
-    if arguments.follow_slots && (arguments.store != BenchStore::Quartet || load.choice != Choice::Uniform) {
-        return Err(Failure::bad_input(
-            "--follow-slots is for Quartet with uniform keys; leave it out, or use --load put, get or mixed",
-        ));
+    match &arguments.scenario {
+        None => throughput::run(arguments),
+        Some(Scenario::Failover(arguments)) => failover::run(arguments),
+        Some(Scenario::Levels(arguments)) => levels::run(arguments),
+        Some(Scenario::Overload(arguments)) => overload::run(arguments),
     }
-    if arguments.wait.is_some() && arguments.store == BenchStore::Etcd {
-        return Err(Failure::bad_input(
-            "etcd has no WAIT, and always waits for a majority; leave --wait out",
-        ));
-    }
-    let level = match (arguments.store, arguments.consistency) {
-        (BenchStore::Quartet, level) if level != Level::Linearizable => Some(level.name()),
-        _ => None,
+}
+
+/// Returns the servers to measure: the live nodes of a Quartet cluster along with its status, or
+/// the addresses in `--at` for another store.
+fn find_target(store: Store, access: &Access) -> Result<(Target, Option<View>), Failure> {
+    let protocol = match store {
+        Store::Etcd => Protocol::Etcd { serializable: false },
+        _ => Protocol::Resp { level: None, password: connect::password(access)?, wait: None },
     };
-    let session = |address: SocketAddr| match arguments.store {
-        BenchStore::Etcd => Session::Etcd(etcd::Session::new(address.to_string(), false)),
-        _ => Session::Resp(resp::Session::new(level, password.clone()).waiting_for(arguments.wait)),
+    let view = (store == Store::Quartet).then(|| cluster_status(access)).transpose()?;
+    let addresses: Result<Vec<SocketAddr>, Failure> = match &view {
+        Some(view) => live_nodes(view).map(|node| resolve(&node.resp)).collect(),
+        None => access.at.iter().map(|address| resolve(address)).collect(),
     };
-    let mut progress = Progress::new(false);
-    if !arguments.no_fill {
-        let told = |done| progress.show(format_args!("writes {done} of {} keys", load.keys));
-        workload::run::fill(&load, &session, told).map_err(broken)?;
+    let addresses = addresses?;
+    if addresses.is_empty() {
+        return Err(match view {
+            Some(_) => scenario_failed("no node of the cluster is up; check `quartet status`".to_owned()),
+            None => Failure::bad_input("this store needs its addresses: pass --at HOST:PORT,..."),
+        });
     }
-    let span = load.spans.1;
-    let told = |passed: Duration, a_second| {
-        let (passed, span) = (passed.as_secs_f64(), span.as_secs_f64());
-        let done = ((passed / span).min(1.0) * 20.0) as usize;
-        progress
-            .show(format_args!("[{:<20}] {passed:.0} of {span:.0} s, {a_second} a second", "=".repeat(done)));
-    };
-    let figures = workload::run::run(&load, &session, told).map_err(broken)?;
-    drop(progress);
-    let report = Report::new(arguments, &figures);
-    if let Some(file) = &arguments.html {
-        std::fs::write(file, page::page(&report))
-            .map_err(|error| Failure::bad_input(format!("{}: {error}", file.display())))?;
+    Ok((Target { addresses, protocol }, view))
+}
+
+fn cluster_status(access: &Access) -> Result<View, Failure> {
+    View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?).map_err(|_| {
+        Failure::bad_input("the server is not Quartet; for another store, use --store redis or --store etcd")
+    })
+}
+
+fn live_nodes(view: &View) -> impl Iterator<Item = &NodeView> {
+    view.nodes.iter().filter(|node| node.state == "up")
+}
+
+fn resolve(address: &str) -> Result<SocketAddr, Failure> {
+    let found = address.to_socket_addrs().ok().and_then(|mut found| found.next());
+    found.ok_or_else(|| Failure::bad_input(format!("cannot resolve {address:?}; expected HOST:PORT")))
+}
+
+/// Rejects a process that cannot be measured, which would otherwise count as 0.
+fn check_pids(pids: &[u32]) -> Result<(), Failure> {
+    match pids.iter().find(|pid| !Path::new(&format!("/proc/{pid}")).exists()) {
+        Some(pid) => Err(Failure::bad_input(format!("--pids: there is no process {pid} in /proc"))),
+        None => Ok(()),
     }
-    match arguments.json {
-        true => output::print_json(report.json())?,
-        false => output::print_lines(format_args!("{report}"))?,
-    }
-    if figures.errors > 0 {
-        let why = figures.first_error.as_deref().unwrap_or_default();
-        return Err(Failure::new(
+}
+
+fn scenario_failed(message: String) -> Failure {
+    Failure::new(Exit::Unreachable, message)
+}
+
+fn print_results(arguments: &Shared, json: &Value, text: &str) -> Result<(), Failure> {
+    if arguments.json { output::print_json(json) } else { output::print_lines(format_args!("{text}")) }
+}
+
+/// Fails if any request got an error reply, because the results are then misleading.
+fn check_errors(stats: &Stats) -> Result<Exit, Failure> {
+    match &stats.first_error {
+        Some(first) => Err(Failure::new(
             Exit::Rejected,
-            format!("{} requests were refused; the first: {why}", figures.errors),
-        ));
-    }
-    Ok(Exit::Done)
-}
-
-fn broken(why: String) -> Failure {
-    Failure::new(Exit::Unreachable, why)
-}
-
-/// Of a Quartet all nodes that are up; of others those that were named. With them `Load::leaders`.
-fn addresses(arguments: &Bench) -> Result<(Vec<SocketAddr>, Vec<usize>), Failure> {
-    let mut leaders = Vec::new();
-    let access = &arguments.access;
-    let named = match arguments.store {
-        BenchStore::Quartet => {
-            let view =
-                View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?);
-            let view = view.map_err(|_| {
-                Failure::bad_input("this is no Quartet; name what it is with --store redis or --store etcd")
-            })?;
-            let up = || view.nodes.iter().filter(|node| node.state == "up");
-            for shard in view.shards.iter().filter(|_| arguments.follow_slots) {
-                let leader = up().position(|node| Some(node.id) == shard.leader);
-                leaders.resize(usize::from(shard.last_slot) + 1, leader.unwrap_or(0));
-            }
-            up().map(|node| node.resp.clone()).collect()
-        }
-        _ if access.at.is_empty() => {
-            return Err(Failure::bad_input("name its addresses with --at HOST:PORT,…"));
-        }
-        _ => access.at.clone(),
-    };
-    let resolved = |address: String| {
-        let found = address.to_socket_addrs().ok().and_then(|mut found| found.next());
-        found.ok_or_else(|| Failure::bad_input(format!("{address:?} is no HOST:PORT that can be found")))
-    };
-    Ok((named.into_iter().map(resolved).collect::<Result<_, _>>()?, leaders))
-}
-
-fn load_of(arguments: &Bench, (addresses, leaders): (Vec<SocketAddr>, Vec<usize>)) -> Load {
-    let (reads, is_ycsb) = match arguments.load {
-        BenchLoad::Put => (0.0, false),
-        BenchLoad::Get => (1.0, false),
-        BenchLoad::Mixed => (0.5, false),
-        BenchLoad::A | BenchLoad::F => (0.5, true),
-        BenchLoad::B | BenchLoad::D | BenchLoad::E => (0.95, true),
-        BenchLoad::C => (1.0, true),
-    };
-    let choice = match (arguments.load, arguments.distribution) {
-        (BenchLoad::D, _) => Choice::Latest,
-        (_, Some(BenchKeys::Zipfian)) => Choice::Zipfian,
-        (_, None) if is_ycsb => Choice::Zipfian,
-        _ => Choice::Uniform,
-    };
-    Load {
-        addresses,
-        leaders,
-        connections: arguments.connections as usize,
-        pipeline: arguments.pipeline as usize,
-        reads,
-        scans: arguments.load == BenchLoad::E,
-        reads_before_writes: arguments.load == BenchLoad::F,
-        choice,
-        keys: arguments.keys,
-        value_bytes: arguments.value_size,
-        rate: arguments.rate.map(f64::from),
-        spans: (WARMUP.min(arguments.span), arguments.span),
+            format!("{} requests were rejected; first error: {first}", stats.errors),
+        )),
+        None => Ok(Exit::Done),
     }
 }

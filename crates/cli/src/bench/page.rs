@@ -1,26 +1,26 @@
-//! The page of `bench --html`: the figures, and two curves. It needs nothing but a browser.
+//! The self-contained HTML report of `bench --html`, with throughput and latency charts.
 
 use super::report::Report;
 use std::fmt::Write;
 
 const WIDTH: f64 = 720.0;
 const HEIGHT: f64 = 220.0;
-/// Room at the left for the numbers.
+/// The left margin, for the axis labels.
 const LEFT: f64 = 70.0;
-/// Points of the curve of latencies.
+/// The number of points in a latency curve.
 const STEPS: u32 = 120;
 
-/// The whole page.
+/// Renders the report.
 pub(super) fn page(report: &Report<'_>) -> String {
     let seconds: Vec<(f64, f64)> = report
-        .figures
+        .results
         .seconds
         .iter()
         .enumerate()
         .map(|(at, (done, _))| (at as f64 + 1.0, *done as f64))
         .collect();
-    let rate = curve(&[("all", seconds)], "requests answered in each second", "s", false);
-    // The further right, the fewer requests took longer: 0 is all of them, 3 is one in a thousand.
+    let rate = chart(&[("all", seconds)], "Requests per second", "s", false);
+    // The x axis is logarithmic: at x, one request in 10^x took longer.
     let latencies: Vec<(&str, Vec<(f64, f64)>)> = report
         .kinds()
         .into_iter()
@@ -31,19 +31,19 @@ pub(super) fn page(report: &Report<'_>) -> String {
         })
         .collect();
     let latency =
-        curve(&latencies, "latency in ms that all but one in 10, 100, 1,000, 10,000 do not exceed", "", true);
+        chart(&latencies, "Latency in ms, by the fraction of slower requests", "", true);
     format!(
         "<!doctype html>\n<meta charset=\"utf-8\">\n<title>quartet bench</title>\n<style>body{{font:15px sans-serif;margin:2em;color:#222}}pre{{font-size:14px}}</style>\n<h1>quartet bench</h1>\n<pre>{}</pre>\n{rate}\n{latency}\n",
-        escaped(&report.to_string())
+        escape_html(&report.to_string())
     )
 }
 
-/// Text as it is shown, whatever is in it.
-fn escaped(text: &str) -> String {
+/// Escapes text for HTML.
+fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-fn curve(lines: &[(&str, Vec<(f64, f64)>)], title: &str, unit: &str, in_tens: bool) -> String {
+fn chart(lines: &[(&str, Vec<(f64, f64)>)], title: &str, unit: &str, is_logarithmic: bool) -> String {
     const COLOURS: [&str; 3] = ["#1f6feb", "#2da44e", "#bf3989"];
     let points = || lines.iter().flat_map(|(_, points)| points);
     let (first, last) = points().fold((f64::MAX, 0.0_f64), |(low, high), (x, _)| (low.min(*x), high.max(*x)));
@@ -52,7 +52,7 @@ fn curve(lines: &[(&str, Vec<(f64, f64)>)], title: &str, unit: &str, in_tens: bo
     let y_of = |y: f64| HEIGHT - 25.0 - y / top * (HEIGHT - 45.0);
     let mut svg = format!(
         "<h2>{}</h2>\n<svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" width=\"{WIDTH}\" font-size=\"12\" font-family=\"sans-serif\">",
-        escaped(title)
+        escape_html(title)
     );
     for part in 0..=4 {
         let y = top * f64::from(part) / 4.0;
@@ -65,10 +65,10 @@ fn curve(lines: &[(&str, Vec<(f64, f64)>)], title: &str, unit: &str, in_tens: bo
             at = y_of(y)
         );
     }
-    let marks = if in_tens { vec![1.0, 2.0, 3.0, 4.0] } else { vec![first, last] };
+    let marks = if is_logarithmic { vec![1.0, 2.0, 3.0, 4.0] } else { vec![first, last] };
     for mark in marks {
         let text =
-            if in_tens { format!("1 in {}", 10_u32.pow(mark as u32)) } else { format!("{mark:.0} {unit}") };
+            if is_logarithmic { format!("1 in {}", 10_u32.pow(mark as u32)) } else { format!("{mark:.0} {unit}") };
         let _infallible = write!(
             svg,
             "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\">{text}</text>",
@@ -95,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_stays_text() {
-        assert_eq!(escaped("<b a=\"1\">&"), "&lt;b a=&quot;1&quot;&gt;&amp;");
-        let one = curve(&[("all", vec![(1.0, 5.0)])], "<x>", "s", false);
+    fn text_is_escaped() {
+        assert_eq!(escape_html("<b a=\"1\">&"), "&lt;b a=&quot;1&quot;&gt;&amp;");
+        let one = chart(&[("all", vec![(1.0, 5.0)])], "<x>", "s", false);
         assert!(one.contains("&lt;x&gt;") && one.contains("polyline") && !one.contains("NaN"), "{one}");
     }
 }

@@ -1,112 +1,129 @@
-//! What `bench` tells: lines for people, or one of JSON.
+//! Formats the results of a throughput benchmark as text or JSON.
 
-use crate::arguments::{Bench, BenchStore};
+use crate::arguments::bench::{Bench, Store};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use std::fmt;
 use workload::histogram::Histogram;
-use workload::run::Figures;
+use workload::scenarios::throughput::Results;
 
-/// The shares of requests whose latency is told.
-const SHARES: [(&str, f64); 5] =
+/// The reported latency quantiles. The names are also JSON fields.
+const QUANTILES: [(&str, f64); 5] =
     [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("longest", 1.0)];
 
-/// A measurement, and what was measured.
+/// The results of a benchmark, with the arguments that produced them.
 pub(super) struct Report<'a> {
-    pub(super) arguments: &'a Bench,
-    pub(super) figures: &'a Figures,
+    arguments: &'a Bench,
+    pub(super) results: &'a Results,
     /// Reads and writes together.
     all: Histogram,
 }
 
+/// Returns the count and the quantiles of a histogram, in microseconds.
+pub(super) fn latencies_json(histogram: &Histogram) -> Value {
+    let field = |(name, quantile): (&str, f64)| (format!("{name}_us"), json!(histogram.quantile_us(quantile)));
+    let mut fields: serde_json::Map<String, Value> = QUANTILES.into_iter().map(field).collect();
+    fields.insert("count".to_owned(), json!(histogram.count()));
+    Value::Object(fields)
+}
+
+/// Formats a table with the count and the quantiles of each histogram, in milliseconds.
+pub(super) fn latency_table(rows: &[(&str, &Histogram)]) -> String {
+    let width = rows.iter().map(|(name, _)| name.len()).fold(8, usize::max);
+    let header = QUANTILES.map(|(name, _)| format!("{name:>10}")).concat();
+    let mut lines = vec![format!("{:<width$}{:>12}{header}  ms", "", "count")];
+    for (name, histogram) in rows {
+        let cells = QUANTILES.map(|(_, quantile)| format!("{:>10.3}", histogram.quantile_us(quantile) / 1e3));
+        lines.push(format!("{name:<width$}{:>12}{}", histogram.count(), cells.concat()));
+    }
+    lines.join("\n")
+}
+
 impl<'a> Report<'a> {
-    pub(super) fn new(arguments: &'a Bench, figures: &'a Figures) -> Report<'a> {
-        let mut all = figures.reads.clone();
-        all.add(&figures.writes);
-        Report { arguments, figures, all }
+    pub(super) fn new(arguments: &'a Bench, results: &'a Results) -> Report<'a> {
+        Report { arguments, results, all: results.stats.all() }
     }
 
-    /// All requests, reads and writes, as far as there were any.
+    /// The histogram of all requests, followed by those of reads and writes if there were both.
     pub(super) fn kinds(&self) -> Vec<(&'static str, &Histogram)> {
-        let kinds = [("all", &self.all), ("reads", &self.figures.reads), ("writes", &self.figures.writes)];
-        let (both, count) = (self.all.count(), |histogram: &Histogram| histogram.count());
+        let (reads, writes) = (&self.results.stats.reads, &self.results.stats.writes);
+        let mut kinds = vec![("all", &self.all)];
+        if reads.count() > 0 && writes.count() > 0 {
+            kinds.extend([("reads", reads), ("writes", writes)]);
+        }
         kinds
-            .into_iter()
-            .filter(|(name, one)| *name == "all" || count(one) > 0 && count(one) < both)
-            .collect()
     }
 
-    pub(super) fn a_second(&self) -> f64 {
-        self.all.count() as f64 / self.figures.span.as_secs_f64().max(1e-9)
+    fn per_second(&self, amount: f64) -> f64 {
+        amount / self.results.duration.as_secs_f64().max(1e-9)
     }
 
-    /// The processors that the generator used, on average.
-    fn own_share(&self) -> f64 {
-        self.figures.own.as_secs_f64() / self.figures.span.as_secs_f64().max(1e-9)
+    fn ops_per_second(&self) -> f64 {
+        self.per_second(self.all.count() as f64)
     }
 
-    /// What was measured, in words.
-    pub(super) fn title(&self) -> String {
-        let Bench { load, keys, value_size, connections, pipeline, rate, consistency, store, .. } =
-            self.arguments;
+    fn server_cpu_us_per_op(&self) -> f64 {
+        self.results.server_cpu_s * 1e6 / self.all.count().max(1) as f64
+    }
+
+    /// A one-line description of the benchmark.
+    fn title(&self) -> String {
+        let Bench { load, keys, shared, connections, pipeline, rate, consistency, store, .. } = self.arguments;
         let name = |value: Option<clap::builder::PossibleValue>| {
-            value.map_or_else(String::new, |it| it.get_name().to_owned())
+            value.map_or_else(String::new, |value| value.get_name().to_owned())
         };
-        let level =
-            if *store == BenchStore::Quartet { format!(" at {}", consistency.name()) } else { String::new() };
+        let level = if *store == Store::Quartet { format!(" at {}", consistency.name()) } else { String::new() };
         let pipelined = if *pipeline > 1 { format!(" with {pipeline} requests each") } else { String::new() };
         let paced = rate.map_or_else(String::new, |rate| format!(", {rate} a second"));
         format!(
-            "{} on {}{level}: {connections} connections{pipelined}{paced}, {keys} keys, values of {value_size} bytes",
+            "{} on {}{level}: {connections} connections{pipelined}{paced}, {keys} keys, values of {} bytes",
             name(load.to_possible_value()),
-            name(store.to_possible_value())
+            name(store.to_possible_value()),
+            shared.value_size
         )
     }
 
     pub(super) fn json(&self) -> Value {
-        let latencies = |histogram: &Histogram| {
-            let of = |(name, share): (&str, f64)| (format!("{name}_us"), json!(histogram.quantile_us(share)));
-            let mut all: serde_json::Map<String, Value> = SHARES.into_iter().map(of).collect();
-            all.insert("count".to_owned(), json!(histogram.count()));
-            Value::Object(all)
-        };
         let kinds: serde_json::Map<String, Value> = self
             .kinds()
             .into_iter()
-            .map(|(name, histogram)| (name.to_owned(), latencies(histogram)))
+            .map(|(name, histogram)| (name.to_owned(), latencies_json(histogram)))
             .collect();
-        let Figures { span, absent, errors, first_error, seconds, .. } = self.figures;
-        json!({
+        let Results { duration, stats, seconds, generator_cpu_s, server_resident_mib, .. } = self.results;
+        let seconds: Vec<Value> =
+            seconds.iter().map(|(done, p99_us)| json!({"done": done, "p99_us": p99_us})).collect();
+        let mut report = json!({
             "what": self.title(),
-            "seconds": span.as_secs_f64(),
-            "ops_per_s": self.a_second().round(),
+            "seconds": duration.as_secs_f64(),
+            "ops_per_s": self.ops_per_second().round(),
             "latencies": kinds,
-            "absent": absent,
-            "errors": errors,
-            "first_error": first_error,
-            "generator_processors": self.own_share(),
-            "each_second": seconds.iter().map(|(done, p99_us)| json!({"done": done, "p99_us": p99_us})).collect::<Vec<_>>(),
-        })
+            "absent": stats.absent,
+            "errors": stats.errors,
+            "first_error": stats.first_error,
+            "generator_processors": self.per_second(*generator_cpu_s),
+            "each_second": seconds,
+        });
+        if !self.arguments.pids.is_empty() {
+            report["server_cpu_us_per_op"] = json!(self.server_cpu_us_per_op());
+            report["server_rss_mib"] = json!(server_resident_mib);
+        }
+        report
     }
 }
 
 impl fmt::Display for Report<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Results { duration, stats, generator_cpu_s, server_resident_mib, .. } = self.results;
         writeln!(f, "{}", self.title())?;
-        writeln!(f, "{:.0} a second for {:.1} s", self.a_second(), self.figures.span.as_secs_f64())?;
-        write!(f, "{:<8}{:>12}", "", "count")?;
-        SHARES.iter().try_for_each(|(name, _)| write!(f, "{name:>10}"))?;
-        writeln!(f, "  ms")?;
-        for (name, histogram) in self.kinds() {
-            write!(f, "{name:<8}{:>12}", histogram.count())?;
-            SHARES
-                .iter()
-                .try_for_each(|(_, share)| write!(f, "{:>10.3}", histogram.quantile_us(*share) / 1e3))?;
-            writeln!(f)?;
+        writeln!(f, "{:.0} requests/s for {:.1} s", self.ops_per_second(), duration.as_secs_f64())?;
+        writeln!(f, "{}", latency_table(&self.kinds()))?;
+        if stats.absent > 0 {
+            writeln!(f, "{} reads found no value", stats.absent)?;
         }
-        if self.figures.absent > 0 {
-            writeln!(f, "{} reads found nothing", self.figures.absent)?;
+        if !self.arguments.pids.is_empty() {
+            let cpu_us = self.server_cpu_us_per_op();
+            writeln!(f, "the servers used {cpu_us:.1} µs of CPU per request and {server_resident_mib:.0} MiB")?;
         }
-        write!(f, "this command used {:.2} processors", self.own_share())
+        write!(f, "the load generator used {:.2} CPUs", self.per_second(*generator_cpu_s))
     }
 }

@@ -1,245 +1,251 @@
-//! `failover`: writers write without a pause while a process is killed, or a command runs. The
-//! figure is the longest time in which one writer had no write acknowledged.
+//! Measures how long writes pause after a fault, such as a killed process.
 //!
-//! Each writer has its own keys and writes one at a time. It sends a write that was not
-//! acknowledged again, to the next address, until it is. A gap lies between two acknowledgements of
-//! a writer. The end of the run counts as one, so a writer that never comes back shows.
+//! Each writer has its own keys and one write in flight. It retries an unacknowledged write at the
+//! next address until it succeeds. A gap is the time between two acknowledgements of one writer.
+//! The end of the run also ends a gap, so a writer that never recovers is reported.
 //!
-//! Afterwards every acknowledged write is read and compared. Not here: whether writes that were
-//! *not* acknowledged took effect; they may have.
+//! Afterwards, every acknowledged write is read back and compared. Unacknowledged writes are not
+//! checked, because they may or may not have been applied.
 
-use crate::arguments::Arguments;
-use crate::throughput::rounded;
-use mio::{Events, Poll, Token};
-use serde_json::{Value, json};
-use std::process::Command;
+use super::{Target, new_poll, poll_events};
+use crate::connection::Connection;
+use crate::keys::{key, value};
+use crate::session::Outcome;
+use mio::{Events, Token};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use workload::connection::Connection;
-use workload::keys::value;
-use workload::session::Outcome;
 
-/// Writer `w` uses the numbers from `w * STRIDE` on. It cannot write that many in a run.
-const STRIDE: u64 = 1_000_000_000;
-/// How long a writer waits after a refusal or a broken connection before it tries again.
-const PAUSE: Duration = Duration::from_millis(2);
-/// Reads in flight during the verification.
-const VERIFY_AT_ONCE: usize = 32;
-/// How long to wait for an answer to a read before the next address is asked.
-const VERIFY_PATIENCE: Duration = Duration::from_secs(5);
+/// The size of each writer's range of key numbers. Other scenarios use only the first range.
+const KEYS_PER_WRITER: u64 = 1_000_000_000;
+/// How long a writer waits after an error before it retries.
+const RETRY_DELAY: Duration = Duration::from_millis(2);
+/// Reads in flight during verification.
+const VERIFY_PIPELINE: usize = 32;
+/// How long verification waits for a reply before it tries the next address.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A writer and its connection.
+/// The parameters of the scenario.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The number of writers.
+    pub writers: usize,
+    /// Whether each writer retries at its own address instead of the next one.
+    pub pinned: bool,
+    /// How long a writer waits for a reply before it reconnects.
+    pub request_timeout: Duration,
+    /// The size of each value.
+    pub value_bytes: u32,
+    /// Makes the values unique to this run, so that those of an earlier run cannot hide a lost
+    /// write. Must be below 10^15.
+    pub salt: u64,
+    /// The time from the start to the fault.
+    pub fault_after: Duration,
+    /// How long the writers run. Must be longer than `fault_after`.
+    pub duration: Duration,
+}
+
+/// The results of the scenario. `lost` and `wrong` are 0 for a correct store.
+#[derive(Debug, Default)]
+pub struct Results {
+    /// How long the writers ran.
+    pub duration: Duration,
+    /// The longest gap after the fault, by the address at which the writers started.
+    pub longest_gaps: BTreeMap<SocketAddr, Duration>,
+    /// Connections that failed.
+    pub broken_connections: u64,
+    /// Error replies.
+    pub rejected: u64,
+    /// Writes that timed out.
+    pub timeouts: u64,
+    /// Acknowledged writes.
+    pub acknowledged: u64,
+    /// Acknowledged writes that were read back correctly.
+    pub verified: u64,
+    /// Acknowledged writes whose key is missing.
+    pub lost: u64,
+    /// Acknowledged writes whose key has another value.
+    pub wrong: u64,
+}
+
+impl Options {
+    fn value(&self, number: u64) -> Vec<u8> {
+        value(number + self.salt, self.value_bytes)
+    }
+}
+
 struct Writer {
-    /// `None` while it waits to try again.
+    /// `None` while the writer waits to retry.
     connection: Option<Connection>,
-    address: usize,
-    again_at: Instant,
-    /// The first number of this writer's keys.
-    base: u64,
-    acknowledged: u64,
-    last: Instant,
-    longest: Duration,
+    address_index: usize,
+    retry_at: Instant,
+    /// The numbers of the acknowledged keys. The next key has the number `written.end`.
+    written: std::ops::Range<u64>,
+    acknowledged_at: Instant,
+    longest_gap: Duration,
 }
 
 impl Writer {
-    /// Drops the connection. The writer soon goes to the next address, or to the same one if it is
-    /// pinned.
-    fn leave(&mut self, addresses: usize, is_pinned: bool) {
+    /// Drops the connection and schedules a retry.
+    fn disconnect(&mut self, options: &Options) {
         self.connection = None;
-        if !is_pinned {
-            self.address = (self.address + 1) % addresses;
-        }
-        self.again_at = Instant::now() + PAUSE;
+        self.address_index += usize::from(!options.pinned);
+        self.retry_at = Instant::now() + RETRY_DELAY;
     }
 
-    fn write(&mut self, arguments: &Arguments) {
-        let number = self.base + self.acknowledged;
+    fn write(&mut self, options: &Options) {
         if let Some(connection) = &mut self.connection {
-            connection.set(&arguments.key(number), &value(number, arguments.vsize), number);
+            let number = self.written.end;
+            connection.set(&key(&[], number), &options.value(number), number);
         }
     }
 
-    fn acknowledge(&mut self) {
-        let now = Instant::now();
-        self.longest = self.longest.max(now - self.last);
-        self.last = now;
-        self.acknowledged += 1;
+    fn end_gap(&mut self, now: Instant) {
+        self.longest_gap = self.longest_gap.max(now - self.acknowledged_at);
+        self.acknowledged_at = now;
     }
 }
 
-/// Runs the measurement and returns its figures. `lost` and `wrong` must be 0.
+/// Runs the scenario. `inject_fault` is called once, and should return immediately.
 ///
 /// # Errors
-/// There is nothing to kill or to run, or the acknowledged writes could not be read.
-pub(crate) fn run(arguments: &Arguments) -> Result<Value, String> {
-    if arguments.kill_pid.is_none() && arguments.run.is_none() {
-        return Err("--kill-pid or --run is needed".to_owned());
-    }
-    let addresses = &arguments.addrs;
-    let patience = Duration::from_millis(arguments.op_timeout_ms);
-    let mut poll = Poll::new().map_err(|error| error.to_string())?;
-    let mut events = Events::with_capacity(1024);
-    let begun = Instant::now();
-    let mut writers: Vec<Writer> = (0..arguments.conns as usize)
-        .map(|index| Writer {
+/// `inject_fault` failed, no write was acknowledged, or the writes could not be read back.
+pub fn run(
+    target: &Target,
+    options: &Options,
+    inject_fault: impl FnOnce() -> Result<(), String>,
+) -> Result<Results, String> {
+    let (mut poll, mut events, start) = (new_poll()?, Events::with_capacity(1024), Instant::now());
+    let new_writer = |index: usize| {
+        let first = (index as u64 + 1) * KEYS_PER_WRITER;
+        Writer {
             connection: None,
-            address: index % addresses.len(),
-            again_at: begun,
-            base: index as u64 * STRIDE,
-            acknowledged: 0,
-            last: begun,
-            longest: Duration::ZERO,
-        })
-        .collect();
-    let mut killed = false;
-    let (mut broken, mut refused, mut timeouts) = (0u64, 0u64, 0u64);
-    let mut landed = Vec::new();
-    while begun.elapsed().as_secs_f64() < arguments.secs {
-        if !killed && begun.elapsed().as_secs_f64() >= arguments.kill_after {
-            killed = true;
-            strike(arguments)?;
-            // Gaps that ended before the kill do not count.
-            writers.iter_mut().for_each(|writer| writer.longest = Duration::ZERO);
+            address_index: index,
+            retry_at: start,
+            written: first..first,
+            acknowledged_at: start,
+            longest_gap: Duration::ZERO,
+        }
+    };
+    let mut writers: Vec<Writer> = (0..options.writers).map(new_writer).collect();
+    let (mut results, mut replies) = (Results::default(), Vec::new());
+    let (mut inject_fault, mut last_error) = (Some(inject_fault), "timed out".to_owned());
+    while inject_fault.is_some() || start.elapsed() < options.duration {
+        if let Some(inject) = inject_fault.take_if(|_| start.elapsed() >= options.fault_after) {
+            inject()?;
+            // Gaps that ended before the fault do not count.
+            writers.iter_mut().for_each(|writer| writer.longest_gap = Duration::ZERO);
         }
         for (index, writer) in writers.iter_mut().enumerate() {
-            let waits = writer.connection.as_ref().and_then(Connection::waits_since);
-            if waits.is_some_and(|since| since.elapsed() >= patience) {
-                timeouts += 1;
-                writer.leave(addresses.len(), arguments.pinned);
+            let sent_at = writer.connection.as_ref().and_then(Connection::oldest_sent_at);
+            if sent_at.is_some_and(|sent_at| sent_at.elapsed() >= options.request_timeout) {
+                results.timeouts += 1;
+                writer.disconnect(options);
             }
-            if writer.connection.is_none() && Instant::now() >= writer.again_at {
-                let address = addresses[writer.address];
-                writer.connection =
-                    Connection::open(&poll, Token(index), address, arguments.session(address)).ok();
-                writer.write(arguments);
+            if writer.connection.is_none() && Instant::now() >= writer.retry_at {
+                match target.connect(&poll, Token(index), writer.address_index) {
+                    Ok(connection) => {
+                        writer.connection = Some(connection);
+                        writer.write(options);
+                    }
+                    Err(error) => {
+                        last_error = error;
+                        results.broken_connections += 1;
+                        writer.disconnect(options);
+                    }
+                }
             }
         }
-        poll.poll(&mut events, Some(PAUSE)).map_err(|error| error.to_string())?;
+        poll_events(&mut poll, &mut events, RETRY_DELAY)?;
         for event in &events {
             let writer = &mut writers[event.token().0];
             let Some(connection) = &mut writer.connection else { continue };
-            let mut broke = connection.receive(&mut landed).is_err() || event.is_read_closed();
-            for answer in landed.drain(..) {
-                match answer.outcome {
-                    Outcome::Written => {
-                        writer.acknowledge();
-                        writer.write(arguments);
-                    }
-                    _ => {
-                        refused += 1;
-                        writer.leave(addresses.len(), arguments.pinned);
-                    }
+            let received = connection.receive(&mut replies);
+            for reply in replies.drain(..) {
+                if let Outcome::Rejected(message) = reply.outcome {
+                    last_error = message;
+                    results.rejected += 1;
+                    writer.disconnect(options);
+                } else {
+                    writer.end_gap(Instant::now());
+                    writer.written.end += 1;
+                    writer.write(options);
                 }
             }
             let Some(connection) = &mut writer.connection else { continue };
-            broke |= connection.flush().is_err();
-            if broke {
-                broken += 1;
-                writer.leave(addresses.len(), arguments.pinned);
+            let error = received.and_then(|()| connection.flush()).err();
+            if error.is_some() || event.is_read_closed() {
+                last_error = error.unwrap_or(last_error);
+                results.broken_connections += 1;
+                writer.disconnect(options);
             }
         }
     }
-    let end = Instant::now();
-    let gap = |writer: &Writer| writer.longest.max(end - writer.last);
-    let longest = writers.iter().map(gap).max();
-    // The longest gap at each address. It means something only for pinned writers.
-    let by_address: Vec<f64> = (0..addresses.len())
-        .map(|at| writers.iter().filter(|writer| writer.address == at).map(gap).max().unwrap_or_default())
-        .map(|gap| rounded(gap.as_secs_f64() * 1e3, 1))
-        .collect();
-    let written: Vec<(u64, u64)> = writers.iter().map(|writer| (writer.base, writer.acknowledged)).collect();
-    drop(writers);
-    let (verified, lost, wrong) = verify(arguments, &written)?;
-    Ok(json!({
-        "label": arguments.label,
-        "op": "failover",
-        "conns": arguments.conns,
-        "seconds": rounded((end - begun).as_secs_f64(), 2),
-        "killed": killed,
-        "acknowledged": written.iter().map(|(_, count)| count).sum::<u64>(),
-        "longest_gap_ms": rounded(longest.unwrap_or_default().as_secs_f64() * 1e3, 1),
-        "longest_gap_ms_by_address": by_address,
-        "connections_broken": broken,
-        "refused": refused,
-        "timeouts": timeouts,
-        "verified": verified,
-        "lost": lost,
-        "wrong": wrong,
-    }))
+    let (end, mut written) = (Instant::now(), Vec::new());
+    results.duration = end - start;
+    for (index, mut writer) in writers.into_iter().enumerate() {
+        writer.end_gap(end);
+        let gap = results.longest_gaps.entry(target.address(index)).or_default();
+        *gap = writer.longest_gap.max(*gap);
+        written.extend(writer.written);
+    }
+    if written.is_empty() {
+        return Err(format!("no write was acknowledged; last error: {last_error}"));
+    }
+    results.acknowledged = written.len() as u64;
+    verify(target, options, written, &mut results)?;
+    Ok(results)
 }
 
-/// Kills the process, or starts the command.
-fn strike(arguments: &Arguments) -> Result<(), String> {
-    if let Some(pid) = arguments.kill_pid {
-        kill(pid)?;
+/// Reads back the keys with the numbers in `unread`, and counts the outcomes in `results`.
+fn verify(target: &Target, options: &Options, mut unread: Vec<u64>, results: &mut Results) -> Result<(), String> {
+    let mut last_error = String::new();
+    // Each address is tried twice, because a node that has just recovered may still reject reads.
+    for index in 0..2 * target.addresses.len() {
+        let mut in_flight = Vec::new();
+        match verify_at(target, index, options, &mut unread, &mut in_flight, results) {
+            Ok(()) => return Ok(()),
+            Err(error) => last_error = error,
+        }
+        unread.append(&mut in_flight);
     }
-    if let Some(command) = &arguments.run {
-        // The generator does not wait for the command: the writers must go on.
-        let started = Command::new("sh").args(["-c", command]).spawn();
-        started.map_err(|error| format!("{command}: {error}"))?;
+    Err(format!("cannot read back {} acknowledged writes: {last_error}", unread.len()))
+}
+
+/// Reads keys at one address until `unread` is empty or an error occurs. After an error,
+/// `in_flight` holds the keys that were requested and not verified.
+fn verify_at(
+    target: &Target,
+    index: usize,
+    options: &Options,
+    unread: &mut Vec<u64>,
+    in_flight: &mut Vec<u64>,
+    results: &mut Results,
+) -> Result<(), String> {
+    let (mut poll, mut events, mut replies) = (new_poll()?, Events::with_capacity(16), Vec::new());
+    let mut connection = target.connect(&poll, Token(0), index)?;
+    while !(unread.is_empty() && in_flight.is_empty()) {
+        while in_flight.len() < VERIFY_PIPELINE
+            && let Some(number) = unread.pop()
+        {
+            in_flight.push(number);
+            connection.get(&key(&[], number), number);
+        }
+        connection.flush()?;
+        poll_events(&mut poll, &mut events, VERIFY_TIMEOUT)?;
+        if events.is_empty() {
+            return Err(format!("{}: no reply for {} s", connection.address(), VERIFY_TIMEOUT.as_secs()));
+        }
+        connection.receive(&mut replies)?;
+        for reply in replies.drain(..) {
+            match reply.outcome {
+                Outcome::Value(found) if found == options.value(reply.tag) => results.verified += 1,
+                Outcome::Value(_) | Outcome::Written => results.wrong += 1,
+                Outcome::Absent => results.lost += 1,
+                Outcome::Rejected(message) => return Err(message),
+            }
+            in_flight.retain(|number| *number != reply.tag);
+        }
     }
     Ok(())
-}
-
-/// Sends SIGKILL with the system's `kill` command, because a system call would be unsafe code.
-fn kill(pid: u32) -> Result<(), String> {
-    let status = Command::new("kill").args(["-9", &pid.to_string()]).status();
-    match status {
-        Ok(status) if status.success() => Ok(()),
-        other => Err(format!("kill -9 {pid}: {other:?}")),
-    }
-}
-
-/// Reads every acknowledged write. Returns how many were right, were absent, and had another value.
-fn verify(arguments: &Arguments, written: &[(u64, u64)]) -> Result<(u64, u64, u64), String> {
-    let mut missing: Vec<u64> = written.iter().flat_map(|(base, count)| *base..base + count).collect();
-    let (mut verified, mut lost, mut wrong) = (0, 0, 0);
-    let mut last_words = String::new();
-    // Goes around twice, because a node that has just come back may refuse the first time.
-    for address in arguments.addrs.iter().cycle().take(2 * arguments.addrs.len()) {
-        let mut poll = Poll::new().map_err(|error| error.to_string())?;
-        let mut events = Events::with_capacity(16);
-        let Ok(mut connection) = Connection::open(&poll, Token(0), *address, arguments.session(*address))
-        else {
-            continue;
-        };
-        let mut unread = Vec::new();
-        let mut landed = Vec::new();
-        loop {
-            while connection.in_flight() < VERIFY_AT_ONCE
-                && let Some(number) = missing.pop()
-            {
-                unread.push(number);
-                connection.get(&arguments.key(number), number);
-            }
-            if unread.is_empty() {
-                return Ok((verified, lost, wrong));
-            }
-            let mut state = connection.flush();
-            poll.poll(&mut events, Some(VERIFY_PATIENCE)).map_err(|error| error.to_string())?;
-            state = state.and(connection.receive(&mut landed));
-            let mut refused = events.is_empty();
-            for answer in landed.drain(..) {
-                match answer.outcome {
-                    Outcome::Value(found) if found == value(answer.tag, arguments.vsize) => verified += 1,
-                    Outcome::Value(_) | Outcome::Written => wrong += 1,
-                    Outcome::Absent => lost += 1,
-                    Outcome::Refused(words) => {
-                        last_words = words;
-                        refused = true;
-                        continue;
-                    }
-                }
-                unread.retain(|number| *number != answer.tag);
-            }
-            if let Err(words) = state {
-                last_words = words;
-                refused = true;
-            }
-            if refused {
-                break;
-            }
-        }
-        missing.append(&mut unread);
-    }
-    Err(format!("{} acknowledged writes could not be read: {last_words}", missing.len()))
 }

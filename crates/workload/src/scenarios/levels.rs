@@ -1,133 +1,120 @@
-//! `levels`: the latency of each level for one client that waits for each answer. It measures
-//! writes and reads, for keys that the node it asks leads, and for keys that another node leads.
+//! Measures the latency of each consistency level for one client with one request in flight.
 //!
-//! The levels take turns in short blocks, so other load on the machine falls on all of them alike.
-//! Each cell of the table has its own connection, and so its own session. In a common session a
-//! strong write would wait until the tentative writes before it are resolved. That is a property of
-//! sessions, not of the level. The pause between blocks lets tentative writes be resolved.
+//! The client connects to one node. It measures reads and writes, both of keys that this node leads
+//! and of keys that other nodes lead.
 //!
-//! Not here: more than one request at a time (`throughput`).
+//! The cases alternate in short blocks, so other load on the machine affects them equally. Each has
+//! its own connection, and therefore its own session. In a shared session, a strong write would
+//! wait for earlier tentative writes to be resolved, which is a cost of the session and not of the
+//! level. The pause between blocks lets tentative writes be resolved.
 
-use crate::arguments::Arguments;
-use crate::throughput::{Count, rounded};
-use mio::{Events, Poll, Token};
-use serde_json::{Value, json};
+use super::probe::Probe;
+use super::{Protocol, Stats, Target, throughput};
+use crate::keys::{Rng, key};
+use proto::level::Level;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use workload::connection::Connection;
-use workload::keys::{Spread, key, value};
-use workload::resp;
-use workload::session::Session;
 
-const LEVELS: [&str; 4] = ["linearizable", "sequential", "causal", "eventual"];
-/// A block ends after this many requests, or after `BLOCK_TIME`.
+const LEVELS: [Level; 4] = [Level::Linearizable, Level::Sequential, Level::Causal, Level::Eventual];
+/// A block ends after this many requests, or after `BLOCK_DURATION`.
 const BLOCK_REQUESTS: usize = 100;
-const BLOCK_TIME: Duration = Duration::from_millis(250);
-const PAUSE: Duration = Duration::from_millis(100);
-const PATIENCE: Duration = Duration::from_secs(10);
+const BLOCK_DURATION: Duration = Duration::from_millis(250);
+const BLOCK_PAUSE: Duration = Duration::from_millis(100);
 
-/// One cell of the table, with its connection.
-struct Cell<'a> {
-    is_write: bool,
-    level: &'static str,
-    leader: &'static str,
-    tags: &'a [String],
-    poll: Poll,
-    connection: Connection,
-    count: Count,
+/// The parameters of the scenario. This is not `Debug`, because it can hold a password.
+#[derive(Clone)]
+pub struct Options {
+    /// The Quartet node to connect to.
+    pub address: SocketAddr,
+    /// The password for `AUTH`.
+    pub password: Option<String>,
+    /// Hash tags of shards that this node leads. If empty, these cases are skipped.
+    pub local_tags: Vec<String>,
+    /// Hash tags of shards that other nodes lead. If empty, these cases are skipped.
+    pub remote_tags: Vec<String>,
+    /// The number of keys for each of the two lists of tags.
+    pub keys: u64,
+    /// The size of each value.
+    pub value_bytes: u32,
+    /// The minimum duration. The last round of blocks always completes.
+    pub duration: Duration,
 }
 
-impl<'a> Cell<'a> {
-    fn new(
-        arguments: &'a Arguments,
-        is_write: bool,
-        level: &'static str,
-        leader: &'static str,
-        tags: &'a [String],
-    ) -> Result<Cell<'a>, String> {
-        let poll = Poll::new().map_err(|error| error.to_string())?;
-        let session = Session::Resp(resp::Session::new(Some(level), None));
-        let connection = Connection::open(&poll, Token(0), arguments.addrs[0], session)
-            .map_err(|error| error.to_string())?;
-        Ok(Cell { is_write, level, leader, tags, poll, connection, count: Count::new() })
+/// One combination of operation, level and leader.
+#[derive(Debug)]
+pub struct Case {
+    /// Whether the requests are writes.
+    pub is_write: bool,
+    /// The level of the requests.
+    pub level: Level,
+    /// Whether the client's node leads the keys.
+    pub is_local: bool,
+    /// The replies.
+    pub stats: Stats,
+}
+
+/// The results of the scenario.
+#[derive(Debug)]
+pub struct Results {
+    /// The measured time.
+    pub duration: Duration,
+    /// Writes first, then reads, each from the strongest level to the weakest.
+    pub cases: Vec<Case>,
+}
+
+impl Options {
+    fn target(&self, level: Level) -> Target {
+        let protocol = Protocol::Resp { level: Some(level), password: self.password.clone(), wait: None };
+        Target { addresses: vec![self.address], protocol }
     }
 
-    /// Makes one request and waits for its answer.
-    fn ask(&mut self, arguments: &Arguments, number: u64) -> Result<(), String> {
-        let key = key(self.tags, number);
-        if self.is_write {
-            self.connection.set(&key, &value(number, arguments.vsize), number);
-        } else {
-            self.connection.get(&key, number);
-        }
-        let (mut events, mut landed, begun) = (Events::with_capacity(4), Vec::new(), Instant::now());
-        self.connection.flush()?;
-        while landed.is_empty() {
-            if begun.elapsed() > PATIENCE {
-                return Err(format!("no answer within {} s", PATIENCE.as_secs()));
-            }
-            self.poll.poll(&mut events, Some(PATIENCE)).map_err(|error| error.to_string())?;
-            self.connection.receive(&mut landed)?;
-            self.connection.flush()?;
-        }
-        landed.into_iter().for_each(|answer| self.count.add(answer.outcome, answer.took));
-        Ok(())
-    }
-
-    fn figures(&self) -> Value {
-        json!({
-            "op": if self.is_write { "write" } else { "read" },
-            "level": self.level,
-            "leader": self.leader,
-            "done": self.count.done,
-            "p50_us": rounded(self.count.latencies.quantile_us(0.5), 1),
-            "p99_us": rounded(self.count.latencies.quantile_us(0.99), 1),
-            "absent": self.count.absent,
-            "errors": self.count.errors,
-            "first_error": self.count.first_error,
-        })
+    fn tags(&self, is_local: bool) -> &[String] {
+        if is_local { &self.local_tags } else { &self.remote_tags }
     }
 }
 
-/// Runs the measurement and returns its figures.
+/// Writes the keys and runs the scenario.
 ///
 /// # Errors
-/// A connection broke or could not be made, or there are no hash tags.
-pub(crate) fn run(arguments: &Arguments) -> Result<Value, String> {
-    let mut cells = Vec::new();
+/// A connection failed, a request timed out, or a read returned a wrong value.
+pub fn run(options: &Options) -> Result<Results, String> {
+    let leaders = || [true, false].into_iter().filter(|is_local| !options.tags(*is_local).is_empty());
+    for is_local in leaders() {
+        let tags = options.tags(is_local).to_vec();
+        let fill = throughput::Options { tags, ..throughput::Options::new(options.keys, options.value_bytes) };
+        throughput::fill(&options.target(Level::Linearizable), &fill, |_| {})?;
+    }
+    let mut rng = Rng::default();
+    let mut request = |case: &Case, probe: &mut Probe| {
+        let number = rng.below(options.keys);
+        probe.request(case.is_write, &key(options.tags(case.is_local), number), number)
+    };
+    let mut cases = Vec::new();
     for is_write in [true, false] {
         for level in LEVELS {
-            for (leader, tags) in [("own", &arguments.own), ("other", &arguments.far)] {
-                if tags.is_empty() {
-                    return Err("name hash tags with --own and with --far".to_owned());
-                }
-                cells.push(Cell::new(arguments, is_write, level, leader, tags)?);
+            for is_local in leaders() {
+                let case = Case { is_write, level, is_local, stats: Stats::default() };
+                let mut probe = Probe::connect(&options.target(level), options.value_bytes)?;
+                // The first request includes the connection setup, so it is not counted.
+                request(&case, &mut probe)?;
+                probe.stats = Stats::default();
+                cases.push((case, probe));
             }
         }
     }
-    let mut spread = Spread::new();
-    // One request each that does not count, because it waits for the connection.
-    for cell in &mut cells {
-        cell.ask(arguments, spread.below(arguments.keys))?;
-        cell.count = Count::new();
-    }
-    let begun = Instant::now();
-    while begun.elapsed().as_secs_f64() < arguments.secs {
-        for cell in &mut cells {
-            std::thread::sleep(PAUSE);
-            let block = Instant::now();
+    let start = Instant::now();
+    while start.elapsed() < options.duration {
+        for (case, probe) in &mut cases {
+            std::thread::sleep(BLOCK_PAUSE);
+            let block_start = Instant::now();
             for _ in 0..BLOCK_REQUESTS {
-                cell.ask(arguments, spread.below(arguments.keys))?;
-                if block.elapsed() >= BLOCK_TIME {
+                request(case, probe)?;
+                if block_start.elapsed() >= BLOCK_DURATION {
                     break;
                 }
             }
         }
     }
-    Ok(json!({
-        "label": arguments.label,
-        "op": "levels",
-        "conns": 1,
-        "seconds": rounded(begun.elapsed().as_secs_f64(), 2),
-        "cells": cells.iter().map(Cell::figures).collect::<Vec<_>>(),
-    }))
+    let cases = cases.into_iter().map(|(case, probe)| Case { stats: probe.stats, ..case }).collect();
+    Ok(Results { duration: start.elapsed(), cases })
 }

@@ -1,246 +1,258 @@
-//! `overload`: offers the servers more requests than they can answer. It measures the latency of a
-//! probe beside the flood, the refusals, the servers' memory, and how soon throughput is back.
+//! Offers the servers more requests than they can serve. Measures the latency of a probe client,
+//! the rejections, the servers' memory, and how soon throughput recovers.
 //!
 //! 1. The probe runs alone.
-//! 2. Capacity: as many requests as the connections manage, `--pipeline` at a time.
-//! 3. The flood: `--times` the capacity, at an even pace, whether answers come or not. The probe
-//!    runs beside it.
-//! 4. Capacity again, in windows, from the end of the flood on.
+//! 2. A closed loop of pipelined requests measures the capacity.
+//! 3. An open loop offers a multiple of the capacity at a constant rate, while the probe runs.
+//! 4. The closed loop runs again until throughput has recovered.
 //!
-//! The flood stands for clients that do not wait for answers. If a socket takes no more, the
-//! connection keeps requests up to a bound. Beyond it the generator leaves them out, and counts
-//! them as `not_asked_per_s`.
+//! The open loop models clients that do not wait for replies. If a socket is full, its connection
+//! buffers requests up to a limit. Further requests are skipped and counted.
+//!
+//! The probe has its own thread, so that a busy generator does not add to the measured latency.
 
-use crate::arguments::Arguments;
-use crate::probe;
-use crate::throughput::{Count, rounded};
-use mio::{Events, Poll, Token};
-use serde_json::{Value, json};
+use super::probe::Probe;
+use super::{Stats, Target, new_poll, poll_events};
+use crate::connection::{Connection, Reply};
+use crate::keys::{Rng, key, value};
+use crate::processes;
+use crate::session::Outcome;
+use mio::{Events, Poll};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use workload::connection::{Connection, Landed};
-use workload::keys::{Spread, value};
-use workload::processes;
-use workload::session::Outcome;
 
-/// The most bytes that a connection keeps for a socket that takes no more.
+/// The limit of the send buffer of each connection.
 const MAX_UNSENT_BYTES: usize = 1024 * 1024;
-/// The span over which throughput is measured after the flood.
+/// The closed loop measures throughput in windows of this length.
 const WINDOW: Duration = Duration::from_millis(500);
-/// Throughput is back when it reaches this share of the capacity.
-const BACK_SHARE: f64 = 0.9;
-/// The longest time to wait for that.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// The pause between two batches of the flood.
-const PACE: Duration = Duration::from_millis(1);
-/// The pause between two looks at the servers' memory.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
+/// Throughput has recovered when it reaches this fraction of the capacity.
+const RECOVERED_FRACTION: f64 = 0.9;
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest wait for replies, and so the interval between batches of the open loop.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The probe's pause between a reply and its next request.
+const PROBE_PAUSE: Duration = Duration::from_millis(2);
 
-/// All connections of one phase.
-struct Crowd<'a> {
-    arguments: &'a Arguments,
-    poll: Poll,
-    events: Events,
-    connections: Vec<Connection>,
-    spread: Spread,
-    landed: Vec<Landed>,
+/// The parameters of the scenario.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The number of connections, without the probe.
+    pub connections: usize,
+    /// Requests in flight per connection in the closed loop.
+    pub pipeline: usize,
+    /// The offered load, as a multiple of the capacity.
+    pub factor: f64,
+    /// Whether to send reads instead of writes. The keys must exist.
+    pub reads: bool,
+    /// The number of distinct keys.
+    pub keys: u64,
+    /// The size of each value.
+    pub value_bytes: u32,
+    /// The unmeasured time before the capacity is measured.
+    pub warmup: Duration,
+    /// The duration of each of the first three phases.
+    pub duration: Duration,
+    /// Local server processes whose memory is measured.
+    pub pids: Vec<u32>,
 }
 
-impl<'a> Crowd<'a> {
-    fn new(arguments: &'a Arguments) -> Result<Crowd<'a>, String> {
-        let poll = Poll::new().map_err(|error| error.to_string())?;
-        let mut connections = Vec::new();
-        for (index, address) in arguments.addrs.iter().cycle().take(arguments.conns as usize).enumerate() {
-            let connection = Connection::open(&poll, Token(index), *address, arguments.session(*address));
-            connections.push(connection.map_err(|error| format!("{address}: {error}"))?);
-        }
-        let (spread, events) = (Spread::new(), Events::with_capacity(1024));
-        Ok(Crowd { arguments, poll, events, connections, spread, landed: Vec::new() })
-    }
-
-    fn ask(&mut self, index: usize) {
-        let (arguments, connection) = (self.arguments, &mut self.connections[index]);
-        let number = self.spread.below(arguments.keys);
-        if arguments.reads {
-            connection.get(&arguments.key(number), number);
-        } else {
-            connection.set(&arguments.key(number), &value(number, arguments.vsize), number);
-        }
-    }
-
-    /// Waits for answers, at most for `at_most`, and passes each to `told`. Returns the connection
-    /// of each answer.
-    fn listen(&mut self, at_most: Duration, mut told: impl FnMut(Landed)) -> Result<Vec<usize>, String> {
-        self.poll.poll(&mut self.events, Some(at_most)).map_err(|error| error.to_string())?;
-        let mut answered = Vec::new();
-        for event in &self.events {
-            let index = event.token().0;
-            let connection = &mut self.connections[index];
-            let before = self.landed.len();
-            connection.receive(&mut self.landed)?;
-            answered.extend(std::iter::repeat_n(index, self.landed.len() - before));
-            connection.flush()?;
-        }
-        self.landed.drain(..).for_each(&mut told);
-        Ok(answered)
-    }
-
-    /// Each connection makes a request as soon as it has an answer. `window` gets the throughput of
-    /// each `WINDOW`, in operations a second, and returns whether to stop.
-    fn closed_loop(&mut self, mut window: impl FnMut(f64) -> bool) -> Result<(), String> {
-        for index in 0..self.connections.len() {
-            (0..self.arguments.pipeline).for_each(|_| self.ask(index));
-            self.connections[index].flush()?;
-        }
-        let (mut since, mut done) = (Instant::now(), 0_u64);
-        loop {
-            let answered = self.listen(PACE, |landed| {
-                done += u64::from(!matches!(landed.outcome, Outcome::Refused(_)));
-            })?;
-            for &index in &answered {
-                self.ask(index);
-            }
-            for index in answered {
-                self.connections[index].flush()?;
-            }
-            if since.elapsed() >= WINDOW {
-                if window(done as f64 / since.elapsed().as_secs_f64()) {
-                    return Ok(());
-                }
-                (since, done) = (Instant::now(), 0);
-            }
-        }
-    }
+/// The results of the scenario.
+#[derive(Debug)]
+pub struct Results {
+    /// The median throughput of the closed loop, in requests per second.
+    pub capacity: f64,
+    /// The probe without other load.
+    pub probe_idle: Stats,
+    /// The probe during the overload.
+    pub probe_loaded: Stats,
+    /// The resident memory of the servers before the overload.
+    pub resident_mib_before: f64,
+    /// The overload phase.
+    pub flood: Flood,
+    /// The time from the end of the overload until throughput recovered. `None` if it did not
+    /// recover within 30 s.
+    pub recovery: Option<Duration>,
 }
 
-/// The counts of the flood.
-#[derive(Default)]
-struct Flood {
-    offered: u64,
-    not_asked: u64,
-    done: u64,
-    refusals: BTreeMap<String, u64>,
-    mib_at_most: f64,
-    seconds: f64,
-    unanswered: usize,
+/// The counters of the overload phase.
+#[derive(Debug, Default)]
+pub struct Flood {
+    /// The measured time.
+    pub duration: Duration,
+    /// Requests that were queued for sending.
+    pub offered: u64,
+    /// Requests that were skipped because a send buffer was full.
+    pub skipped: u64,
+    /// Successful requests.
+    pub completed: u64,
+    /// The number of error replies by message.
+    pub rejections: BTreeMap<String, u64>,
+    /// Requests that were still in flight at the end.
+    pub in_flight: usize,
+    /// The peak resident memory of the servers.
+    pub peak_resident_mib: f64,
 }
 
-/// Runs the measurement and returns its figures.
+/// Runs the scenario.
 ///
 /// # Errors
-/// A connection broke or could not be made.
-pub(crate) fn run(arguments: &Arguments) -> Result<Value, String> {
-    let span = Duration::from_secs_f64(arguments.secs);
-    let alone = beside_probe(arguments, || {
-        std::thread::sleep(span);
+/// A connection failed, or the probe timed out or read a wrong value.
+pub fn run(target: &Target, options: &Options) -> Result<Results, String> {
+    let (probe_idle, ()) = with_probe(target, options, || {
+        std::thread::sleep(options.duration);
         Ok(())
-    })?
-    .0;
-    let capacity = capacity(arguments)?;
-    let mib_before = processes::resident_mib(&arguments.pids);
-    let (beside, flood) = beside_probe(arguments, || flood(arguments, capacity * arguments.times, span))?;
-    let back_after = back_after(arguments, capacity)?;
-    let per_second = |count: u64| (count as f64 / flood.seconds).round();
-    let quantile = |count: &Count, share| rounded(count.latencies.quantile_us(share), 1);
-    Ok(json!({
-        "label": arguments.label,
-        "op": arguments.op.name(),
-        "asked": if arguments.reads { "get" } else { "set" },
-        "conns": arguments.conns,
-        "capacity": capacity.round(),
-        "offered_per_s": per_second(flood.offered),
-        "done_per_s": per_second(flood.done),
-        "refused_per_s": per_second(flood.refusals.values().sum()),
-        "refusals": flood.refusals,
-        "not_asked_per_s": per_second(flood.not_asked),
-        "unanswered_at_end": flood.unanswered,
-        "probe_alone_p50_us": quantile(&alone, 0.5),
-        "probe_alone_p99_us": quantile(&alone, 0.99),
-        "probe_p50_us": quantile(&beside, 0.5),
-        "probe_p99_us": quantile(&beside, 0.99),
-        "probe_times": rounded(beside.latencies.quantile_us(0.99) / alone.latencies.quantile_us(0.99).max(1.0), 1),
-        "probe_done": beside.done,
-        "probe_errors": beside.errors,
-        "probe_first_error": beside.first_error,
-        "mib_before": rounded(mib_before, 1),
-        "mib_at_most": rounded(flood.mib_at_most, 1),
-        "back_after_s": back_after.map(|span| rounded(span.as_secs_f64(), 1)),
-    }))
+    })?;
+    let capacity = Pool::connect(target, options)?.capacity()?;
+    let resident_mib_before = processes::resident_mib(&options.pids);
+    let (probe_loaded, flood) =
+        with_probe(target, options, || Pool::connect(target, options)?.flood(capacity * options.factor))?;
+    let recovery = Pool::connect(target, options)?.recovery(capacity)?;
+    Ok(Results { capacity, probe_idle, probe_loaded, resident_mib_before, flood, recovery })
 }
 
-/// Runs `what` while the probe runs.
-fn beside_probe<T>(
-    arguments: &Arguments,
-    what: impl FnOnce() -> Result<T, String>,
-) -> Result<(Count, T), String> {
+/// Runs `phase` while the probe sends requests from another thread.
+fn with_probe<T>(
+    target: &Target,
+    options: &Options,
+    phase: impl FnOnce() -> Result<T, String>,
+) -> Result<(Stats, T), String> {
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let probe = scope.spawn(|| probe::run(arguments, &stop));
-        let result = what();
+        let probe = scope.spawn(|| run_probe(target, options, &stop));
+        let result = phase();
         stop.store(true, Ordering::Relaxed);
-        let count = probe.join().map_err(|_| "the probe panicked".to_owned())?;
-        Ok((count?, result?))
+        let stats = probe.join().map_err(|_| "the probe thread panicked".to_owned())?;
+        Ok((stats?, result?))
     })
 }
 
-/// The median throughput in operations a second, after the warm-up.
-fn capacity(arguments: &Arguments) -> Result<f64, String> {
-    let begun = Instant::now();
-    let mut windows = Vec::new();
-    Crowd::new(arguments)?.closed_loop(|per_second| {
-        if begun.elapsed().as_secs_f64() > arguments.warmup {
-            windows.push(per_second);
+fn run_probe(target: &Target, options: &Options, stop: &AtomicBool) -> Result<Stats, String> {
+    let (mut probe, mut rng) = (Probe::connect(target, options.value_bytes)?, Rng::default());
+    loop {
+        let number = rng.below(options.keys);
+        probe.request(!options.reads, &key(&[], number), number)?;
+        if stop.load(Ordering::Relaxed) {
+            return Ok(probe.stats);
         }
-        begun.elapsed().as_secs_f64() >= arguments.warmup + arguments.secs
-    })?;
-    windows.sort_by(f64::total_cmp);
-    Ok(windows[windows.len() / 2])
+        std::thread::sleep(PROBE_PAUSE);
+    }
 }
 
-/// Offers this many requests a second for this long, whether answers come or not.
-fn flood(arguments: &Arguments, per_second: f64, span: Duration) -> Result<Flood, String> {
-    let mut crowd = Crowd::new(arguments)?;
-    let mut flood = Flood::default();
-    let (begun, mut looked, mut next) = (Instant::now(), Instant::now(), 0);
-    while begun.elapsed() < span {
-        let owed = (begun.elapsed().as_secs_f64() * per_second) as u64;
-        for _ in flood.offered + flood.not_asked..owed {
-            let index = next % crowd.connections.len();
-            next += 1;
-            if crowd.connections[index].unsent_bytes() < MAX_UNSENT_BYTES {
-                crowd.ask(index);
-                flood.offered += 1;
-            } else {
-                flood.not_asked += 1;
-            }
-        }
-        for connection in &mut crowd.connections {
-            connection.flush()?;
-        }
-        crowd.listen(PACE, |landed| match landed.outcome {
-            Outcome::Refused(words) => *flood.refusals.entry(words).or_default() += 1,
-            _ => flood.done += 1,
-        })?;
-        if looked.elapsed() >= BETWEEN_LOOKS {
-            looked = Instant::now();
-            flood.mib_at_most = flood.mib_at_most.max(processes::resident_mib(&arguments.pids));
+/// The connections of one phase.
+struct Pool<'a> {
+    options: &'a Options,
+    poll: Poll,
+    events: Events,
+    connections: Vec<Connection>,
+    rng: Rng,
+    replies: Vec<Reply>,
+}
+
+impl<'a> Pool<'a> {
+    fn connect(target: &Target, options: &'a Options) -> Result<Pool<'a>, String> {
+        let poll = new_poll()?;
+        let connections = target.connect_all(&poll, options.connections)?;
+        let events = Events::with_capacity(1024);
+        Ok(Pool { options, poll, events, connections, rng: Rng::default(), replies: Vec::new() })
+    }
+
+    fn send(&mut self, index: usize) {
+        let (connection, number) = (&mut self.connections[index], self.rng.below(self.options.keys));
+        if self.options.reads {
+            connection.get(&key(&[], number), number);
+        } else {
+            connection.set(&key(&[], number), &value(number, self.options.value_bytes), number);
         }
     }
-    flood.seconds = begun.elapsed().as_secs_f64();
-    flood.unanswered = crowd.connections.iter().map(Connection::in_flight).sum();
-    Ok(flood)
-}
 
-/// The time from the end of the flood to the first window in which throughput is back. `None` if it
-/// did not come back.
-fn back_after(arguments: &Arguments, capacity: f64) -> Result<Option<Duration>, String> {
-    let begun = Instant::now();
-    let mut back = None;
-    Crowd::new(arguments)?.closed_loop(|per_second| {
-        let is_back = per_second >= BACK_SHARE * capacity;
-        back = is_back.then(|| begun.elapsed().saturating_sub(WINDOW));
-        is_back || begun.elapsed() >= PATIENCE
-    })?;
-    Ok(back)
+    /// Flushes all connections, waits briefly, and passes each reply to `on_reply` with the index
+    /// of its connection.
+    fn exchange(&mut self, mut on_reply: impl FnMut(usize, Outcome)) -> Result<(), String> {
+        self.connections.iter_mut().try_for_each(Connection::flush)?;
+        poll_events(&mut self.poll, &mut self.events, POLL_INTERVAL)?;
+        for event in &self.events {
+            let index = event.token().0;
+            self.connections[index].receive(&mut self.replies)?;
+            self.replies.drain(..).for_each(|reply| on_reply(index, reply.outcome));
+        }
+        Ok(())
+    }
+
+    /// Sends a new request for each reply. `on_window` receives the throughput of each `WINDOW` in
+    /// requests per second, and returns whether to stop.
+    fn closed_loop(mut self, mut on_window: impl FnMut(f64) -> bool) -> Result<(), String> {
+        let pipeline = self.options.pipeline;
+        let mut idle: Vec<usize> =
+            (0..self.connections.len()).flat_map(|index| std::iter::repeat_n(index, pipeline)).collect();
+        let (mut window_start, mut completed) = (Instant::now(), 0_u64);
+        loop {
+            idle.drain(..).for_each(|index| self.send(index));
+            self.exchange(|index, outcome| {
+                idle.push(index);
+                completed += u64::from(!matches!(outcome, Outcome::Rejected(_)));
+            })?;
+            if window_start.elapsed() >= WINDOW {
+                if on_window(completed as f64 / window_start.elapsed().as_secs_f64()) {
+                    return Ok(());
+                }
+                (window_start, completed) = (Instant::now(), 0);
+            }
+        }
+    }
+
+    /// Returns the median throughput after the warmup.
+    fn capacity(self) -> Result<f64, String> {
+        let (start, options, mut windows) = (Instant::now(), self.options, Vec::new());
+        self.closed_loop(|rate| {
+            let elapsed = start.elapsed();
+            if elapsed >= options.warmup {
+                windows.push(rate);
+            }
+            elapsed >= options.warmup + options.duration
+        })?;
+        windows.sort_by(f64::total_cmp);
+        Ok(windows[windows.len() / 2])
+    }
+
+    /// Offers `rate` requests per second, regardless of replies.
+    fn flood(mut self, rate: f64) -> Result<Flood, String> {
+        let pids = &self.options.pids;
+        let mut flood = Flood { peak_resident_mib: processes::resident_mib(pids), ..Flood::default() };
+        let (start, mut memory_checked_at) = (Instant::now(), Instant::now());
+        while start.elapsed() < self.options.duration {
+            let due = (start.elapsed().as_secs_f64() * rate) as u64;
+            for request in flood.offered + flood.skipped..due {
+                let index = request as usize % self.connections.len();
+                if self.connections[index].unsent_bytes() < MAX_UNSENT_BYTES {
+                    self.send(index);
+                    flood.offered += 1;
+                } else {
+                    flood.skipped += 1;
+                }
+            }
+            self.exchange(|_, outcome| match outcome {
+                Outcome::Rejected(message) => *flood.rejections.entry(message).or_default() += 1,
+                _ => flood.completed += 1,
+            })?;
+            if memory_checked_at.elapsed() >= MEMORY_POLL_INTERVAL {
+                memory_checked_at = Instant::now();
+                flood.peak_resident_mib = flood.peak_resident_mib.max(processes::resident_mib(pids));
+            }
+        }
+        flood.duration = start.elapsed();
+        flood.in_flight = self.connections.iter().map(Connection::in_flight).sum();
+        Ok(flood)
+    }
+
+    /// Returns the time until the start of the first window in which throughput has recovered.
+    fn recovery(self, capacity: f64) -> Result<Option<Duration>, String> {
+        let (start, mut recovery) = (Instant::now(), None);
+        self.closed_loop(|rate| {
+            recovery = (rate >= RECOVERED_FRACTION * capacity).then(|| start.elapsed().saturating_sub(WINDOW));
+            recovery.is_some() || start.elapsed() >= RECOVERY_TIMEOUT
+        })?;
+        Ok(recovery)
+    }
 }

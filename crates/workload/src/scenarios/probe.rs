@@ -1,57 +1,49 @@
-//! The probe: a client that makes one request at a time, a few hundred a second.
-//!
-//! It has a thread of its own. So the flood beside it may slow the generator down, and that does
-//! not count as the servers' latency. Not here: the comparison (`overload`).
+//! A client that sends one request at a time, for the `levels` and `overload` scenarios.
 
-use crate::arguments::Arguments;
-use crate::throughput::Count;
+use super::{REPLY_TIMEOUT, Stats, Target, check_timeout, new_poll, poll_events};
+use crate::connection::Connection;
+use crate::keys::value;
+use crate::session::Outcome;
 use mio::{Events, Poll, Token};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-use workload::connection::Connection;
-use workload::keys::{Spread, value};
-use workload::session::Outcome;
 
-/// The pause between an answer and the next request.
-const PAUSE: Duration = Duration::from_millis(2);
-/// A request that takes this long fails the measurement.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// One connection to the first address of a target.
+pub(super) struct Probe {
+    poll: Poll,
+    events: Events,
+    connection: Connection,
+    value_bytes: u32,
+    pub(super) stats: Stats,
+}
 
-/// Sends requests to the first address until `stop` is set.
-///
-/// # Errors
-/// The connection broke, a value was wrong, or no answer came for 30 s.
-pub(crate) fn run(arguments: &Arguments, stop: &AtomicBool) -> Result<Count, String> {
-    let mut poll = Poll::new().map_err(|error| error.to_string())?;
-    let mut events = Events::with_capacity(8);
-    let address = arguments.addrs[0];
-    let mut connection = Connection::open(&poll, Token(0), address, arguments.session(address))
-        .map_err(|error| error.to_string())?;
-    let (mut count, mut landed, mut spread) = (Count::new(), Vec::new(), Spread::new());
-    while !stop.load(Ordering::Relaxed) {
-        let number = spread.below(arguments.keys);
-        if arguments.reads {
-            connection.get(&arguments.key(number), number);
-        } else {
-            connection.set(&arguments.key(number), &value(number, arguments.vsize), number);
-        }
-        while connection.in_flight() > 0 {
-            connection.flush()?;
-            poll.poll(&mut events, Some(PATIENCE)).map_err(|error| error.to_string())?;
-            if events.is_empty() {
-                return Err("the probe had no answer for 30 s".to_owned());
-            }
-            connection.receive(&mut landed)?;
-        }
-        for answer in landed.drain(..) {
-            if let Outcome::Value(found) = &answer.outcome
-                && *found != value(number, arguments.vsize)
-            {
-                return Err(format!("the value of key {number} is not what was written"));
-            }
-            count.add(answer.outcome, answer.took);
-        }
-        std::thread::sleep(PAUSE);
+impl Probe {
+    pub(super) fn connect(target: &Target, value_bytes: u32) -> Result<Probe, String> {
+        let poll = new_poll()?;
+        let connection = target.connect(&poll, Token(0), 0)?;
+        Ok(Probe { poll, events: Events::with_capacity(8), connection, value_bytes, stats: Stats::default() })
     }
-    Ok(count)
+
+    /// Reads or writes the key with this number, and records the reply. Fails if a read returns a
+    /// value that the generator did not write.
+    pub(super) fn request(&mut self, is_write: bool, key: &[u8], number: u64) -> Result<(), String> {
+        let expected = value(number, self.value_bytes);
+        if is_write {
+            self.connection.set(key, &expected, number);
+        } else {
+            self.connection.get(key, number);
+        }
+        let mut replies = Vec::new();
+        while replies.is_empty() {
+            check_timeout(&self.connection)?;
+            self.connection.flush()?;
+            poll_events(&mut self.poll, &mut self.events, REPLY_TIMEOUT)?;
+            self.connection.receive(&mut replies)?;
+        }
+        for reply in replies {
+            if matches!(&reply.outcome, Outcome::Value(found) if *found != expected) {
+                return Err(format!("key {} has a value that this run did not write", key.escape_ascii()));
+            }
+            self.stats.record(reply.outcome, reply.latency);
+        }
+        Ok(())
+    }
 }

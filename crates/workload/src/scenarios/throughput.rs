@@ -1,355 +1,403 @@
-//! The loads of `quartet bench`: reads and writes of one kind of mix, as fast as they are answered
-//! or at a fixed rate.
+//! Measures throughput and latency of a mix of reads and writes, in a closed loop or at a fixed
+//! rate.
 //!
-//! At a fixed rate a request is *due* at a certain moment, whatever the servers do, and its latency
-//! counts from then. So a server that stands still makes all requests slow that would have come
-//! meanwhile, and not only those that were on their way (*coordinated omission*).
+//! At a fixed rate, each request has a scheduled time, and its latency counts from then. A server
+//! stall therefore affects every request that was due during it, not only those in flight. This
+//! avoids *coordinated omission*.
 //!
-//! A connection that breaks ends the run, because a figure with a gap in it means nothing.
+//! A connection failure ends the run, because the results would be misleading.
 
+use super::{Stats, Target, check_timeout, new_poll, poll_events};
 use crate::connection::Connection;
 use crate::histogram::Histogram;
-use crate::keys::{Spread, key, value};
+use crate::keys::{Rng, key, member, set_key, value};
 use crate::processes;
-use crate::session::{Outcome, Session};
-use crate::zipf::{Zipf, scattered};
-use mio::{Events, Poll, Token};
+use crate::session::Outcome;
+use crate::zipf::{Zipf, scramble};
+use mio::{Events, Poll};
 use proto::slots::slot_of;
-use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// Servers that say nothing for so long end the run.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Requests that are on their way on each connection while the keys are written.
-const LOADED_AT_ONCE: usize = 16;
-/// Requests that may be due and not sent. Beyond that the servers cannot do what is asked.
-const MAX_DUE: u64 = 1_000_000;
-/// A range has up to so many keys, as in YCSB.
-const LONGEST_SCAN: u64 = 100;
+/// Requests in flight per connection during `fill`.
+const FILL_PIPELINE: usize = 16;
+/// A fixed-rate run fails if more requests than this are overdue.
+const MAX_BACKLOG: u64 = 1_000_000;
+/// The maximum number of keys in a scan, as in YCSB.
+const MAX_SCAN_KEYS: u64 = 100;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const FIXED_RATE_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// Which keys come how often.
+/// How keys are selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Choice {
-    /// Each as often as the others.
+pub enum Distribution {
+    /// All keys are equally likely.
     Uniform,
-    /// A few very often.
+    /// A few keys are very popular.
     Zipfian,
-    /// The newest very often. New keys are added.
+    /// The newest keys are very popular, and writes insert new keys.
     Latest,
 }
 
-/// A load.
+/// The commands that a run sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operations {
+    /// Reads and writes of single keys.
+    GetSet,
+    /// Like `GetSet`, but each write first reads its key.
+    ReadModifyWrite,
+    /// Reads of key ranges, and writes that insert new keys.
+    Scan,
+    /// `SREM` and `SADD` of the members of one set. Not for etcd.
+    Toggle,
+}
+
+/// The parameters of the scenario.
 #[derive(Clone, Debug)]
-pub struct Load {
-    /// The connections are spread over them in turn.
-    pub addresses: Vec<SocketAddr>,
-    /// For each slot the place of its leader among the addresses. Unless this is empty, a
-    /// connection draws uniform keys of its own node, as a client does that follows `CLUSTER
-    /// SLOTS`.
-    pub leaders: Vec<usize>,
-    /// How many connections.
+pub struct Options {
+    /// The number of connections.
     pub connections: usize,
-    /// Requests on their way on each of them.
+    /// Requests in flight per connection.
     pub pipeline: usize,
-    /// How much is read, from 0 to 1.
+    /// The commands to send.
+    pub operations: Operations,
+    /// The fraction of reads, from 0 to 1.
     pub reads: f64,
-    /// Whether a write first reads its key.
-    pub reads_before_writes: bool,
-    /// Whether a read is of a range of keys, and a write of a new one.
-    pub scans: bool,
-    /// Which keys.
-    pub choice: Choice,
-    /// So many keys are there at the beginning.
+    /// How keys are selected.
+    pub distribution: Distribution,
+    /// The initial number of keys, or of set members for `Operations::Toggle`.
     pub keys: u64,
-    /// The length of each value.
+    /// Hash tags that are assigned to the keys round-robin. Scans and `leaders` ignore them.
+    pub tags: Vec<String>,
+    /// For each slot, the index of its leader among the target's addresses. If not empty, each
+    /// connection uses uniform keys that its own node leads, as a cluster client does.
+    pub leaders: Vec<usize>,
+    /// The size of each value.
     pub value_bytes: u32,
-    /// Requests a second; `None` for as many as are answered.
+    /// Requests per second, or `None` for a closed loop.
     pub rate: Option<f64>,
-    /// Time that does not count, and time that does.
-    pub spans: (Duration, Duration),
+    /// The unmeasured time at the start.
+    pub warmup: Duration,
+    /// The measured time.
+    pub duration: Duration,
+    /// The run ends early once this file exists.
+    pub until: Option<PathBuf>,
+    /// Local server processes whose CPU time and memory are measured.
+    pub pids: Vec<u32>,
 }
 
-/// What was done.
-#[derive(Debug)]
-pub struct Figures {
-    /// The time that counts.
-    pub span: Duration,
-    /// Latencies of reads.
-    pub reads: Histogram,
-    /// Latencies of writes.
-    pub writes: Histogram,
-    /// Reads that found nothing.
-    pub absent: u64,
-    /// Requests that were refused.
-    pub errors: u64,
-    /// What the first of them was told.
-    pub first_error: Option<String>,
-    /// Processor time of this process.
-    pub own: Duration,
-    /// For each second: how many requests were answered, and the 99th percentile in microseconds.
+impl Options {
+    /// Returns options for uniform writes over 16 connections, as needed for [`fill`].
+    pub fn new(keys: u64, value_bytes: u32) -> Options {
+        Options {
+            connections: 16,
+            pipeline: 1,
+            operations: Operations::GetSet,
+            reads: 0.0,
+            distribution: Distribution::Uniform,
+            keys,
+            tags: Vec::new(),
+            leaders: Vec::new(),
+            value_bytes,
+            rate: None,
+            warmup: Duration::ZERO,
+            duration: Duration::ZERO,
+            until: None,
+            pids: Vec::new(),
+        }
+    }
+}
+
+/// The results of the scenario.
+#[derive(Debug, Default)]
+pub struct Results {
+    /// The measured time.
+    pub duration: Duration,
+    /// The replies.
+    pub stats: Stats,
+    /// For each second, the number of successful requests and their p99 latency in microseconds.
     pub seconds: Vec<(u64, f64)>,
+    /// The CPU time of this process, in seconds.
+    pub generator_cpu_s: f64,
+    /// The CPU time of the processes in `Options::pids`, in seconds.
+    pub server_cpu_s: f64,
+    /// Their resident memory at the end.
+    pub server_resident_mib: f64,
 }
 
-/// A request that is on its way.
+/// A measurement in progress.
+struct Recorder<'a> {
+    pids: &'a [u32],
+    start: Instant,
+    /// The CPU times hold their values at the start until `finish`.
+    results: Results,
+    current_second: Histogram,
+}
+
+impl<'a> Recorder<'a> {
+    fn start(pids: &'a [u32]) -> Recorder<'a> {
+        let results = Results {
+            generator_cpu_s: processes::own_cpu_seconds(),
+            server_cpu_s: processes::cpu_seconds(pids),
+            ..Results::default()
+        };
+        Recorder { pids, results, current_second: Histogram::default(), start: Instant::now() }
+    }
+
+    fn record(&mut self, outcome: Outcome, latency: Duration) {
+        if self.results.stats.record(outcome, latency) {
+            self.current_second.record(latency);
+        }
+    }
+
+    /// Closes the current second if it is over. Returns the elapsed time.
+    fn tick(&mut self) -> Duration {
+        let elapsed = self.start.elapsed();
+        if elapsed.as_secs() as usize > self.results.seconds.len() {
+            self.close_second();
+        }
+        elapsed
+    }
+
+    fn close_second(&mut self) {
+        let second = std::mem::take(&mut self.current_second);
+        self.results.seconds.push((second.count(), second.quantile_us(0.99)));
+    }
+
+    fn finish(mut self) -> Results {
+        let duration = self.tick();
+        if self.results.seconds.is_empty() {
+            self.close_second();
+        }
+        Results {
+            duration,
+            generator_cpu_s: (processes::own_cpu_seconds() - self.results.generator_cpu_s).max(0.0),
+            server_cpu_s: (processes::cpu_seconds(self.pids) - self.results.server_cpu_s).max(0.0),
+            server_resident_mib: processes::resident_mib(self.pids),
+            ..self.results
+        }
+    }
+}
+
+/// A request in flight.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct Request {
     due: Instant,
     number: u64,
-    /// The read before a write.
+    /// Whether this is the read of a read-modify-write.
     then_writes: bool,
 }
 
-struct Run<'a> {
-    load: &'a Load,
+struct Generator<'a> {
+    options: &'a Options,
     connections: Vec<Connection>,
     poll: Poll,
-    /// By the tag of the request.
-    asked: Vec<Asked>,
-    free: Vec<usize>,
-    spread: Spread,
+    /// Indexed by request tag.
+    requests: Vec<Request>,
+    free_tags: Vec<usize>,
+    rng: Rng,
     zipf: Zipf,
-    /// For each address the keys that it leads.
-    led: Vec<Vec<u64>>,
-    /// Keys that are there, with those that were added.
+    /// For each address, the keys that its node leads.
+    keys_by_leader: Vec<Vec<u64>>,
+    /// For each connection, the set member that it has removed and adds next.
+    removed_members: Vec<Option<u64>>,
+    /// The number of keys, including inserted ones.
     keys: u64,
 }
 
-impl Run<'_> {
-    fn open<'a>(load: &'a Load, session: &dyn Fn(SocketAddr) -> Session) -> Result<Run<'a>, String> {
-        let poll = Poll::new().map_err(|error| error.to_string())?;
-        let addresses = load.addresses.iter().cycle().take(load.connections).enumerate();
-        let open = |(index, address): (usize, &SocketAddr)| {
-            Connection::open(&poll, Token(index), *address, session(*address))
-                .map_err(|error| format!("{address}: {error}"))
-        };
-        let connections = addresses.map(open).collect::<Result<Vec<_>, _>>()?;
-        let (asked, free, spread) = (Vec::new(), Vec::new(), Spread::new());
-        let zipf = Zipf::new(if load.choice == Choice::Uniform { 1 } else { load.keys });
-        let mut led = vec![Vec::new(); load.addresses.len()];
-        for number in (0..load.keys).take_while(|_| !load.leaders.is_empty()) {
-            led[load.leaders[usize::from(slot_of(&key(&[], number)).0)]].push(number);
+impl<'a> Generator<'a> {
+    fn connect(target: &Target, options: &'a Options) -> Result<Generator<'a>, String> {
+        let poll = new_poll()?;
+        let connections = target.connect_all(&poll, options.connections)?;
+        let mut keys_by_leader = vec![Vec::new(); target.addresses.len()];
+        for number in (0..options.keys).take_while(|_| !options.leaders.is_empty()) {
+            keys_by_leader[options.leaders[usize::from(slot_of(&key(&[], number)).0)]].push(number);
         }
-        Ok(Run { led, load, connections, poll, asked, free, spread, zipf, keys: load.keys })
+        Ok(Generator {
+            options,
+            connections,
+            poll,
+            requests: Vec::new(),
+            free_tags: Vec::new(),
+            rng: Rng::default(),
+            zipf: Zipf::new(if options.distribution == Distribution::Uniform { 1 } else { options.keys }),
+            keys_by_leader,
+            removed_members: vec![None; options.connections],
+            keys: options.keys,
+        })
     }
 
-    fn tag(&mut self, asked: Asked) -> u64 {
-        let at = self.free.pop().unwrap_or_else(|| {
-            self.asked.push(asked);
-            self.asked.len() - 1
+    fn tag(&mut self, request: Request) -> u64 {
+        let at = self.free_tags.pop().unwrap_or_else(|| {
+            self.requests.push(request);
+            self.requests.len() - 1
         });
-        self.asked[at] = asked;
+        self.requests[at] = request;
         at as u64
     }
 
     fn write(&mut self, connection: usize, number: u64, due: Instant) {
-        let tag = self.tag(Asked { due, number, then_writes: false });
-        self.connections[connection].set(&key(&[], number), &value(number, self.load.value_bytes), tag);
+        let (options, tag) = (self.options, self.tag(Request { due, number, then_writes: false }));
+        self.connections[connection].set(&key(&options.tags, number), &value(number, options.value_bytes), tag);
     }
 
-    /// Makes the next request on this connection. It was due at this moment.
-    fn ask(&mut self, connection: usize, due: Instant) {
-        let is_read = (self.spread.below(1 << 32) as f64) < self.load.reads * (1_u64 << 32) as f64;
-        let number = match self.load.choice {
-            choice if !is_read && (choice == Choice::Latest || self.load.scans) => {
+    /// Removes a member from the set, or adds the last removed one again. Each connection uses its
+    /// own members, so every request changes the set.
+    fn toggle(&mut self, connection: usize, due: Instant) {
+        let stride = self.connections.len() as u64;
+        let removed = self.removed_members[connection].take();
+        let number = removed.unwrap_or_else(|| self.rng.below(self.keys) / stride * stride + connection as u64);
+        self.removed_members[connection] = removed.is_none().then_some(number);
+        let (set, tag) = (set_key(&self.options.tags), self.tag(Request { due, number, then_writes: false }));
+        self.connections[connection].toggle(&set, &member(number), removed.is_some(), tag);
+    }
+
+    /// Queues the next request on a connection. `due` is its scheduled time.
+    fn send(&mut self, connection: usize, due: Instant) {
+        let options = self.options;
+        if options.operations == Operations::Toggle {
+            return self.toggle(connection, due);
+        }
+        let scans = options.operations == Operations::Scan;
+        let is_read = (self.rng.below(1 << 32) as f64) < options.reads * (1_u64 << 32) as f64;
+        let number = match options.distribution {
+            distribution if !is_read && (distribution == Distribution::Latest || scans) => {
                 self.keys += 1;
                 self.keys - 1
             }
-            Choice::Uniform => match &self.led[connection % self.led.len()][..] {
-                [] => self.spread.below(self.keys),
-                own => own[self.spread.below(own.len() as u64) as usize],
+            Distribution::Uniform => match &self.keys_by_leader[connection % self.keys_by_leader.len()][..] {
+                [] => self.rng.below(self.keys),
+                own => own[self.rng.below(own.len() as u64) as usize],
             },
-            Choice::Zipfian => scattered(self.zipf.draw(&mut self.spread), self.load.keys),
-            Choice::Latest => self.keys - 1 - self.zipf.draw(&mut self.spread),
+            Distribution::Zipfian => scramble(self.zipf.sample(&mut self.rng), options.keys),
+            Distribution::Latest => self.keys - 1 - self.zipf.sample(&mut self.rng),
         };
-        let then_writes = !is_read && self.load.reads_before_writes;
-        if is_read || then_writes {
-            let tag = self.tag(Asked { due, number, then_writes });
-            if self.load.scans {
-                let end = self.keys.min(number + 1 + self.spread.below(LONGEST_SCAN));
-                return self.connections[connection].scan(number..end, tag);
-            }
-            self.connections[connection].get(&key(&[], number), tag);
+        let then_writes = !is_read && options.operations == Operations::ReadModifyWrite;
+        if !is_read && !then_writes {
+            return self.write(connection, number, due);
+        }
+        let tag = self.tag(Request { due, number, then_writes });
+        if scans {
+            let end = self.keys.min(number + 1 + self.rng.below(MAX_SCAN_KEYS));
+            self.connections[connection].scan(number..end, tag);
         } else {
-            self.write(connection, number, due);
+            self.connections[connection].get(&key(&options.tags, number), tag);
         }
     }
 
-    /// Takes the answers that are there. `each` gets the request, the connection, and the outcome.
-    fn answers(
+    /// Waits up to `timeout` for replies. `on_reply` receives the request, the index of its
+    /// connection, and the outcome.
+    fn receive(
         &mut self,
-        wait: Duration,
-        mut each: impl FnMut(&mut Self, Asked, usize, Outcome),
+        timeout: Duration,
+        mut on_reply: impl FnMut(&mut Self, Request, usize, Outcome),
     ) -> Result<(), String> {
-        let mut events = Events::with_capacity(1024);
-        self.poll.poll(&mut events, Some(wait)).map_err(|error| error.to_string())?;
-        let mut landed = Vec::new();
+        let (mut events, mut replies) = (Events::with_capacity(1024), Vec::new());
+        poll_events(&mut self.poll, &mut events, timeout)?;
         for event in &events {
             let index = event.token().0;
-            let address = self.load.addresses[index % self.load.addresses.len()];
-            let broke = |words| format!("{address}: {words}");
-            self.connections[index].receive(&mut landed).map_err(broke)?;
-            for answer in landed.drain(..) {
-                let tag = answer.tag as usize;
-                self.free.push(tag);
-                let asked = self.asked[tag];
-                each(self, asked, index, answer.outcome);
+            self.connections[index].receive(&mut replies)?;
+            for reply in replies.drain(..) {
+                let tag = reply.tag as usize;
+                self.free_tags.push(tag);
+                let request = self.requests[tag];
+                on_reply(self, request, index, reply.outcome);
             }
-            self.connections[index].flush().map_err(broke)?;
+            self.connections[index].flush()?;
         }
-        let is_silent = |one: &Connection| one.waits_since().is_some_and(|since| since.elapsed() >= PATIENCE);
-        if events.is_empty() && self.connections.iter().any(is_silent) {
-            return Err(format!("no answer for {} s", PATIENCE.as_secs()));
-        }
-        Ok(())
+        if events.is_empty() { self.connections.iter().try_for_each(check_timeout) } else { Ok(()) }
     }
 }
 
-/// Writes every key once. `progress` hears how many are written.
+/// Writes every key once. `progress` receives the number of keys written so far.
 ///
 /// # Errors
-/// A connection broke, or a write was refused.
-pub fn fill(
-    load: &Load,
-    session: &dyn Fn(SocketAddr) -> Session,
-    mut progress: impl FnMut(u64),
-) -> Result<(), String> {
-    let mut run = Run::open(load, session)?;
-    let (mut next, mut done, mut refused) = (0, 0, None);
-    for index in (0..run.connections.len()).cycle().take(run.connections.len() * LOADED_AT_ONCE) {
-        if next < load.keys {
-            run.write(index, next, Instant::now());
-            next += 1;
-        }
+/// A connection failed, or a write was rejected or timed out.
+pub fn fill(target: &Target, options: &Options, mut progress: impl FnMut(u64)) -> Result<Results, String> {
+    let mut generator = Generator::connect(target, options)?;
+    let (mut recorder, mut unwritten) = (Recorder::start(&options.pids), 0..options.keys);
+    let connections = (0..options.connections).cycle().take(options.connections * FILL_PIPELINE);
+    for (index, number) in connections.zip(unwritten.by_ref()) {
+        generator.write(index, number, Instant::now());
     }
-    while done < load.keys && refused.is_none() {
-        run.answers(Duration::from_millis(20), |run, _, index, outcome| {
-            done += 1;
-            if let Outcome::Refused(words) = outcome {
-                refused.get_or_insert(words);
-            }
-            if next < load.keys {
-                run.write(index, next, Instant::now());
-                next += 1;
+    let mut written = 0;
+    while written < options.keys {
+        generator.receive(POLL_INTERVAL, |generator, request, index, outcome| {
+            written += 1;
+            recorder.record(outcome, request.due.elapsed());
+            if let Some(number) = unwritten.next() {
+                generator.write(index, number, Instant::now());
             }
         })?;
-        progress(done);
+        if let Some(message) = &recorder.results.stats.first_error {
+            return Err(format!("cannot write the keys: {message}"));
+        }
+        recorder.tick();
+        progress(written);
     }
-    refused.map_or(Ok(()), Err)
+    Ok(recorder.finish())
 }
 
-/// Makes the load. `progress` hears how much of the time is over, and how many requests were
-/// answered in the last second.
+/// Runs the scenario. `progress` receives the measured time so far, and the number of requests that
+/// succeeded in the last second.
 ///
 /// # Errors
-/// A connection broke, the servers were silent, or they are much too slow for the rate.
+/// A connection failed, a request timed out, or the servers fell far behind the fixed rate.
 pub fn run(
-    load: &Load,
-    session: &dyn Fn(SocketAddr) -> Session,
+    target: &Target,
+    options: &Options,
     mut progress: impl FnMut(Duration, u64),
-) -> Result<Figures, String> {
-    let mut run = Run::open(load, session)?;
-    let (warmup, span) = load.spans;
-    let mut begun = Instant::now();
-    let mut own = processes::cpu_seconds("self");
-    let mut figures = Figures::none();
-    let (mut second, mut of_second, mut is_warm) = (Histogram::new(), 0, false);
-    if load.rate.is_none() {
-        for index in 0..run.connections.len() {
-            (0..load.pipeline).for_each(|_| run.ask(index, Instant::now()));
+) -> Result<Results, String> {
+    let mut generator = Generator::connect(target, options)?;
+    let (mut recorder, mut is_warm) = (Recorder::start(&options.pids), false);
+    if options.rate.is_none() {
+        for index in 0..options.connections {
+            (0..options.pipeline).for_each(|_| generator.send(index, Instant::now()));
         }
     }
-    // At a rate: how many requests have been made, and the connection that is next.
-    let (first_due, mut made, mut turn) = (Instant::now(), 0_u64, 0);
+    let (start, mut sent, mut next_connection) = (Instant::now(), 0_u64, 0);
     loop {
-        let mut wait = Duration::from_millis(20);
-        if let Some(rate) = load.rate {
-            let due = (first_due.elapsed().as_secs_f64() * rate) as u64;
-            if due - made > MAX_DUE {
-                return Err(format!("the servers do not keep up with {rate} requests a second"));
+        let mut timeout = POLL_INTERVAL;
+        if let Some(rate) = options.rate {
+            let due = (start.elapsed().as_secs_f64() * rate) as u64;
+            if due - sent > MAX_BACKLOG {
+                return Err(format!("the servers cannot sustain {rate} requests per second; lower the rate"));
             }
             let mut busy = 0;
-            while made < due && busy < run.connections.len() {
-                if run.connections[turn].in_flight() < load.pipeline {
-                    run.ask(turn, first_due + Duration::from_secs_f64(made as f64 / rate));
-                    made += 1;
+            while sent < due && busy < options.connections {
+                if generator.connections[next_connection].in_flight() < options.pipeline {
+                    generator.send(next_connection, start + Duration::from_secs_f64(sent as f64 / rate));
+                    sent += 1;
                     busy = 0;
                 } else {
                     busy += 1;
                 }
-                turn = (turn + 1) % run.connections.len();
+                next_connection = (next_connection + 1) % options.connections;
             }
-            for connection in &mut run.connections {
-                connection.flush()?;
-            }
-            wait = Duration::from_micros(200);
+            generator.connections.iter_mut().try_for_each(Connection::flush)?;
+            timeout = FIXED_RATE_POLL_INTERVAL;
         }
-        let is_closed = load.rate.is_none();
-        run.answers(wait, |run, asked, index, outcome| {
-            let Asked { due, number, then_writes } = asked;
-            if then_writes && !matches!(outcome, Outcome::Refused(_)) {
-                return run.write(index, number, due);
+        generator.receive(timeout, |generator, request, index, outcome| {
+            let Request { due, number, then_writes } = request;
+            if then_writes && !matches!(outcome, Outcome::Rejected(_)) {
+                return generator.write(index, number, due);
             }
-            if figures.add(outcome, due.elapsed()) {
-                second.record(due.elapsed().as_nanos() as u64);
-                of_second += 1;
-            }
-            if is_closed {
-                run.ask(index, Instant::now());
+            recorder.record(outcome, due.elapsed());
+            if options.rate.is_none() {
+                generator.send(index, Instant::now());
             }
         })?;
-        if !is_warm && begun.elapsed() >= warmup {
-            (is_warm, begun, own) = (true, Instant::now(), processes::cpu_seconds("self"));
-            (figures, second, of_second) = (Figures::none(), Histogram::new(), 0);
-        }
-        let passed = begun.elapsed();
-        let is_over = is_warm && passed >= span;
-        if is_warm
-            && (passed.as_secs() as usize > figures.seconds.len() || is_over && figures.seconds.is_empty())
-        {
-            figures.seconds.push((of_second, second.quantile_us(0.99)));
-            (second, of_second) = (Histogram::new(), 0);
-        }
-        if is_warm {
-            progress(passed, figures.seconds.last().map_or(of_second, |(count, _)| *count));
-        }
-        if is_over {
-            figures.span = passed;
-            figures.own = Duration::from_secs_f64((processes::cpu_seconds("self") - own).max(0.0));
-            return Ok(figures);
-        }
-    }
-}
-
-impl Figures {
-    fn none() -> Figures {
-        Figures {
-            span: Duration::ZERO,
-            reads: Histogram::new(),
-            writes: Histogram::new(),
-            absent: 0,
-            errors: 0,
-            first_error: None,
-            own: Duration::ZERO,
-            seconds: Vec::new(),
-        }
-    }
-
-    /// Counts an answer. Returns whether it was one, and no refusal.
-    fn add(&mut self, outcome: Outcome, took: Duration) -> bool {
-        let ns = took.as_nanos() as u64;
-        match outcome {
-            Outcome::Refused(words) => {
-                self.errors += 1;
-                self.first_error.get_or_insert(words);
-                return false;
+        if !is_warm {
+            if start.elapsed() >= options.warmup {
+                (recorder, is_warm) = (Recorder::start(&options.pids), true);
             }
-            Outcome::Written => self.writes.record(ns),
-            Outcome::Value(_) => self.reads.record(ns),
-            Outcome::Absent => {
-                self.absent += 1;
-                self.reads.record(ns);
-            }
+            continue;
         }
-        true
+        let elapsed = recorder.tick();
+        let last_second = recorder.results.seconds.last();
+        progress(elapsed, last_second.map_or(recorder.current_second.count(), |(count, _)| *count));
+        if elapsed >= options.duration || options.until.as_ref().is_some_and(|file| file.exists()) {
+            return Ok(recorder.finish());
+        }
     }
 }

@@ -1,0 +1,145 @@
+//! The benchmark scenarios. Each has an `Options` struct, a `run` function and a `Results` struct.
+//!
+//! * `throughput`: throughput and latency of a mix of reads and writes.
+//! * `failover`: how long writes pause after a fault, and whether any are lost.
+//! * `levels`: the latency of each consistency level.
+//! * `overload`: behavior when the offered load exceeds capacity, as seen by a `probe` client.
+//!
+//! A scenario runs in the calling thread; only the probe has its own. Errors are messages for the
+//! user.
+
+pub mod failover;
+pub mod levels;
+pub mod overload;
+mod probe;
+pub mod throughput;
+
+use crate::connection::Connection;
+use crate::histogram::Histogram;
+use crate::session::{Outcome, Session};
+use crate::{etcd, resp};
+use mio::{Events, Poll, Token};
+use proto::level::Level;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// A scenario fails if a request gets no reply for this long.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The servers under test. This is not `Debug`, because it can hold a password.
+#[derive(Clone)]
+pub struct Target {
+    /// Connections are assigned to these addresses round-robin. Must not be empty.
+    pub addresses: Vec<SocketAddr>,
+    /// The protocol of all connections.
+    pub protocol: Protocol,
+}
+
+/// A protocol and its settings.
+#[derive(Clone)]
+pub enum Protocol {
+    /// RESP2, for Quartet, Redis and Valkey.
+    Resp {
+        /// The level suffix of each command. `None` sends plain commands.
+        level: Option<Level>,
+        /// The password for `AUTH`.
+        password: Option<String>,
+        /// If set, each write is followed by `WAIT` for this many replicas.
+        wait: Option<u8>,
+    },
+    /// etcd's gRPC API.
+    Etcd {
+        /// Whether reads are serializable instead of linearizable.
+        serializable: bool,
+    },
+}
+
+impl Target {
+    /// Returns the address of the connection with this index.
+    fn address(&self, index: usize) -> SocketAddr {
+        self.addresses[index % self.addresses.len()]
+    }
+
+    /// Starts connecting to the address at `index`.
+    fn connect(&self, poll: &Poll, token: Token, index: usize) -> Result<Connection, String> {
+        let address = self.address(index);
+        let session = match &self.protocol {
+            Protocol::Resp { level, password, wait } => Session::Resp(
+                resp::Session::new(level.map(Level::name), password.clone()).waiting_for(*wait),
+            ),
+            Protocol::Etcd { serializable } => {
+                Session::Etcd(etcd::Session::new(address.to_string(), *serializable))
+            }
+        };
+        Connection::open(poll, token, address, session)
+            .map_err(|error| format!("cannot connect to {address}: {error}"))
+    }
+
+    /// Opens `count` connections. The token of each is its index.
+    fn connect_all(&self, poll: &Poll, count: usize) -> Result<Vec<Connection>, String> {
+        (0..count).map(|index| self.connect(poll, Token(index), index)).collect()
+    }
+}
+
+/// The replies of a measurement.
+#[derive(Clone, Debug, Default)]
+pub struct Stats {
+    /// Latencies of successful reads.
+    pub reads: Histogram,
+    /// Latencies of successful writes.
+    pub writes: Histogram,
+    /// Reads of a missing key.
+    pub absent: u64,
+    /// Error replies.
+    pub errors: u64,
+    /// The message of the first error reply.
+    pub first_error: Option<String>,
+}
+
+impl Stats {
+    /// Returns the latencies of reads and writes together.
+    pub fn all(&self) -> Histogram {
+        let mut all = self.reads.clone();
+        all.merge(&self.writes);
+        all
+    }
+
+    /// Counts a reply. Returns whether the request succeeded.
+    fn record(&mut self, outcome: Outcome, latency: Duration) -> bool {
+        match outcome {
+            Outcome::Rejected(message) => {
+                self.errors += 1;
+                self.first_error.get_or_insert(message);
+                return false;
+            }
+            Outcome::Written => self.writes.record(latency),
+            Outcome::Value(_) => self.reads.record(latency),
+            Outcome::Absent => {
+                self.absent += 1;
+                self.reads.record(latency);
+            }
+        }
+        true
+    }
+}
+
+fn new_poll() -> Result<Poll, String> {
+    Poll::new().map_err(|error| format!("cannot create an event loop: {error}"))
+}
+
+/// Waits up to `timeout` for socket events. A signal ends the wait early.
+fn poll_events(poll: &mut Poll, events: &mut Events, timeout: Duration) -> Result<(), String> {
+    match poll.poll(events, Some(timeout)) {
+        Err(error) if error.kind() != ErrorKind::Interrupted => Err(format!("cannot poll sockets: {error}")),
+        _ => Ok(()),
+    }
+}
+
+/// Fails if a request on this connection has been in flight for `REPLY_TIMEOUT`.
+fn check_timeout(connection: &Connection) -> Result<(), String> {
+    if connection.oldest_sent_at().is_some_and(|sent_at| sent_at.elapsed() >= REPLY_TIMEOUT) {
+        return Err(format!("{}: no reply for {} s", connection.address(), REPLY_TIMEOUT.as_secs()));
+    }
+    Ok(())
+}
