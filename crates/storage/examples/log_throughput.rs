@@ -1,13 +1,13 @@
-//! Measures how fast batches are encoded, and how fast they become durable: `cargo run --release -p
-//! storage --example log_throughput [FOLDER]`.
+//! Measures how fast WAL batches are encoded and made durable: `cargo run --release -p storage
+//! --example log_throughput [DIR]`.
 //!
-//! Without a folder it measures the encoding only. With one, it also writes and syncs each batch
-//! there, one after the other, as the log thread of a node does.
+//! Without a directory, it measures only the encoding. With one, it also writes and fsyncs each
+//! batch there in sequence, as a node's WAL thread does.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
     clippy::print_stdout,
-    reason = "a measurement needs a clock, files and a voice"
+    reason = "a benchmark needs a clock, files and output"
 )]
 
 use bytes::Bytes;
@@ -23,31 +23,31 @@ use storage::log::{Log, LogOwner, Record};
 
 const RUN: Duration = Duration::from_secs(3);
 
-/// The files of a folder, without the precautions of the real one in `server`.
-struct Folder {
+/// A directory of files, without the error handling of the implementation in `server`.
+struct DirDisk {
     path: PathBuf,
     open: BTreeMap<String, File>,
-    /// Whether writes behind the first block are dropped, to measure the encoding alone.
+    /// Whether writes after the first block are discarded, to measure only the encoding.
     discard: bool,
 }
 
-fn told(error: std::io::Error) -> DiskError {
+fn disk_error(error: std::io::Error) -> DiskError {
     DiskError { place: String::new(), message: error.to_string(), full: false, sync: false }
 }
 
-impl Folder {
+impl DirDisk {
     fn file(&mut self, name: &str) -> Result<&File, DiskError> {
         if !self.open.contains_key(name) {
-            let file = File::options().read(true).write(true).open(self.path.join(name)).map_err(told)?;
+            let file = File::options().read(true).write(true).open(self.path.join(name)).map_err(disk_error)?;
             self.open.insert(name.to_owned(), file);
         }
         Ok(&self.open[name])
     }
 }
 
-impl Disk for Folder {
+impl Disk for DirDisk {
     fn list(&mut self) -> Result<Vec<String>, DiskError> {
-        let entries = std::fs::read_dir(&self.path).map_err(told)?;
+        let entries = std::fs::read_dir(&self.path).map_err(disk_error)?;
         let mut names: Vec<String> =
             entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
         names.sort();
@@ -60,12 +60,12 @@ impl Disk for Folder {
 
     fn read(&mut self, file: &str, offset: u64, len_bytes: u64) -> Result<Bytes, DiskError> {
         let mut bytes = vec![0; len_bytes as usize];
-        self.file(file)?.read_exact_at(&mut bytes, offset).map_err(told)?;
+        self.file(file)?.read_exact_at(&mut bytes, offset).map_err(disk_error)?;
         Ok(Bytes::from(bytes))
     }
 
     fn create(&mut self, file: &str, len_bytes: u64) -> Result<(), DiskError> {
-        self.open.insert(file.to_owned(), File::create(self.path.join(file)).map_err(told)?);
+        self.open.insert(file.to_owned(), File::create(self.path.join(file)).map_err(disk_error)?);
         self.write(file, 0, &vec![0; len_bytes as usize])
     }
 
@@ -73,11 +73,11 @@ impl Disk for Folder {
         if self.discard && offset > 0 {
             return Ok(());
         }
-        self.file(file)?.write_all_at(data, offset).map_err(told)
+        self.file(file)?.write_all_at(data, offset).map_err(disk_error)
     }
 
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
-        if self.discard { Ok(()) } else { self.file(file)?.sync_data().map_err(told) }
+        if self.discard { Ok(()) } else { self.file(file)?.sync_data().map_err(disk_error) }
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
@@ -85,7 +85,7 @@ impl Disk for Folder {
         if let Some(file) = self.open.remove(from) {
             self.open.insert(to.to_owned(), file);
         }
-        std::fs::rename(self.path.join(from), self.path.join(to)).map_err(told)?;
+        std::fs::rename(self.path.join(from), self.path.join(to)).map_err(disk_error)?;
         self.sync_folder()
     }
 
@@ -96,17 +96,17 @@ impl Disk for Folder {
     }
 
     fn sync_folder(&mut self) -> Result<(), DiskError> {
-        File::open(&self.path).and_then(|folder| folder.sync_all()).map_err(told)
+        File::open(&self.path).and_then(|dir| dir.sync_all()).map_err(disk_error)
     }
 }
 
-fn measure(folder: &Path, discard: bool, batch_entries: u64, entry_bytes: usize) {
-    let _ = std::fs::remove_dir_all(folder);
-    std::fs::create_dir_all(folder).expect("a folder to measure in");
-    let mut disk = Folder { path: folder.to_owned(), open: BTreeMap::new(), discard };
+fn measure(dir: &Path, discard: bool, batch_entries: u64, entry_bytes: usize) {
+    let _ = std::fs::remove_dir_all(dir);
+    std::fs::create_dir_all(dir).expect("the directory can be created");
+    let mut disk = DirDisk { path: dir.to_owned(), open: BTreeMap::new(), discard };
     let owner =
         LogOwner { cluster: ClusterId([1; 16]), node: NodeId(1), incarnation: Incarnation(1), core: 0 };
-    let (mut log, _) = Log::open(&mut disk, &owner).expect("an empty folder");
+    let (mut log, _) = Log::open(&mut disk, &owner).expect("an empty directory");
     let data = Bytes::from(vec![7; entry_bytes]);
     let (groups, mut next, mut entries) = (8, [1; 8], 0u64);
     let mut encoding = Duration::ZERO;
@@ -146,23 +146,23 @@ fn measure(folder: &Path, discard: bool, batch_entries: u64, entry_bytes: usize)
     }
     let seconds = start.elapsed().as_secs_f64();
     println!(
-        "{}{batch_entries:>5} entries of {entry_bytes} bytes a batch: {:>9.0} entries/s, {:>6.0} ns of CPU an entry for encoding, {:.0} syncs/s, {} segments",
+        "{}{batch_entries:>5} entries of {entry_bytes} bytes per batch: {:>9.0} entries/s, {:>6.0} ns of CPU per entry for encoding, {:.0} syncs/s, {} segments",
         if discard { "encoding only, " } else { "durable,       " },
         entries as f64 / seconds,
         encoding.as_nanos() as f64 / entries as f64,
         log.statistics().syncs as f64 / seconds,
         log.statistics().segments,
     );
-    std::fs::remove_dir_all(folder).expect("removed");
+    std::fs::remove_dir_all(dir).expect("removed");
 }
 
 fn main() {
-    let folder = std::env::args().nth(1).map(PathBuf::from);
+    let dir = std::env::args().nth(1).map(PathBuf::from);
     let scratch = std::env::temp_dir().join("quartet-log-throughput");
     for (batch_entries, entry_bytes) in [(8, 200), (64, 200), (256, 200), (1024, 200), (64, 4096)] {
         measure(&scratch, true, batch_entries, entry_bytes);
-        if let Some(folder) = &folder {
-            measure(&folder.join("log-throughput"), false, batch_entries, entry_bytes);
+        if let Some(dir) = &dir {
+            measure(&dir.join("log-throughput"), false, batch_entries, entry_bytes);
         }
     }
 }

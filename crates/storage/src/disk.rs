@@ -1,15 +1,15 @@
-//! The only way to the files of a data folder: nine blocking calls, and jobs made of them.
+//! The interface to the files of a data directory: blocking calls, and jobs composed of them.
 //!
-//! While a node starts, it calls [`Disk`] directly, because recovery is sequential anyway. While it
-//! serves, the core never blocks: it puts out [`DiskJob`]s. The driver runs each with [`run`] on a
-//! disk thread (the simulator: at a later virtual time) and hands the result back as an input. The
-//! jobs of one lane run in order, one after the other. The two lanes do not wait for each other.
+//! During startup, a node calls [`Disk`] directly, because recovery is sequential anyway.
+//! Afterwards the core never blocks and emits [`DiskJob`]s instead. The driver executes each with
+//! [`run`] on a disk thread (the simulator does so at a later virtual time) and passes the result
+//! back as an input. The jobs of one lane run sequentially, and the two lanes are independent.
 //!
-//! Invariants: a job stops at its first failed operation. A failed or doubtful `Sync` is final: the
-//! driver stops the node and never retries it (`docs/operations/disks.md`). File names are plain names inside
-//! the folder, never paths.
+//! Invariants: a job stops at its first failed operation. If a `Sync` fails or may have failed, the
+//! driver stops the node and never retries it (`docs/operations/disks.md`). File names are plain
+//! names within the directory, never paths.
 
-#![allow(missing_docs)] // the fields of the operations say what they are
+#![allow(missing_docs)] // the fields of the operations are self-explanatory
 
 use bytes::Bytes;
 use std::fmt;
@@ -27,11 +27,10 @@ pub enum Lane {
     Bulk,
 }
 
-/// One operation on the folder.
+/// One operation on the data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiskOp {
-    /// Creates a file of `len_bytes` zeros, all of them really written. It replaces a file of that
-    /// name.
+    /// Creates a file of `len_bytes` zeros that is not sparse. Replaces any file with that name.
     CreateZeroed { file: String, len_bytes: u64 },
     /// Creates an empty file. It replaces a file of that name.
     Create { file: String },
@@ -41,9 +40,9 @@ pub enum DiskOp {
     Read { file: String, offset: u64, len_bytes: u64 },
     /// Makes the file's content durable (`fdatasync`; `F_FULLFSYNC` on macOS).
     Sync { file: String },
-    /// Renames a file inside the folder, replaces the target, and makes the rename durable.
+    /// Renames a file within the directory, replacing the target, and makes the rename durable.
     Rename { from: String, to: String },
-    /// Removes a file; a missing one is no error. The removal is not durable before `SyncFolder`.
+    /// Removes a file; a missing file is not an error. The removal is not durable before `SyncFolder`.
     Remove { file: String },
     /// Makes creations, renames and removals durable.
     SyncFolder,
@@ -52,7 +51,7 @@ pub enum DiskOp {
 /// Operations that run in order and have one result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskJob {
-    /// The result comes back with it.
+    /// Identifies the job's result.
     pub id: JobId,
     /// The queue of the job.
     pub lane: Lane,
@@ -60,7 +59,7 @@ pub struct DiskJob {
     pub ops: Vec<DiskOp>,
 }
 
-/// Why a disk operation failed: a text for a person, and whether space is missing.
+/// A failed disk operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     /// The file, and the offset if there is one.
@@ -69,7 +68,7 @@ pub struct DiskError {
     pub message: String,
     /// The disk is full (ENOSPC, EDQUOT).
     pub full: bool,
-    /// The failed operation was a sync: from here on the content of the file is unknown.
+    /// The failed operation was an fsync, so the content of the file is now unknown.
     pub sync: bool,
 }
 
@@ -84,8 +83,8 @@ impl std::error::Error for DiskError {}
 /// The result of a job: the bytes of its reads, in order.
 pub type JobResult = Result<Vec<Bytes>, DiskError>;
 
-/// One data folder. Every call blocks until it is done; `sync`, `rename` and `sync_folder` until
-/// the change is durable.
+/// One data directory. Every call blocks until it completes. `sync`, `rename` and `sync_folder`
+/// block until the change is durable.
 pub trait Disk {
     /// The names of all files, sorted.
     fn list(&mut self) -> Result<Vec<String>, DiskError>;
@@ -97,7 +96,7 @@ pub trait Disk {
     fn create(&mut self, file: &str, len_bytes: u64) -> Result<(), DiskError>;
     /// See [`DiskOp::Write`].
     fn write(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError>;
-    /// A write and a sync of the same file. A disk may do both at once.
+    /// Writes and fsyncs a file. An implementation may combine both in one system call.
     fn write_durably(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError> {
         self.write(file, offset, data)?;
         self.sync(file)

@@ -1,20 +1,20 @@
-//! One test suite for every implementation of [`Disk`], real or simulated.
+//! A conformance suite for every implementation of [`Disk`], real or simulated.
 //!
-//! It cannot cut the power. The simulator's disk faults and the power-cut tests of real nodes show
-//! whether a sync really reaches the disk.
+//! It cannot test power loss. The simulator's disk faults and the power-loss tests of real nodes
+//! check that an fsync reaches the disk.
 
 use crate::disk::{self, Disk, DiskOp};
 use bytes::Bytes;
 
-/// Runs the suite in an empty folder and leaves it empty.
+/// Runs the suite in an empty directory and leaves it empty.
 ///
 /// # Panics
-/// At the first difference from what the trait promises.
+/// At the first violation of the trait's contract.
 pub fn check(disk: &mut dyn Disk) {
-    assert_eq!(disk.list().expect("list"), Vec::<String>::new(), "the folder is not empty");
+    assert_eq!(disk.list().expect("list"), Vec::<String>::new(), "the directory is not empty");
     a_missing_file_is_none_and_can_be_removed(disk);
     files_are_created_written_grown_and_read(disk);
-    creating_replaces_what_was_there(disk);
+    creating_replaces_an_existing_file(disk);
     renaming_replaces_the_target(disk);
     jobs_run_in_order_and_stop_at_the_first_failure(disk);
     assert_eq!(disk.list().expect("list"), Vec::<String>::new(), "the suite left files behind");
@@ -22,7 +22,7 @@ pub fn check(disk: &mut dyn Disk) {
 
 fn a_missing_file_is_none_and_can_be_removed(disk: &mut dyn Disk) {
     assert_eq!(disk.len_bytes("missing").expect("len"), None);
-    disk.remove("missing").expect("removing a missing file is no error");
+    disk.remove("missing").expect("removing a missing file is not an error");
     assert!(disk.read("missing", 0, 1).is_err(), "reading a missing file");
     assert!(disk.sync("missing").is_err(), "syncing a missing file");
     assert!(disk.rename("missing", "other").is_err(), "renaming a missing file");
@@ -48,10 +48,10 @@ fn files_are_created_written_grown_and_read(disk: &mut dyn Disk) {
     assert_eq!(disk.list().expect("list"), ["empty", "zeros"]);
     disk.remove("empty").expect("remove");
     disk.remove("zeros").expect("remove");
-    disk.sync_folder().expect("sync the folder");
+    disk.sync_folder().expect("sync the directory");
 }
 
-fn creating_replaces_what_was_there(disk: &mut dyn Disk) {
+fn creating_replaces_an_existing_file(disk: &mut dyn Disk) {
     disk.create("file", 0).expect("create");
     disk.write("file", 0, &[7; 5_000]).expect("write");
     disk.create("file", 100).expect("create again");

@@ -1,12 +1,11 @@
-//! The small file `identity`: the cluster and node to which a data folder belongs, and how often
-//! the node was started.
+//! The file `identity`: the cluster and node that own a data directory, and the node's incarnation.
 //!
-//! A start writes it before anything else, so that nothing from before a restart is ever taken for
-//! new. It is written to a temporary file, synced and renamed, so it is always the old one or the
-//! new one. `docs/internals/formats/identity.md` has the bytes.
+//! A node writes it first on every start, so that nothing from before a restart is mistaken for
+//! new. It is replaced atomically (write, fsync, rename). `docs/internals/formats/identity.md`
+//! describes the format.
 //!
-//! Invariant: [`load`] returns only what has passed its checksum. It does not decide whether the
-//! folder is the right one: see [`Identity::check_cluster`].
+//! Invariant: [`load`] returns only data with a valid checksum. It does not check that the
+//! directory belongs to the expected cluster: see [`Identity::check_cluster`].
 
 use crate::disk::{Disk, DiskError};
 use bytes::Bytes;
@@ -19,26 +18,26 @@ const TEMPORARY_FILE: &str = "identity.tmp";
 const MAGIC: [u8; 8] = *b"QRTIDENT";
 const VERSION: u16 = 1;
 const FIXED_BYTES: usize = 52;
-/// The longest founding record, in bytes: more than the addresses of 64 nodes need.
-const MAX_FOUNDING_BYTES: usize = 1024 * 1024;
+/// The size limit of the bootstrap record. It is enough for the addresses of 64 nodes.
+const MAX_BOOTSTRAP_RECORD_BYTES: usize = 1024 * 1024;
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster that the folder belongs to.
+    /// The cluster that owns the directory.
     pub cluster: ClusterId,
-    /// The node that it belongs to.
+    /// The node that owns the directory.
     pub node: NodeId,
-    /// How often the node was started, this time included.
+    /// The number of times the node has started, including this one.
     pub incarnation: Incarnation,
-    /// How many logs the folder has. Always 1: the cores of a node share their log.
+    /// The number of WALs in the directory. Always 1: the workers of a node share one.
     pub cores: u16,
-    /// The record of the founding round, as `metadata::bootstrap` encodes it.
-    pub founding: Bytes,
+    /// The encoded record of the cluster's bootstrap. It is opaque to this crate.
+    pub bootstrap_record: Bytes,
 }
 
 impl Identity {
-    /// Refuses the folder if it belongs to another cluster than the one that the node is to join.
+    /// Checks that the directory belongs to the cluster that the node is joining.
     ///
     /// # Errors
     /// [`IdentityError::OtherCluster`].
@@ -50,24 +49,24 @@ impl Identity {
     }
 }
 
-/// Why the identity of a folder cannot be used, and what to do.
+/// An error that makes the identity file unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IdentityError {
-    /// The bytes are not those that were written.
+    /// The file is corrupt.
     Damaged {
         /// The check that failed.
         why: String,
     },
-    /// A later Quartet wrote it.
+    /// A newer Quartet version wrote the file.
     TooNew {
         /// The version of its format.
         version: u16,
     },
     /// It belongs to another cluster.
     OtherCluster {
-        /// The cluster of the folder.
+        /// The cluster that owns the directory.
         found: ClusterId,
-        /// The cluster that was asked for.
+        /// The expected cluster.
         expected: ClusterId,
     },
     /// The disk failed.
@@ -79,18 +78,18 @@ impl fmt::Display for IdentityError {
         match self {
             IdentityError::Damaged { why } => write!(
                 f,
-                "the file `{IDENTITY_FILE}` in the data folder is damaged ({why}); restore this file from a copy of the folder; without it nothing says which node this is, and the node cannot be rebuilt"
+                "the file `{IDENTITY_FILE}` in the data directory is damaged ({why}); restore this file from a copy of the directory, because the node cannot be identified or rebuilt without it"
             ),
             IdentityError::TooNew { version } => write!(
                 f,
-                "the file `{IDENTITY_FILE}` in the data folder has format version {version}, and this Quartet reads up to {VERSION}; start a newer Quartet on it"
+                "the file `{IDENTITY_FILE}` in the data directory has format version {version}, but this build supports up to {VERSION}; use a newer Quartet version"
             ),
             IdentityError::OtherCluster { found, expected } => write!(
                 f,
-                "the data folder belongs to cluster {found}, not to {expected}; point --data at another folder, or join the cluster that it belongs to"
+                "the data directory belongs to cluster {found}, not to {expected}; use another directory for --data, or join the cluster that it belongs to"
             ),
             IdentityError::Disk(error) => {
-                write!(f, "the file `{IDENTITY_FILE}` cannot be read or written: {error}")
+                write!(f, "cannot read or write the file `{IDENTITY_FILE}`: {error}")
             }
         }
     }
@@ -104,13 +103,13 @@ impl From<DiskError> for IdentityError {
     }
 }
 
-/// Reads the folder's identity; `None` if it has none yet.
+/// Reads the identity file; `None` if it does not exist yet.
 ///
 /// # Errors
 /// [`IdentityError::Damaged`], [`IdentityError::TooNew`], [`IdentityError::Disk`].
 pub fn load(disk: &mut dyn Disk) -> Result<Option<Identity>, IdentityError> {
     let Some(len_bytes) = disk.len_bytes(IDENTITY_FILE)? else { return Ok(None) };
-    let longest = (FIXED_BYTES + MAX_FOUNDING_BYTES) as u64;
+    let longest = (FIXED_BYTES + MAX_BOOTSTRAP_RECORD_BYTES) as u64;
     if len_bytes > longest {
         return Err(damaged("it is too long"));
     }
@@ -118,13 +117,13 @@ pub fn load(disk: &mut dyn Disk) -> Result<Option<Identity>, IdentityError> {
     decode(&bytes).map(Some)
 }
 
-/// Writes the identity. It is whole and durable when this returns.
+/// Replaces the identity file atomically and durably.
 ///
 /// # Errors
 /// [`IdentityError::Disk`].
 ///
 /// # Panics
-/// If the founding record is longer than 1 MiB.
+/// If the bootstrap record is longer than 1 MiB.
 pub fn store(disk: &mut dyn Disk, identity: &Identity) -> Result<(), IdentityError> {
     disk.create(TEMPORARY_FILE, 0)?;
     disk.write(TEMPORARY_FILE, 0, &encode(identity))?;
@@ -136,19 +135,19 @@ pub fn store(disk: &mut dyn Disk, identity: &Identity) -> Result<(), IdentityErr
 
 fn encode(identity: &Identity) -> Vec<u8> {
     assert!(
-        identity.founding.len() <= MAX_FOUNDING_BYTES,
-        "a founding record of {} bytes",
-        identity.founding.len()
+        identity.bootstrap_record.len() <= MAX_BOOTSTRAP_RECORD_BYTES,
+        "the bootstrap record is too large: {} bytes",
+        identity.bootstrap_record.len()
     );
-    let mut out = Vec::with_capacity(FIXED_BYTES + identity.founding.len());
+    let mut out = Vec::with_capacity(FIXED_BYTES + identity.bootstrap_record.len());
     out.extend_from_slice(&MAGIC);
     out.extend_from_slice(&VERSION.to_le_bytes());
     out.extend_from_slice(&identity.cores.to_le_bytes());
     out.extend_from_slice(&identity.cluster.0);
     out.extend_from_slice(&identity.node.0.to_le_bytes());
     out.extend_from_slice(&identity.incarnation.0.to_le_bytes());
-    out.extend_from_slice(&(identity.founding.len() as u32).to_le_bytes());
-    out.extend_from_slice(&identity.founding);
+    out.extend_from_slice(&(identity.bootstrap_record.len() as u32).to_le_bytes());
+    out.extend_from_slice(&identity.bootstrap_record);
     let checksum = crc32c::crc32c(&out);
     out.extend_from_slice(&checksum.to_le_bytes());
     out
@@ -162,7 +161,7 @@ fn decode(bytes: &Bytes) -> Result<Identity, IdentityError> {
         return Err(damaged("it is too short"));
     }
     if body[..8] != MAGIC {
-        return Err(damaged("it does not begin like an identity"));
+        return Err(damaged("its magic number is wrong"));
     }
     if crc32c::crc32c(body) != u32::from_le_bytes(*checksum) {
         return Err(damaged("its checksum does not match"));
@@ -171,16 +170,16 @@ fn decode(bytes: &Bytes) -> Result<Identity, IdentityError> {
     if version > VERSION {
         return Err(IdentityError::TooNew { version });
     }
-    let founding_bytes = u32::from_le_bytes(array(body, 44)) as usize;
-    if version == 0 || body.len() != FIXED_BYTES - 4 + founding_bytes {
-        return Err(damaged("its lengths do not fit"));
+    let record_bytes = u32::from_le_bytes(array(body, 44)) as usize;
+    if version == 0 || body.len() != FIXED_BYTES - 4 + record_bytes {
+        return Err(damaged("its length fields are inconsistent"));
     }
     Ok(Identity {
         cores: u16::from_le_bytes(array(body, 10)),
         cluster: ClusterId(array(body, 12)),
         node: NodeId(u64::from_le_bytes(array(body, 28))),
         incarnation: Incarnation(u64::from_le_bytes(array(body, 36))),
-        founding: bytes.slice(FIXED_BYTES - 4..bytes.len() - 4),
+        bootstrap_record: bytes.slice(FIXED_BYTES - 4..bytes.len() - 4),
     })
 }
 

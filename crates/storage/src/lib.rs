@@ -1,18 +1,17 @@
-//! Everything that a node stores on disk, and the data of a shard in memory.
+//! A node's on-disk formats, and the in-memory data of a shard.
 //!
-//! * `disk`: the only way to the files of a data folder. `server` has the real implementation,
-//!   `sim` a hostile one.
+//! * `disk`: the interface to the files of a data directory. `server` has the real implementation,
+//!   and `sim` has one that injects faults.
 //! * `disk_conformance`: the test suite for these implementations.
-//! * `log`: one log for all groups of a core, with group commit.
+//! * `log`: the write-ahead log (WAL) that all groups of a node share, with group commit.
 //! * `state`: a shard's slots, keys and values, with their digests.
-//! * `snapshot`: one immutable file for each group, and the pieces in which it travels.
-//! * `identity`: the small file with the cluster and node of a folder.
-//! * `metadata_copy`: the small file with the newest copy of the directory.
-//! * `folder`: the small file that counts the folders of a node, and records whether this one was
-//!   emptied on purpose.
+//! * `snapshot`: one immutable file per group, and the pieces in which it is transferred.
+//! * `identity`: the file that identifies the cluster and node of a data directory.
+//! * `metadata_copy`: the file that caches the cluster metadata.
+//! * `data_dir`: the file that records the generation and rebuild state of a data directory.
 //!
-//! Invariants: everything here is deterministic. Every byte that reaches a disk goes through
-//! `disk::Disk`. Not here: what commands do to values (`node`).
+//! Invariants: this crate is deterministic, and all disk I/O goes through `disk::Disk`. `node`
+//! implements the commands that change values.
 
 pub mod disk;
 pub mod disk_conformance;

@@ -1,12 +1,12 @@
-//! The small file `directory`: this node's newest copy of the directory, so that a start finds the
-//! members where they were last seen.
+//! The file `directory`: this node's latest copy of the cluster metadata. After a restart, the node
+//! uses it to find the other members.
 //!
-//! The core writes it whenever the copy changes, to a temporary file that is synced and renamed. So
-//! it is always an old copy or a newer one, whole. `docs/internals/formats/directory.md` has the bytes around
-//! the state; `metadata::state` has those of the state.
+//! The core replaces the file atomically (write, fsync, rename) whenever the metadata changes.
+//! `docs/internals/formats/directory.md` describes the file format. The state inside it is opaque
+//! here.
 //!
-//! It is a copy and no record: a file that is damaged or missing counts as none, and the other
-//! nodes have a newer one.
+//! The file is only a cache. A damaged file is treated as missing, and the other nodes supply a
+//! newer copy.
 
 use crate::disk::{Disk, DiskError, DiskOp};
 use bytes::Bytes;
@@ -20,11 +20,10 @@ const MAGIC: [u8; 8] = *b"QRTDIRCP";
 const VERSION: u16 = 1;
 const HEAD_BYTES: usize = 18;
 
-/// Reads the copy: the index that it stands for, and the encoded state. `None` if there is none
-/// that can be used.
+/// Returns the log index and the encoded state of the copy, or `None` if it is missing or invalid.
 ///
 /// # Errors
-/// Those of the disk.
+/// A disk operation failed.
 pub fn load(disk: &mut dyn Disk) -> Result<Option<(LogIndex, Bytes)>, DiskError> {
     let longest = (HEAD_BYTES + MAX_METADATA_BYTES + 4) as u64;
     let Some(len_bytes) = disk.len_bytes(METADATA_FILE)?.filter(|len_bytes| *len_bytes <= longest) else {
@@ -66,11 +65,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_anything_else_counts_as_nothing() {
+    fn copy_round_trips_and_damage_reads_as_missing() {
         let ops = store_ops(LogIndex(300), b"state");
         let DiskOp::Write { data, .. } = &ops[1] else { panic!("{ops:?}") };
         let hex: String = data.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, "515254444952435001002c010000000000007374617465e7d2e16d", "as version 1 writes it");
+        assert_eq!(hex, "515254444952435001002c010000000000007374617465e7d2e16d", "the version 1 encoding changed");
         assert_eq!(decode(data), Some((LogIndex(300), Bytes::from_static(b"state"))));
         for cut in 0..data.len() {
             assert_eq!(decode(&data.slice(..cut)), None);

@@ -1,21 +1,20 @@
-//! The bytes around a batch: the headers of segments and frames, with their checksums
-//! (`docs/internals/formats/log.md`).
+//! Segment and frame headers, and their checksums (`docs/internals/formats/log.md`).
 //!
-//! The checksums of a frame are seeded with the owner of the log and the number of the segment. A
-//! recycled file still holds the frames of its earlier life. Under the new number none of them is
-//! valid, because CRC-32C with another seed always differs.
+//! A frame's checksums are seeded with the owner of the log and the segment number. A recycled file
+//! still contains its old frames, but none of them is valid under the new number, because CRC-32C
+//! always differs with a different seed.
 //!
-//! Not here: the meaning of the bytes (`record`, `recover`).
+//! `record` and `recover` interpret the payloads.
 
 use super::LogOwner;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 
 /// Frames begin at multiples of this.
 pub(super) const BLOCK_BYTES: u64 = 4096;
-/// The format of segments that this build writes, and the newest that it reads. Segments of version
-/// 1 hold nothing about replicas.
+/// The segment format that this build writes, and the newest that it reads. Version 1 has no
+/// replica records.
 pub(super) const VERSION: u16 = 2;
-/// The format of frames. All versions of segments have the same.
+/// The frame format, which is the same in all segment versions.
 const FRAME_VERSION: u16 = 1;
 pub(super) const FRAME_HEADER_BYTES: usize = 32;
 /// The longest payload. The limits of `proto::limits` keep every batch far below it.
@@ -28,7 +27,7 @@ const FRAME_MAGIC: [u8; 4] = *b"QLFR";
 /// The content of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrameKind {
-    /// The state of every group. It is the first frame of each segment, and no other.
+    /// The state of every group. This is always and only the first frame of a segment.
     Checkpoint = 1,
     /// A batch.
     Records = 2,
@@ -37,10 +36,10 @@ pub(super) enum FrameKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameHeader {
     pub(super) kind: FrameKind,
-    /// Rises by one from frame to frame, over all segments.
+    /// Increases by one per frame, across segments.
     pub(super) sequence: u64,
     pub(super) payload_bytes: u32,
-    /// The header checksum of the frame before.
+    /// The header checksum of the previous frame.
     pub(super) previous: u32,
     pub(super) payload_checksum: u32,
     /// The checksum of this header.
@@ -56,12 +55,12 @@ impl FrameHeader {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
-    /// The version in which the segment was begun. It is always written as the present one.
+    /// The version that the segment was created with. Encoding always writes the current version.
     pub(super) version: u16,
     pub(super) core: u16,
     pub(super) cluster: ClusterId,
     pub(super) node: NodeId,
-    /// The start of the node that began the segment.
+    /// The incarnation of the node that created the segment.
     pub(super) incarnation: Incarnation,
     pub(super) number: u64,
     /// The sequence number of its first frame.
@@ -75,7 +74,7 @@ pub(super) struct SegmentHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SegmentStart {
     Header(SegmentHeader),
-    /// Zeros, or bytes that are no header.
+    /// Zeros, or an invalid header.
     Unreadable,
     TooNew(u16),
 }
@@ -93,8 +92,8 @@ pub(super) fn salt(owner: &LogOwner, number: u64) -> u32 {
     crc32c::crc32c_append(salt, &number.to_le_bytes())
 }
 
-/// Completes a frame in place and pads it. `frame` is room for the header, then the payload.
-/// Returns the header's checksum.
+/// Fills in the header of a frame and pads it. `frame` holds space for the header, followed by the
+/// payload. Returns the header's checksum.
 pub(super) fn finish_frame(
     frame: &mut Vec<u8>,
     salt: u32,
@@ -103,7 +102,7 @@ pub(super) fn finish_frame(
     previous: u32,
 ) -> u32 {
     let payload_bytes = frame.len() - FRAME_HEADER_BYTES;
-    assert!(payload_bytes <= MAX_PAYLOAD_BYTES, "a log batch of {payload_bytes} bytes");
+    assert!(payload_bytes <= MAX_PAYLOAD_BYTES, "the log batch is too large: {payload_bytes} bytes");
     let payload_checksum = crc32c::crc32c_append(salt, &frame[FRAME_HEADER_BYTES..]);
     frame[0..4].copy_from_slice(&FRAME_MAGIC);
     frame[4..6].copy_from_slice(&FRAME_VERSION.to_le_bytes());
@@ -144,7 +143,7 @@ pub(super) fn frame_header_at(segment: &[u8], salt: u32, offset: u64) -> Option<
     })
 }
 
-/// The payload of the frame at `offset`, if it is whole and its checksum matches.
+/// The payload of the frame at `offset`, if it is complete and its checksum matches.
 pub(super) fn payload_at<'a>(
     segment: &'a [u8],
     salt: u32,

@@ -1,19 +1,17 @@
-//! The bookkeeping of the log: what is durable of each group, and which groups still need which
-//! segment.
+//! WAL bookkeeping: the durable state of each group, and which groups still need each segment.
 //!
-//! Recovery and serving use the same function, [`Ledger::apply`], and call it for a batch only once
-//! that is durable. The ledger holds no entries, only the highest index of each group in each
-//! segment.
+//! Recovery and normal operation both use [`Ledger::apply`], and only for batches that are durable.
+//! The ledger holds no entries, only the highest index of each group in each segment.
 //!
-//! Invariant: `highest` of a segment is never below what a replay needs from it. Truncation lowers
-//! it, because the entries that replace the old ones are in a later segment.
+//! Invariant: `highest` of a segment is never below the highest index that a replay needs from it.
+//! Truncation lowers it, because the replacing entries are in a later segment.
 
 use super::record::GroupCheckpoint;
 use super::{HardState, LogIndex};
 use proto::ids::{GroupId, ReplicaId, Term};
 use std::collections::{BTreeMap, VecDeque};
 
-/// A group gets a new sample after so many bytes of entries.
+/// The interval between a group's samples, in bytes of entries.
 const SAMPLE_BYTES: u64 = 64 * 1024;
 
 /// The change that one record makes.
@@ -22,29 +20,29 @@ pub(super) enum Effect {
     Entries { group: GroupId, first: LogIndex, last: LogIndex, bytes: u64 },
     HardState { group: GroupId, state: HardState },
     Mark { group: GroupId, index: LogIndex, term: Term, reset: bool },
-    Born { group: GroupId, replica: ReplicaId },
-    Gone { group: GroupId, replica: ReplicaId },
+    ReplicaCreated { group: GroupId, replica: ReplicaId },
+    ReplicaRemoved { group: GroupId, replica: ReplicaId },
 }
 
 #[derive(Debug, Default)]
-pub(super) struct GroupBook {
+pub(super) struct GroupState {
     pub(super) hard_state: Option<HardState>,
     pub(super) mark: Option<(LogIndex, Term)>,
     /// The last index that is in the log or covered by the mark.
     pub(super) last: LogIndex,
-    /// The replica that is here.
+    /// The current local replica.
     pub(super) replica: Option<ReplicaId>,
-    /// The newest replica that is gone.
+    /// The most recently removed replica.
     pub(super) gone: Option<ReplicaId>,
     /// Bytes of all entries that were ever written.
     written: u64,
-    /// Those of them that the mark covers.
+    /// The part of `written` that the mark covers.
     covered: u64,
-    /// At some indexes, the value of `written` behind the entry.
+    /// The value of `written` after the entry at each sampled index.
     samples: VecDeque<(LogIndex, u64)>,
 }
 
-impl GroupBook {
+impl GroupState {
     pub(super) fn mark_index(&self) -> LogIndex {
         self.mark.map_or(LogIndex(0), |(index, _)| index)
     }
@@ -57,27 +55,26 @@ impl GroupBook {
 }
 
 #[derive(Debug)]
-pub(super) struct SegmentBook {
+pub(super) struct SegmentState {
     pub(super) number: u64,
     pub(super) len_bytes: u64,
-    /// Whether the segment may become the spare. After a rename whose outcome is unknown it may
-    /// not.
+    /// Whether the segment may become the spare. False after a rename with an unknown outcome.
     pub(super) recyclable: bool,
     /// For each group, the highest index that a replay needs from this segment.
     pub(super) highest: BTreeMap<GroupId, LogIndex>,
 }
 
-impl SegmentBook {
+impl SegmentState {
     pub(super) fn new(number: u64, len_bytes: u64) -> Self {
-        SegmentBook { number, len_bytes, recyclable: true, highest: BTreeMap::new() }
+        SegmentState { number, len_bytes, recyclable: true, highest: BTreeMap::new() }
     }
 }
 
 /// The groups, and the segments from the oldest to the one that is being written.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    pub(super) groups: BTreeMap<GroupId, GroupBook>,
-    pub(super) segments: VecDeque<SegmentBook>,
+    pub(super) groups: BTreeMap<GroupId, GroupState>,
+    pub(super) segments: VecDeque<SegmentState>,
 }
 
 impl Ledger {
@@ -89,11 +86,11 @@ impl Ledger {
             }
             Effect::Entries { group, first, last, bytes } => self.entries(group, first, last, bytes),
             Effect::Mark { group, index, term, reset } => self.mark(group, index, term, reset),
-            Effect::Born { group, replica } => {
+            Effect::ReplicaCreated { group, replica } => {
                 self.groups.entry(group).or_default().replica = Some(replica);
             }
-            Effect::Gone { group, replica } => {
-                self.groups.insert(group, GroupBook { gone: Some(replica), ..GroupBook::default() });
+            Effect::ReplicaRemoved { group, replica } => {
+                self.groups.insert(group, GroupState { gone: Some(replica), ..GroupState::default() });
                 for segment in &mut self.segments {
                     segment.highest.remove(&group);
                 }
@@ -102,11 +99,11 @@ impl Ledger {
     }
 
     fn entries(&mut self, group: GroupId, first: LogIndex, last: LogIndex, bytes: u64) {
-        let book = self.groups.entry(group).or_default();
-        if first <= book.last {
+        let entry = self.groups.entry(group).or_default();
+        if first <= entry.last {
             let keep = LogIndex(first.0 - 1);
-            while book.samples.back().is_some_and(|(index, _)| *index > keep) {
-                book.samples.pop_back();
+            while entry.samples.back().is_some_and(|(index, _)| *index > keep) {
+                entry.samples.pop_back();
             }
             for segment in &mut self.segments {
                 if let Some(highest) = segment.highest.get_mut(&group) {
@@ -115,30 +112,30 @@ impl Ledger {
             }
             self.drop_covered(group);
         }
-        let book = self.groups.get_mut(&group).expect("made above");
-        book.last = last;
-        book.written += bytes;
-        if book.written - book.samples.back().map_or(book.covered, |(_, written)| *written) >= SAMPLE_BYTES {
-            book.samples.push_back((last, book.written));
+        let entry = self.groups.get_mut(&group).expect("inserted above");
+        entry.last = last;
+        entry.written += bytes;
+        if entry.written - entry.samples.back().map_or(entry.covered, |(_, written)| *written) >= SAMPLE_BYTES {
+            entry.samples.push_back((last, entry.written));
         }
         self.segments.back_mut().expect("a segment to write to").highest.insert(group, last);
     }
 
     fn mark(&mut self, group: GroupId, index: LogIndex, term: Term, reset: bool) {
-        let book = self.groups.entry(group).or_default();
-        book.mark = Some((index, term));
-        if reset || index >= book.last {
-            book.last = index;
-            book.covered = book.written;
-            book.samples.clear();
+        let entry = self.groups.entry(group).or_default();
+        entry.mark = Some((index, term));
+        if reset || index >= entry.last {
+            entry.last = index;
+            entry.covered = entry.written;
+            entry.samples.clear();
             for segment in &mut self.segments {
                 segment.highest.remove(&group);
             }
             return;
         }
-        while let Some((_, written)) = book.samples.front().filter(|(at, _)| *at <= index) {
-            book.covered = *written;
-            book.samples.pop_front();
+        while let Some((_, written)) = entry.samples.front().filter(|(at, _)| *at <= index) {
+            entry.covered = *written;
+            entry.samples.pop_front();
         }
         self.drop_covered(group);
     }
@@ -155,23 +152,23 @@ impl Ledger {
 
     /// Applies one group of the oldest segment's checkpoint.
     pub(super) fn begin_with(&mut self, checkpoint: &GroupCheckpoint) {
-        let book = self.groups.entry(checkpoint.group).or_default();
-        book.hard_state = checkpoint.hard_state;
-        book.mark = checkpoint.mark;
-        book.last = checkpoint.last;
-        book.replica = checkpoint.replica;
-        book.gone = checkpoint.gone;
+        let entry = self.groups.entry(checkpoint.group).or_default();
+        entry.hard_state = checkpoint.hard_state;
+        entry.mark = checkpoint.mark;
+        entry.last = checkpoint.last;
+        entry.replica = checkpoint.replica;
+        entry.gone = checkpoint.gone;
     }
 
     /// The checkpoint of a new segment.
     pub(super) fn checkpoints(&self) -> impl Iterator<Item = GroupCheckpoint> {
-        self.groups.iter().map(|(group, book)| GroupCheckpoint {
+        self.groups.iter().map(|(group, entry)| GroupCheckpoint {
             group: *group,
-            hard_state: book.hard_state,
-            mark: book.mark,
-            last: book.last,
-            replica: book.replica,
-            gone: book.gone,
+            hard_state: entry.hard_state,
+            mark: entry.mark,
+            last: entry.last,
+            replica: entry.replica,
+            gone: entry.gone,
         })
     }
 
@@ -180,8 +177,8 @@ impl Ledger {
         self.segments.len() > 1 && self.segments[0].highest.is_empty()
     }
 
-    /// The group whose `mark` is furthest behind the entries that the oldest segment holds of it,
-    /// with the last of them.
+    /// Returns the group whose `mark` is furthest behind its entries in the oldest segment, and the
+    /// index of the last of those entries.
     pub(super) fn oldest_is_pinned_by(
         &self,
         mark: impl Fn(GroupId) -> LogIndex,
@@ -197,9 +194,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_whose_mark_is_on_its_way_keeps_no_segment_and_needs_no_snapshot() {
+    fn pending_mark_unpins_the_segment_and_resets_the_byte_count() {
         let mut ledger = Ledger::default();
-        ledger.segments.push_back(SegmentBook::new(1, 4_096));
+        ledger.segments.push_back(SegmentState::new(1, 4_096));
         let (group, other, first) = (GroupId(1), GroupId(2), LogIndex(1));
         ledger.apply(Effect::Entries { group, first, last: LogIndex(9), bytes: 900 });
         ledger.apply(Effect::Entries { group: other, first, last: LogIndex(3), bytes: 300 });

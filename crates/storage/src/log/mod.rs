@@ -1,20 +1,21 @@
-//! One durable log for all groups of a node. A batch costs one write and one sync, however many
-//! groups it touches.
+//! The write-ahead log (WAL) that all groups of a node share. A batch costs one write and one
+//! fsync, regardless of how many groups it covers.
 //!
-//! A node has no other journal. The log consists of segments: files that are filled with zeros once
-//! and then recycled, so that a sync changes no metadata. [`Log::push`] queues records, and
-//! [`Log::seal`] makes a batch of them: disk operations that end in a sync. Exactly one batch is in
-//! flight, so a crash can tear the last batch and no other. An invalid batch with another one
-//! behind it is damage and never a torn tail. `docs/internals/formats/log.md` has the bytes.
+//! A node has no other journal. The log consists of segments: files that are zero-filled once and
+//! then recycled, so that an fsync changes no file metadata. [`Log::push`] queues records, and
+//! [`Log::seal`] turns them into a batch: disk operations that end with an fsync. At most one batch
+//! is in flight, so a crash can tear only the last batch. An invalid batch that is followed by
+//! another is therefore damage, never a torn tail. `docs/internals/formats/log.md` describes the
+//! format.
 //!
 //! Invariants:
 //!
-//! * A record counts, for releasing segments and for checkpoints, only once its batch is complete.
-//! * Only the oldest segment is released, and only if every group's durable mark covers all that
-//!   the segment holds of it.
-//! * The log says which replicas the node has. It never forgets the newest one that is gone, so
-//!   nothing that comes late makes that replica again.
-//! * A serving node never reads entries back. A follower that needs entries which are no longer in
+//! * A record affects segment release and checkpoints only after its batch has completed.
+//! * Only the oldest segment is released, and only if every group's durable mark covers all of its
+//!   entries in that segment.
+//! * The log is authoritative for which replicas the node has. It permanently records the most
+//!   recently removed one, so that a delayed message cannot recreate that replica.
+//! * A running node never reads entries back. A follower that needs entries which are no longer in
 //!   memory gets a snapshot.
 
 mod frame;
@@ -26,7 +27,7 @@ mod writer;
 
 pub use writer::Log;
 
-/// Whether the bytes behind a frame's checksum can be read. For the fuzz targets alone.
+/// Whether a frame payload can be decoded. Only for fuzz targets.
 #[doc(hidden)]
 pub fn is_payload(payload: &[u8]) -> bool {
     record::decode(payload).is_some()
@@ -54,10 +55,10 @@ pub enum Record {
     Entries {
         /// The group.
         group: GroupId,
-        /// Not empty. The indexes rise by one.
+        /// Not empty. The indexes increase by one.
         entries: Vec<ConsensusEntry>,
     },
-    /// The hard state of a group. It replaces the one before.
+    /// The hard state of a group. It replaces the previous one.
     HardState {
         /// The group.
         group: GroupId,
@@ -73,20 +74,20 @@ pub enum Record {
         index: LogIndex,
         /// That entry's term.
         term: Term,
-        /// Whether the snapshot came from the leader. Then every entry that the log holds of the
-        /// group is void.
+        /// Whether the snapshot came from the leader. If so, all earlier entries of the group are
+        /// discarded.
         reset: bool,
     },
-    /// A replica of the group is here from now on. Its number is above those of all that are gone.
-    Born {
+    /// A local replica of the group was created. Its number is higher than that of any removed
+    /// replica.
+    ReplicaCreated {
         /// The group.
         group: GroupId,
         /// The replica.
         replica: ReplicaId,
     },
-    /// The replica of the group that was here is gone. Everything that the log holds of the group
-    /// is void but this.
-    Gone {
+    /// The local replica of the group was removed. All earlier records of the group are discarded.
+    ReplicaRemoved {
         /// The group.
         group: GroupId,
         /// The replica.
@@ -94,7 +95,7 @@ pub enum Record {
     },
 }
 
-/// The state of consensus that a replica must keep besides entries.
+/// The Raft state that a replica must persist in addition to its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     /// The newest term that the replica has seen.
@@ -105,14 +106,14 @@ pub struct HardState {
     pub commit: LogIndex,
 }
 
-/// The owner of a log. Segments of another owner are refused.
+/// The owner of a log. Segments of another owner are rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOwner {
     /// The cluster.
     pub cluster: ClusterId,
     /// The node.
     pub node: NodeId,
-    /// The node's present start. The segments that it begins record it.
+    /// The node's current incarnation, which is recorded in new segments.
     pub incarnation: Incarnation,
     /// The core, from 0.
     pub core: u16,
@@ -135,15 +136,14 @@ impl Default for SegmentSizes {
     }
 }
 
-/// The number of a sealed batch. It rises by one with each.
+/// The number of a sealed batch. It increases by one with each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BatchNumber(pub u64);
 
-/// Why a log cannot be opened, and what to do.
+/// An error that prevents a log from being opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogError {
-    /// Bytes in the middle of the log are not those that were written. The node must not vote on
-    /// what is left.
+    /// The middle of the log is corrupt. The node must not vote based on the remainder.
     Damage {
         /// The segment.
         file: String,
@@ -159,7 +159,7 @@ pub enum LogError {
         /// The owner of the segment.
         why: String,
     },
-    /// A later Quartet wrote it.
+    /// A newer Quartet version wrote the segment.
     TooNew {
         /// The segment.
         file: String,
@@ -175,19 +175,19 @@ impl fmt::Display for LogError {
         match self {
             LogError::Damage { file, offset, why } => write!(
                 f,
-                "the log is damaged: {file} at byte {offset}: {why}. Acknowledged writes may be missing on this disk, so the node does not start on it; \
-                 check the disk, then run `quartet rebuild` on the data folder and start the node: it is filled from the others"
+                "the log is damaged: {file} at byte {offset}: {why}. The node cannot start because it may have lost acknowledged writes; \
+                 check the disk, run `quartet rebuild` on the data directory, and start the node to rebuild it from its peers"
             ),
             LogError::Foreign { file, why } => {
-                write!(f, "{file} does not belong here: {why}; point --data at the folder of this node")
+                write!(f, "cannot use {file}: {why}; set --data to this node's data directory")
             }
             LogError::TooNew { file, version } => {
                 write!(
                     f,
-                    "{file} has format version {version}, newer than this Quartet reads; start a newer Quartet on it"
+                    "{file} has format version {version}, which this build does not support; use a newer Quartet version"
                 )
             }
-            LogError::Disk(error) => write!(f, "the log cannot be read or written: {error}"),
+            LogError::Disk(error) => write!(f, "cannot read or write the log: {error}"),
         }
     }
 }
@@ -203,18 +203,20 @@ impl From<DiskError> for LogError {
 /// The content of the log when it was opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// Every group of which a record was ever pushed.
+    /// Every group that ever had a record.
     pub groups: BTreeMap<GroupId, RecoveredGroup>,
-    /// Where the last batch was cut, if a crash had torn it. It was never acknowledged.
+    /// Where the log was truncated, if a crash tore the last batch. That batch was never
+    /// acknowledged.
     pub truncated_tail: Option<TruncatedTail>,
 }
 
 /// The content of the log for one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveredGroup {
-    /// The replica that is here.
+    /// The current local replica.
     pub replica: Option<ReplicaId>,
-    /// The newest replica that is gone. No replica with a number up to its is ever here again.
+    /// The most recently removed replica. No replica with this number or a lower one is ever
+    /// created here again.
     pub gone: Option<ReplicaId>,
     /// The newest hard state.
     pub hard_state: Option<HardState>,
@@ -224,7 +226,7 @@ pub struct RecoveredGroup {
     pub entries: Vec<ConsensusEntry>,
 }
 
-/// The place where a torn batch was cut.
+/// The position at which a torn batch was truncated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TruncatedTail {
     /// The segment.

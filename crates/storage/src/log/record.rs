@@ -1,9 +1,9 @@
-//! The payload of a batch: records one after the other, little-endian, without gaps
+//! The payload of a batch: consecutive records, little-endian, without padding
 //! (`docs/internals/formats/log.md`).
 //!
-//! The encoding is written by hand, because it limits the throughput: an entry's bytes are copied
-//! once, from consensus into the batch. Decoding follows a checksum that matched, and is bounded
-//! all the same: it checks every length against the bytes that are there.
+//! The encoding is hand-written because it limits throughput: an entry's bytes are copied only
+//! once, from Raft into the batch. Decoding follows a successful checksum, but still checks every
+//! length against the remaining input.
 
 use super::{HardState, Record};
 use bytes::Bytes;
@@ -14,8 +14,8 @@ const ENTRIES: u8 = 1;
 const HARD_STATE: u8 = 2;
 const MARK: u8 = 3;
 const GROUP: u8 = 4;
-const BORN: u8 = 5;
-const GONE: u8 = 6;
+const REPLICA_CREATED: u8 = 5;
+const REPLICA_REMOVED: u8 = 6;
 /// An entry without its bytes: term, kind, two lengths.
 const ENTRY_FIXED_BYTES: usize = 17;
 
@@ -28,7 +28,7 @@ pub(super) struct GroupCheckpoint {
     /// The last index that is in the log or covered by the mark.
     pub(super) last: LogIndex,
     pub(super) replica: Option<ReplicaId>,
-    /// The newest replica that is gone.
+    /// The most recently removed replica.
     pub(super) gone: Option<ReplicaId>,
 }
 
@@ -77,15 +77,15 @@ pub(super) fn encode_mark(out: &mut Vec<u8>, group: GroupId, index: LogIndex, te
     out.push(u8::from(reset));
 }
 
-pub(super) fn encode_born(out: &mut Vec<u8>, group: GroupId, replica: ReplicaId) {
-    encode_life(out, BORN, group, replica);
+pub(super) fn encode_replica_created(out: &mut Vec<u8>, group: GroupId, replica: ReplicaId) {
+    encode_replica_record(out, REPLICA_CREATED, group, replica);
 }
 
-pub(super) fn encode_gone(out: &mut Vec<u8>, group: GroupId, replica: ReplicaId) {
-    encode_life(out, GONE, group, replica);
+pub(super) fn encode_replica_removed(out: &mut Vec<u8>, group: GroupId, replica: ReplicaId) {
+    encode_replica_record(out, REPLICA_REMOVED, group, replica);
 }
 
-fn encode_life(out: &mut Vec<u8>, tag: u8, group: GroupId, replica: ReplicaId) {
+fn encode_replica_record(out: &mut Vec<u8>, tag: u8, group: GroupId, replica: ReplicaId) {
     out.push(tag);
     out.extend_from_slice(&group.0.to_le_bytes());
     out.extend_from_slice(&replica.0.to_le_bytes());
@@ -103,10 +103,10 @@ pub(super) fn encode_group(out: &mut Vec<u8>, checkpoint: &GroupCheckpoint) {
     out.extend_from_slice(&term.0.to_le_bytes());
     out.extend_from_slice(&checkpoint.last.0.to_le_bytes());
     if let Some(replica) = checkpoint.gone {
-        encode_gone(out, checkpoint.group, replica);
+        encode_replica_removed(out, checkpoint.group, replica);
     }
     if let Some(replica) = checkpoint.replica {
-        encode_born(out, checkpoint.group, replica);
+        encode_replica_created(out, checkpoint.group, replica);
     }
 }
 
@@ -141,8 +141,8 @@ impl Cursor<'_> {
                 Record::SnapshotMark { group, index, term, reset: self.flag()? }
             }
             GROUP => return self.group(group).map(Item::Group),
-            BORN => Record::Born { group, replica: ReplicaId(self.u64()?) },
-            GONE => Record::Gone { group, replica: ReplicaId(self.u64()?) },
+            REPLICA_CREATED => Record::ReplicaCreated { group, replica: ReplicaId(self.u64()?) },
+            REPLICA_REMOVED => Record::ReplicaRemoved { group, replica: ReplicaId(self.u64()?) },
             _ => return None,
         };
         Some(Item::Record(record))

@@ -1,21 +1,20 @@
-//! Opens a log: reads everything that is durable, cuts a torn tail, refuses damage.
+//! Opens a log: replays everything that is durable, truncates a torn tail, and rejects damage.
 //!
-//! Exactly one frame is ever in flight. The beginning of a segment (header and checkpoint, one
-//! write) is synced before the frame behind it is written. So there are two cases:
+//! At most one frame is in flight. The start of a segment (header and checkpoint, in one write) is
+//! fsynced before the next frame is written. An invalid frame therefore has one of two causes:
 //!
-//! * An invalid frame has a later one behind it. Then it was durable once, and this is damage: the
-//!   node must not vote on what is left. The header of the later frame is proof enough, because it
-//!   shows that its write had begun.
-//! * An invalid frame has nothing behind it. Then it was never acknowledged, and is cut.
+//! * A later frame follows it. It was once durable, so this is damage, and the node must not vote
+//!   based on the remainder. The header of the later frame is sufficient proof, because it shows
+//!   that its write had started.
+//! * Nothing follows it. It was never acknowledged, and is truncated.
 //!
-//! The last frame is written once more and synced. After a failed sync in an earlier start, the
-//! page cache may show bytes that the disk does not have.
+//! The last frame is rewritten and fsynced, because after a failed fsync in an earlier run, the
+//! page cache may hold bytes that are not on disk.
 //!
-//! Invariant: the result is a prefix of what was sealed, and contains everything that was
-//! completed.
+//! Invariant: the result is a prefix of the sealed batches and includes every completed batch.
 
 use super::frame::{self, BLOCK_BYTES, FrameHeader, FrameKind, SegmentHeader, SegmentStart};
-use super::ledger::{Effect, GroupBook, Ledger, SegmentBook};
+use super::ledger::{Effect, GroupState, Ledger, SegmentState};
 use super::record::{self, GroupCheckpoint, Item};
 use super::{LogError, LogOwner, Record, Recovered, RecoveredGroup, SegmentSizes, TruncatedTail, segments};
 use crate::disk::Disk;
@@ -42,8 +41,8 @@ pub(super) struct Opened {
     pub(super) recovered: Recovered,
 }
 
-/// A segment that was begun, with its valid frames read.
-struct Begun {
+/// A segment whose valid frames have been read.
+struct ScannedSegment {
     file: String,
     header: SegmentHeader,
     bytes: Bytes,
@@ -55,13 +54,13 @@ struct Begun {
 
 pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) -> Result<Opened, LogError> {
     let mut replay = Replay::default();
-    let mut newest: Option<Begun> = None;
+    let mut newest: Option<ScannedSegment> = None;
     let numbers: Vec<u64> =
         disk.list()?.iter().filter_map(|name| segments::segment_number(owner.core, name)).collect();
     for (at, &number) in numbers.iter().enumerate() {
         let file = segments::segment_name(owner.core, number);
         if at > 0 && numbers[at - 1] + 1 != number {
-            return Err(damage(&file, 0, format!("segment {} before it is missing", number - 1)));
+            return Err(damage(&file, 0, format!("the preceding segment {} is missing", number - 1)));
         }
         let len_bytes = disk.len_bytes(&file)?.unwrap_or(0);
         let bytes = disk.read(&file, 0, len_bytes)?;
@@ -76,14 +75,14 @@ pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) 
                 return Err(damage(
                     &file,
                     0,
-                    "its beginning is unreadable, and a segment follows it".to_owned(),
+                    "the segment header is invalid, but a later segment exists".to_owned(),
                 ));
             }
             None if newest.is_none() && number > 1 => {
                 return Err(damage(
                     &file,
                     0,
-                    "its beginning is unreadable, and the segments before it are gone".to_owned(),
+                    "the segment header is invalid, and no earlier segment exists".to_owned(),
                 ));
             }
             None => disk.remove(&file)?,
@@ -91,7 +90,7 @@ pub(super) fn open(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) 
     }
     let spare_bytes = keep_spare(disk, owner)?;
     let Some(newest) = newest else { return create(disk, owner, sizes, spare_bytes) };
-    let truncated_tail = settle(disk, &newest)?;
+    let truncated_tail = repair_tail(disk, &newest)?;
     let groups = replay.finish(owner.core)?;
     let recovered = Recovered { groups, truncated_tail };
     Ok(Opened { ledger: replay.ledger, tail: newest.tail, spare_bytes, recovered })
@@ -111,27 +110,26 @@ fn create(
     disk.write(&file, 0, &first.bytes)?;
     disk.sync(&file)?;
     disk.sync_folder()?;
-    ledger.segments.push_back(SegmentBook::new(number, len_bytes));
+    ledger.segments.push_back(SegmentState::new(number, len_bytes));
     let offset = first.bytes.len() as u64;
     let tail = Tail { number, len_bytes, offset, next_sequence: 2, checksum: first.checksum };
     Ok(Opened { ledger, tail, spare_bytes, recovered: Recovered::default() })
 }
 
-/// Cleans up after maintenance that a crash cut short. Only the length of a spare matters, not its
-/// content.
+/// Cleans up after interrupted maintenance. Only the length of a spare matters, not its content.
 fn keep_spare(disk: &mut dyn Disk, owner: &LogOwner) -> Result<Option<u64>, LogError> {
     disk.remove(&segments::preparing_name(owner.core))?;
     Ok(disk.len_bytes(&segments::spare_name(owner.core))?)
 }
 
-/// The header and the checkpoint of a segment, if both are whole. `None` if the segment was never
-/// begun, or a crash tore its beginning. Then nothing in it was ever acknowledged.
+/// Returns the header and the checkpoint of a segment if both are valid. `None` if the segment was
+/// never started, or a crash tore its first write. In that case, nothing in it was acknowledged.
 fn begin(
     file: &str,
     bytes: &Bytes,
     owner: &LogOwner,
     number: u64,
-    before: Option<&Begun>,
+    before: Option<&ScannedSegment>,
 ) -> Result<Option<(SegmentHeader, FrameHeader)>, LogError> {
     let header = match frame::decode_segment_header(bytes) {
         SegmentStart::TooNew(version) => return Err(LogError::TooNew { file: file.to_owned(), version }),
@@ -150,7 +148,7 @@ fn begin(
             .filter(|frame| frame::payload_at(bytes, salt, BLOCK_BYTES, frame).is_some())
     });
     let (Some(header), Some(checkpoint)) = (header, checkpoint) else {
-        // Only a frame behind the checkpoint proves that the beginning was durable. The checkpoint
+        // Only a frame after the checkpoint proves that the first write was durable. The checkpoint
         // alone may have survived a torn write.
         let first =
             header.map(|header| header.first_sequence).or(before.map(|before| before.tail.next_sequence));
@@ -158,7 +156,7 @@ fn begin(
             return Err(damage(
                 file,
                 0,
-                format!("its beginning is unreadable, and a batch follows it at byte {offset}"),
+                format!("the segment header or checkpoint is invalid, but a batch follows at byte {offset}"),
             ));
         }
         return Ok(None);
@@ -174,7 +172,7 @@ fn begin(
         && (header.first_sequence != before.tail.next_sequence || header.previous != before.tail.checksum)
     {
         let why = format!(
-            "batch {} is expected here and is unreadable; the next segment goes on with batch {}",
+            "batch {} is missing or invalid, and the next segment continues with batch {}",
             before.tail.next_sequence, header.first_sequence
         );
         return Err(damage(&before.file, before.tail.offset, why));
@@ -197,12 +195,12 @@ fn check_owner(file: &str, header: &SegmentHeader, owner: &LogOwner) -> Result<(
     Ok(())
 }
 
-/// The offset of a frame header behind `from` whose frame was written after frame `sequence` was
-/// durable. If `sequence` is `None`, any frame counts.
+/// Returns the offset of a frame header after `from` that was written once frame `sequence` was
+/// durable. If `sequence` is `None`, any frame matches.
 fn successor(bytes: &[u8], salt: u32, from: u64, sequence: Option<u64>) -> Option<u64> {
     let offsets = (from + BLOCK_BYTES..bytes.len() as u64).step_by(BLOCK_BYTES as usize);
-    // A frame takes one block at least, so only a few sequence numbers are possible at each offset.
-    // Bytes in the payload of a torn frame hardly ever look like one of them.
+    // A frame takes at least one block, so only a few sequence numbers are possible at each offset.
+    // The payload of a torn frame is very unlikely to match one.
     offsets.into_iter().find(|&offset| {
         let blocks = (offset - from) / BLOCK_BYTES;
         frame::frame_header_at(bytes, salt, offset).is_some_and(|found| {
@@ -219,7 +217,7 @@ fn read_frames(
     header: &SegmentHeader,
     checkpoint: &FrameHeader,
     replay: &mut Replay,
-) -> Result<Begun, LogError> {
+) -> Result<ScannedSegment, LogError> {
     let salt = frame::salt(owner, header.number);
     let mut newest_offset = 0; // header and checkpoint were one write
     let mut tail = Tail {
@@ -242,20 +240,19 @@ fn read_frames(
         tail.next_sequence += 1;
         tail.checksum = found.checksum;
     }
-    Ok(Begun { file, header: *header, bytes, salt, newest_offset, tail })
+    Ok(ScannedSegment { file, header: *header, bytes, salt, newest_offset, tail })
 }
 
-/// Repairs the end of the log. It refuses the log if a frame follows the end, overwrites a torn
-/// frame with zeros, writes the newest frame again, and syncs. A segment of an earlier version
-/// becomes one of the present version.
-fn settle(disk: &mut dyn Disk, newest: &Begun) -> Result<Option<TruncatedTail>, LogError> {
+/// Repairs the end of the log. Fails if a frame follows the end. Otherwise zeroes a torn frame,
+/// rewrites the newest frame, upgrades the segment to the current version, and fsyncs.
+fn repair_tail(disk: &mut dyn Disk, newest: &ScannedSegment) -> Result<Option<TruncatedTail>, LogError> {
     let (file, cut) = (&newest.file, newest.tail.offset);
     let torn = frame::frame_header_at(&newest.bytes, newest.salt, cut)
         .filter(|torn| torn.sequence == newest.tail.next_sequence && torn.previous == newest.tail.checksum);
     let last_block = torn.map_or(cut, |torn| cut + torn.frame_bytes() - BLOCK_BYTES);
     if let Some(offset) = successor(&newest.bytes, newest.salt, last_block, Some(newest.tail.next_sequence)) {
         let why = format!(
-            "batch {} is unreadable, and a batch follows it at byte {offset}",
+            "batch {} is invalid, but another batch follows at byte {offset}",
             newest.tail.next_sequence
         );
         return Err(damage(file, cut, why));
@@ -266,8 +263,9 @@ fn settle(disk: &mut dyn Disk, newest: &Begun) -> Result<Option<TruncatedTail>, 
     }
     disk.write(file, newest.newest_offset, &newest.bytes[newest.newest_offset as usize..cut as usize])?;
     if newest.header.version < frame::VERSION {
-        // This build goes on in the segment. An earlier one, which could not read that, must refuse
-        // the segment for its version and not for damage. The header lies in one sector.
+        // This build appends to the segment. An older build cannot read the new records, and must
+        // report a version error instead of damage. The header fits in one sector, so this write is
+        // atomic.
         disk.write(file, 0, &frame::encode_segment_header(&newest.header))?;
     }
     disk.sync(file)?;
@@ -281,7 +279,7 @@ fn payload<'a>(bytes: &'a Bytes, owner: &LogOwner, number: u64, checkpoint: &Fra
 
 fn decode(file: &str, offset: u64, payload: &[u8]) -> Result<Vec<Item>, LogError> {
     record::decode(payload)
-        .ok_or_else(|| damage(file, offset, "its checksum matches, but it does not hold records".to_owned()))
+        .ok_or_else(|| damage(file, offset, "the checksum matches, but the records are malformed".to_owned()))
 }
 
 fn damage(file: &str, offset: u64, why: String) -> LogError {
@@ -292,20 +290,20 @@ fn damage(file: &str, offset: u64, why: String) -> LogError {
 #[derive(Default)]
 struct Replay {
     ledger: Ledger,
-    held: BTreeMap<GroupId, Held>,
+    held: BTreeMap<GroupId, ReplayedGroup>,
 }
 
 /// The entries of one group so far.
 #[derive(Default)]
-struct Held {
+struct ReplayedGroup {
     entries: VecDeque<ConsensusEntry>,
-    /// Entries up to here were in segments that are released. A mark that covers them must follow.
+    /// Entries up to this index were in released segments. A mark that covers them must follow.
     missing_through: LogIndex,
 }
 
 impl Replay {
     fn begin_segment(&mut self, number: u64, len_bytes: u64) {
-        self.ledger.segments.push_back(SegmentBook::new(number, len_bytes));
+        self.ledger.segments.push_back(SegmentState::new(number, len_bytes));
     }
 
     /// Replay starts from the checkpoint of the oldest segment. Every later checkpoint must match
@@ -315,13 +313,13 @@ impl Replay {
         for item in items {
             match (item, groups.last_mut()) {
                 (Item::Group(group), _) => groups.push(group),
-                (Item::Record(Record::Gone { group, replica }), Some(last)) if last.group == group => {
+                (Item::Record(Record::ReplicaRemoved { group, replica }), Some(last)) if last.group == group => {
                     last.gone = Some(replica);
                 }
-                (Item::Record(Record::Born { group, replica }), Some(last)) if last.group == group => {
+                (Item::Record(Record::ReplicaCreated { group, replica }), Some(last)) if last.group == group => {
                     last.replica = Some(replica);
                 }
-                _ => return Err(damage(file, BLOCK_BYTES, "its checkpoint holds a record".to_owned())),
+                _ => return Err(damage(file, BLOCK_BYTES, "the checkpoint contains an unexpected record".to_owned())),
             }
         }
         if !oldest {
@@ -330,7 +328,7 @@ impl Replay {
                 false => Err(damage(
                     file,
                     BLOCK_BYTES,
-                    "its checkpoint is not what the segments before it say".to_owned(),
+                    "the checkpoint does not match the preceding segments".to_owned(),
                 )),
             };
         }
@@ -344,16 +342,15 @@ impl Replay {
     fn item(&mut self, file: &str, offset: u64, item: Item) -> Result<(), LogError> {
         let wrong = |why: String| Err(damage(file, offset, why));
         match item {
-            Item::Group(_) => return wrong("a batch holds a checkpoint".to_owned()),
+            Item::Group(_) => return wrong("a batch contains a checkpoint record".to_owned()),
             Item::Record(Record::HardState { group, state }) => {
                 self.ledger.apply(Effect::HardState { group, state });
                 self.held.entry(group).or_default();
             }
             Item::Record(Record::Entries { group, entries }) => {
-                let (mark, last_before) = self.front(group);
+                let (mark, last_before) = self.bounds(group);
                 let (first, last) = (entries[0].index, entries[entries.len() - 1].index);
-                // The log of a group begins at the index that its founding sets, with no entry
-                // before it.
+                // A group's log starts at the index that bootstrap sets, with no entry before it.
                 let begins = mark.0 == 0 && last_before.0 == 0;
                 if first <= mark || (first.0 > last_before.0 + 1 && !begins) {
                     return wrong(format!(
@@ -370,10 +367,10 @@ impl Replay {
                 self.ledger.apply(Effect::Entries { group, first, last, bytes });
             }
             Item::Record(Record::SnapshotMark { group, index, term, reset }) => {
-                let (mark, last) = self.front(group);
+                let (mark, last) = self.bounds(group);
                 if index < mark || (!reset && index > last) {
                     return wrong(format!(
-                        "a mark at {index} of group {group} does not fit its entries up to {last}"
+                        "the snapshot mark at {index} of group {group} is inconsistent with its entries up to {last}"
                     ));
                 }
                 let held = self.held.entry(group).or_default();
@@ -386,55 +383,55 @@ impl Replay {
                 }
                 self.ledger.apply(Effect::Mark { group, index, term, reset });
             }
-            Item::Record(Record::Born { group, replica }) => {
+            Item::Record(Record::ReplicaCreated { group, replica }) => {
                 let (here, gone) = self.replicas(group);
                 if here.is_some() || gone.is_some_and(|gone| gone.number() >= replica.number()) {
-                    return wrong(format!("replica {replica} of group {group} cannot be born here any more"));
+                    return wrong(format!("replica {replica} of group {group} conflicts with an earlier replica"));
                 }
-                self.ledger.apply(Effect::Born { group, replica });
+                self.ledger.apply(Effect::ReplicaCreated { group, replica });
                 self.held.entry(group).or_default();
             }
-            Item::Record(Record::Gone { group, replica }) => {
+            Item::Record(Record::ReplicaRemoved { group, replica }) => {
                 if self.replicas(group).0 != Some(replica) {
-                    return wrong(format!("replica {replica} of group {group} is gone and was not here"));
+                    return wrong(format!("replica {replica} of group {group} is removed but does not exist"));
                 }
-                self.ledger.apply(Effect::Gone { group, replica });
-                self.held.insert(group, Held::default());
+                self.ledger.apply(Effect::ReplicaRemoved { group, replica });
+                self.held.insert(group, ReplayedGroup::default());
             }
         }
         Ok(())
     }
 
-    /// The replica of a group that is here, and the newest one that is gone.
+    /// The current and the most recently removed replica of a group.
     fn replicas(&self, group: GroupId) -> (Option<ReplicaId>, Option<ReplicaId>) {
-        self.ledger.groups.get(&group).map_or((None, None), |book| (book.replica, book.gone))
+        self.ledger.groups.get(&group).map_or((None, None), |state| (state.replica, state.gone))
     }
 
     /// The mark and the last index of a group.
-    fn front(&self, group: GroupId) -> (LogIndex, LogIndex) {
+    fn bounds(&self, group: GroupId) -> (LogIndex, LogIndex) {
         self.ledger
             .groups
             .get(&group)
-            .map_or((LogIndex(0), LogIndex(0)), |book| (book.mark_index(), book.last))
+            .map_or((LogIndex(0), LogIndex(0)), |state| (state.mark_index(), state.last))
     }
 
     /// The groups, once all segments are read.
     fn finish(&mut self, core: u16) -> Result<BTreeMap<GroupId, RecoveredGroup>, LogError> {
         let mut groups = BTreeMap::new();
         for (group, held) in std::mem::take(&mut self.held) {
-            let book = &self.ledger.groups[&group];
-            let mark: Option<(LogIndex, Term)> = book.mark;
-            if held.missing_through > book.mark_index() {
+            let state = &self.ledger.groups[&group];
+            let mark: Option<(LogIndex, Term)> = state.mark;
+            if held.missing_through > state.mark_index() {
                 let oldest = segments::segment_name(core, self.ledger.segments[0].number);
                 let why = format!(
-                    "entries {} to {} of group {group} lie in no segment, and no snapshot covers them",
-                    book.mark_index().0 + 1,
+                    "entries {} to {} of group {group} are in no segment, and no snapshot covers them",
+                    state.mark_index().0 + 1,
                     held.missing_through
                 );
                 return Err(damage(&oldest, 0, why));
             }
             let entries = held.entries.into();
-            let GroupBook { hard_state, replica, gone, .. } = *book;
+            let GroupState { hard_state, replica, gone, .. } = *state;
             groups.insert(group, RecoveredGroup { replica, gone, hard_state, mark, entries });
         }
         Ok(groups)

@@ -4,7 +4,7 @@ use super::frame::{self, FRAME_HEADER_BYTES, FrameKind, SegmentHeader};
 use super::ledger::Ledger;
 use super::{LogOwner, SegmentSizes, record};
 
-/// The next segment in waiting: a file full of zeros, or a released segment.
+/// The name of the preallocated next segment: a zero-filled file, or a released segment.
 pub(super) fn spare_name(core: u16) -> String {
     format!("log-{core}-spare.seg")
 }
@@ -18,7 +18,7 @@ pub(super) fn segment_name(core: u16, number: u64) -> String {
     format!("log-{core}-{number:020}.seg")
 }
 
-/// The number in a segment's name; `None` if this is no segment of this core.
+/// The number in a segment's name; `None` if the file is not a segment of this log.
 pub(super) fn segment_number(core: u16, name: &str) -> Option<u64> {
     let number = name
         .strip_prefix("log-")?
@@ -43,8 +43,7 @@ pub(super) struct Preamble {
     pub(super) checksum: u32,
 }
 
-/// The frame of the checkpoint without its checksums. It does not depend on the segment that it
-/// will begin.
+/// The checkpoint frame without its checksums. It is independent of the segment that it will start.
 pub(super) fn checkpoint_frame(ledger: &Ledger) -> Vec<u8> {
     let mut frame = vec![0; FRAME_HEADER_BYTES];
     for group in ledger.checkpoints() {

@@ -1,16 +1,17 @@
-//! The log of a serving node: the core pushes records, gets disk operations, and reports when they
-//! are done.
+//! The WAL of a running node. The core pushes records, receives disk operations, and reports their
+//! completion.
 //!
-//! Records are encoded as they are pushed, so a queued batch is one buffer. Sealing adds the header
-//! to that buffer and returns the operations. The ledger changes only in [`Log::completed`].
+//! Records are encoded when they are pushed, so the queued batch is a single buffer. Sealing adds
+//! the header to that buffer and returns the operations. The ledger changes only in
+//! [`Log::completed`].
 //!
-//! A batch that does not fit begins the next segment. The operations are then: a file (the spare,
-//! or a new one), header and checkpoint, **a sync**, the batch, and its own sync. So a batch behind
-//! a checkpoint proves that the checkpoint was durable. By this, recovery distinguishes a torn tail
-//! from damage.
+//! A batch that does not fit starts the next segment. The operations are then: obtain a file (the
+//! spare or a new one), write the header and checkpoint, **fsync**, write the batch, and fsync
+//! again. A batch after a checkpoint therefore proves that the checkpoint was durable, which lets
+//! recovery distinguish a torn tail from damage.
 
 use super::frame::{self, BLOCK_BYTES, FRAME_HEADER_BYTES, FrameKind};
-use super::ledger::{Effect, Ledger, SegmentBook};
+use super::ledger::{Effect, Ledger, SegmentState};
 use super::recover::{self, Tail};
 use super::{
     BatchNumber, LogError, LogOwner, LogStatistics, Record, Recovered, SegmentSizes, record, segments,
@@ -21,7 +22,7 @@ use proto::ids::{GroupId, LogIndex, ReplicaId, Term};
 use proto::peer::ConsensusEntry;
 use std::collections::BTreeMap;
 
-/// With no more segments than these, [`Log::pinned_by`] names no group.
+/// [`Log::pinned_by`] returns a group only if there are more segments than this.
 const PIN_AFTER_SEGMENTS: usize = 4;
 
 /// The log of one node. See the module `log`.
@@ -30,58 +31,58 @@ pub struct Log {
     sizes: SegmentSizes,
     /// The durable state of the log.
     ledger: Ledger,
-    /// The mark, the last index and the replicas of each group, with everything that was pushed.
-    fronts: BTreeMap<GroupId, Front>,
+    /// The mark, last index and replicas of each group, including records that are not durable yet.
+    heads: BTreeMap<GroupId, GroupHead>,
     /// The next batch: room for its header, then its records.
     queued: Vec<u8>,
     queued_effects: Vec<Effect>,
-    flight: Option<Flight>,
+    flight: Option<InFlightBatch>,
     sealed: BatchNumber,
     tail: Tail,
     /// The bytes of the spare file, if there is one.
     spare_bytes: Option<u64>,
-    /// Whether the newest batch is empty. It then proves that the one before it was durable.
+    /// Whether the newest batch is empty. If so, it proves that the previous batch was durable.
     is_capped: bool,
-    /// Whether the disk has room for another file of zeros.
+    /// Whether the disk has space for another zero-filled file.
     may_prepare: bool,
     maintenance: Option<Maintenance>,
     statistics: LogStatistics,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Front {
+struct GroupHead {
     mark: LogIndex,
     last: LogIndex,
-    /// The replica that is here.
+    /// The current local replica.
     replica: Option<ReplicaId>,
-    /// The newest replica that is gone.
+    /// The most recently removed replica.
     gone: Option<ReplicaId>,
 }
 
-impl Front {
-    /// Whether the log holds nothing of the group's entries. Then they may begin at any index.
+impl GroupHead {
+    /// Whether the group has no entries and no mark. Its entries may then start at any index.
     fn is_empty(&self) -> bool {
         self.mark.0 == 0 && self.last.0 == 0
     }
 }
 
 /// A sealed batch whose job has not ended.
-struct Flight {
+struct InFlightBatch {
     number: BatchNumber,
     effects: Vec<Effect>,
     /// The segment that the batch begins, if any.
-    begins: Option<SegmentBook>,
+    begins: Option<SegmentState>,
 }
 
 /// The maintenance job in progress.
 enum Maintenance {
     Prepare { len_bytes: u64 },
-    Recycle(SegmentBook),
-    Remove(SegmentBook),
+    Recycle(SegmentState),
+    Remove(SegmentState),
 }
 
 impl Log {
-    /// Opens the log of a folder, or creates an empty one, and cuts a torn tail. Blocking.
+    /// Opens the log, or creates an empty one, and truncates a torn tail. Blocking.
     ///
     /// # Errors
     /// [`LogError`].
@@ -95,7 +96,7 @@ impl Log {
     /// [`LogError`].
     ///
     /// # Panics
-    /// If the sizes are not rising multiples of 4 KiB, of two blocks or more.
+    /// Unless the sizes are multiples of 4 KiB, at least 8 KiB, and in ascending order.
     pub fn open_sized(
         disk: &mut dyn Disk,
         owner: &LogOwner,
@@ -108,14 +109,14 @@ impl Log {
             "{sizes:?}"
         );
         let opened = recover::open(disk, owner, &sizes)?;
-        let fronts = opened.ledger.groups.iter().map(|(group, book)| {
-            let (mark, last) = (book.mark_index(), book.last);
-            (*group, Front { mark, last, replica: book.replica, gone: book.gone })
+        let heads = opened.ledger.groups.iter().map(|(group, entry)| {
+            let (mark, last) = (entry.mark_index(), entry.last);
+            (*group, GroupHead { mark, last, replica: entry.replica, gone: entry.gone })
         });
         let log = Log {
             owner: *owner,
             sizes,
-            fronts: fronts.collect(),
+            heads: heads.collect(),
             ledger: opened.ledger,
             queued: Vec::new(),
             queued_effects: Vec::new(),
@@ -134,47 +135,49 @@ impl Log {
     /// Queues a record for the next batch.
     ///
     /// # Panics
-    /// If entries leave a gap behind the group's last index, or begin at or below its mark. If a
-    /// mark goes back, or covers more than the log has without a reset. If a replica is born where
-    /// one is, or after one with its number or a higher one; or if another is gone than was here.
+    /// * If entries leave a gap after the group's last index, or start at or below its mark.
+    /// * If a mark moves backward, or exceeds the last index without a reset.
+    /// * If a replica is created while one exists, or its number is not above that of a removed
+    ///   one.
+    /// * If a removed replica is not the current one.
     pub fn push(&mut self, record: Record) {
         match record {
             Record::Entries { group, entries } => self.push_entries(group, &entries),
             Record::HardState { group, state } => {
-                self.fronts.entry(group).or_default();
+                self.heads.entry(group).or_default();
                 record::encode_hard_state(self.queue(), group, &state);
                 self.queued_effects.push(Effect::HardState { group, state });
             }
             Record::SnapshotMark { group, index, term, reset } => self.push_mark(group, index, term, reset),
-            Record::Born { group, replica } => {
-                let front = self.fronts.entry(group).or_default();
-                let is_new = front.gone.is_none_or(|gone| gone.number() < replica.number());
+            Record::ReplicaCreated { group, replica } => {
+                let head = self.heads.entry(group).or_default();
+                let is_new = head.gone.is_none_or(|gone| gone.number() < replica.number());
                 assert!(
-                    front.replica.is_none() && is_new,
-                    "group {group}: replica {replica} is born after {front:?}"
+                    head.replica.is_none() && is_new,
+                    "group {group}: cannot create replica {replica} after {head:?}"
                 );
-                front.replica = Some(replica);
-                record::encode_born(self.queue(), group, replica);
-                self.queued_effects.push(Effect::Born { group, replica });
+                head.replica = Some(replica);
+                record::encode_replica_created(self.queue(), group, replica);
+                self.queued_effects.push(Effect::ReplicaCreated { group, replica });
             }
-            Record::Gone { group, replica } => {
-                let front = self.fronts.entry(group).or_default();
-                assert_eq!(front.replica, Some(replica), "group {group}: this replica is not here");
-                *front = Front { gone: Some(replica), ..Front::default() };
-                record::encode_gone(self.queue(), group, replica);
-                self.queued_effects.push(Effect::Gone { group, replica });
+            Record::ReplicaRemoved { group, replica } => {
+                let head = self.heads.entry(group).or_default();
+                assert_eq!(head.replica, Some(replica), "group {group}: cannot remove a replica that does not exist");
+                *head = GroupHead { gone: Some(replica), ..GroupHead::default() };
+                record::encode_replica_removed(self.queue(), group, replica);
+                self.queued_effects.push(Effect::ReplicaRemoved { group, replica });
             }
         }
     }
 
-    /// The newest replica of a group that is gone, durable or not.
+    /// The most recently removed replica of a group, durable or not.
     pub fn gone(&self, group: GroupId) -> Option<ReplicaId> {
-        self.fronts.get(&group)?.gone
+        self.heads.get(&group)?.gone
     }
 
-    /// The replica of a group that is here, durable or not.
+    /// The current local replica of a group, durable or not.
     pub fn replica(&self, group: GroupId) -> Option<ReplicaId> {
-        self.fronts.get(&group)?.replica
+        self.heads.get(&group)?.replica
     }
 
     /// Like [`Log::push`] of [`Record::Entries`], but it borrows the entries.
@@ -188,14 +191,14 @@ impl Log {
         assert!(contiguous, "group {group}: entries {first} to {last} are not contiguous");
         assert!(
             entries.is_sorted_by_key(|entry| entry.term),
-            "group {group}: terms go back in {first} to {last}"
+            "group {group}: terms decrease in entries {first} to {last}"
         );
-        let front = self.fronts.entry(group).or_default();
+        let head = self.heads.entry(group).or_default();
         assert!(
-            front.mark < first && (first.0 <= front.last.0 + 1 || front.is_empty()),
-            "group {group}: entries from {first} do not follow {front:?}"
+            head.mark < first && (first.0 <= head.last.0 + 1 || head.is_empty()),
+            "group {group}: entries from {first} do not follow {head:?}"
         );
-        front.last = last;
+        head.last = last;
         let queue = self.queue();
         let before = queue.len();
         record::encode_entries(queue, group, entries);
@@ -204,11 +207,11 @@ impl Log {
     }
 
     fn push_mark(&mut self, group: GroupId, index: LogIndex, term: Term, reset: bool) {
-        let front = self.fronts.entry(group).or_default();
-        let fits = index >= front.mark && (reset || index <= front.last);
-        assert!(fits, "group {group}: a mark at {index} (reset: {reset}) does not fit {front:?}");
-        front.mark = index;
-        front.last = if reset { index } else { front.last };
+        let head = self.heads.entry(group).or_default();
+        let fits = index >= head.mark && (reset || index <= head.last);
+        assert!(fits, "group {group}: a mark at {index} (reset: {reset}) does not fit {head:?}");
+        head.mark = index;
+        head.last = if reset { index } else { head.last };
         record::encode_mark(self.queue(), group, index, term, reset);
         self.queued_effects.push(Effect::Mark { group, index, term, reset });
     }
@@ -226,15 +229,15 @@ impl Log {
         !self.queued.is_empty()
     }
 
-    /// Whether damage to the newest batch could look like a torn write, and no other batch is about
-    /// to follow it. The core then calls [`Log::cap`].
+    /// Whether damage to the newest batch could be mistaken for a torn write, and no other batch is
+    /// about to follow it. The core then calls [`Log::cap`].
     pub fn wants_cap(&self) -> bool {
         let has_room = self.tail.offset + BLOCK_BYTES <= self.tail.len_bytes;
         !self.is_capped && !self.in_flight() && !self.has_queued() && has_room
     }
 
-    /// Queues an empty batch. Once its write has begun, recovery takes an invalid batch before it
-    /// for damage, and never for a torn tail.
+    /// Queues an empty batch. Once its write has started, recovery treats an invalid batch before
+    /// it as damage, never as a torn tail.
     pub fn cap(&mut self) {
         self.queue();
     }
@@ -244,8 +247,8 @@ impl Log {
         self.flight.is_some()
     }
 
-    /// Makes one batch of everything queued. Returns the operations for one job on `Lane::Log`; the
-    /// last one is a sync. `None` while a batch is in flight, or if nothing is queued.
+    /// Turns all queued records into one batch. Returns the operations for one job on `Lane::Log`,
+    /// the last of which is an fsync. `None` while a batch is in flight, or if nothing is queued.
     pub fn seal(&mut self) -> Option<(BatchNumber, Vec<DiskOp>)> {
         if self.in_flight() || !self.has_queued() {
             return None;
@@ -275,12 +278,12 @@ impl Log {
         self.statistics.syncs += 1;
         let as_many = Vec::with_capacity(self.queued_effects.len());
         let effects = std::mem::replace(&mut self.queued_effects, as_many);
-        self.flight = Some(Flight { number: self.sealed, effects, begins });
+        self.flight = Some(InFlightBatch { number: self.sealed, effects, begins });
         Some((self.sealed, ops))
     }
 
     /// Begins a new segment with room for a frame of `frame_bytes`, and moves the tail there.
-    fn begin_segment(&mut self, frame_bytes: u64, ops: &mut Vec<DiskOp>) -> SegmentBook {
+    fn begin_segment(&mut self, frame_bytes: u64, ops: &mut Vec<DiskOp>) -> SegmentState {
         let core = self.owner.core;
         let number = self.tail.number + 1;
         let checkpoint = segments::checkpoint_frame(&self.ledger);
@@ -321,7 +324,7 @@ impl Log {
             next_sequence: self.tail.next_sequence + 1,
             checksum: preamble.checksum,
         };
-        SegmentBook::new(number, len_bytes)
+        SegmentState::new(number, len_bytes)
     }
 
     /// The job of a batch has succeeded: the batch is durable.
@@ -335,9 +338,9 @@ impl Log {
         flight.effects.into_iter().for_each(|effect| self.ledger.apply(effect));
     }
 
-    /// The next maintenance, to run as one job on `Lane::Bulk`: make the next segment, or reuse or
-    /// remove a released one. `None` while a job is in progress, or if there is nothing to do. The
-    /// core asks after `completed` and `maintenance_done`.
+    /// Returns the next maintenance job for `Lane::Bulk`: preallocate the next segment, or recycle
+    /// or remove a released one. `None` while a job is in progress, or if there is nothing to do.
+    /// The core calls this after `completed` and `maintenance_done`.
     pub fn maintenance(&mut self) -> Option<Vec<DiskOp>> {
         if self.maintenance.is_some() {
             return None;
@@ -375,18 +378,18 @@ impl Log {
         None
     }
 
-    /// The maintenance job has ended. If it failed because the disk is full, no harm is done: the
-    /// next call of [`Log::maintenance`] tries it again. The caller must judge a failed sync.
+    /// Reports the end of the maintenance job. A failure due to a full disk is harmless: the next
+    /// call to [`Log::maintenance`] retries. The caller must handle a failed fsync.
     ///
     /// # Panics
     /// If no maintenance is in progress.
     pub fn maintenance_done(&mut self, succeeded: bool) {
-        match (self.maintenance.take().expect("maintenance under way"), succeeded) {
+        match (self.maintenance.take().expect("maintenance in progress"), succeeded) {
             (Maintenance::Prepare { len_bytes }, true) => self.spare_bytes = Some(len_bytes),
             (Maintenance::Recycle(segment), true) => self.spare_bytes = Some(segment.len_bytes),
             (Maintenance::Prepare { .. }, false) | (Maintenance::Remove(_), true) => {}
             (Maintenance::Recycle(segment) | Maintenance::Remove(segment), false) => {
-                self.ledger.segments.push_front(SegmentBook { recyclable: false, ..segment });
+                self.ledger.segments.push_front(SegmentState { recyclable: false, ..segment });
             }
         }
     }
@@ -396,8 +399,7 @@ impl Log {
         self.may_prepare = may;
     }
 
-    /// Whether the next segment is not ready although half of this one is used. From then on the
-    /// log needs it.
+    /// Whether the current segment is at least half full and the next one is not ready.
     pub fn lacks_spare(&self) -> bool {
         self.spare_bytes.is_none() && self.tail.offset >= self.tail.len_bytes / 2
     }
@@ -407,26 +409,26 @@ impl Log {
         vec![DiskOp::Remove { file: segments::preparing_name(self.owner.core) }]
     }
 
-    /// Bytes of the group's entries above its newest mark, to within 64 KiB. Once they outgrow the
-    /// group's state, it is time for a snapshot. Until that mark is durable they count as none, so
-    /// that no second snapshot follows at once.
+    /// Bytes of the group's entries above its newest mark, to within 64 KiB. A snapshot is due once
+    /// they exceed the size of the group's state. The result is 0 until that mark is durable, so
+    /// that a second snapshot does not start immediately.
     pub fn bytes_since_snapshot(&self, group: GroupId) -> u64 {
-        self.ledger.groups.get(&group).map_or(0, |book| book.bytes_since(self.mark(group)))
+        self.ledger.groups.get(&group).map_or(0, |entry| entry.bytes_since(self.mark(group)))
     }
 
     /// The group's newest mark, durable or not.
     pub fn mark(&self, group: GroupId) -> LogIndex {
-        self.fronts.get(&group).map_or(LogIndex(0), |front| front.mark)
+        self.heads.get(&group).map_or(LogIndex(0), |head| head.mark)
     }
 
-    /// With more than four segments: a group that keeps the oldest one from being released. It
-    /// should have a snapshot first. A group whose mark is on its way to the disk has had it.
+    /// If there are more than four segments, returns a group that prevents the release of the
+    /// oldest one and should be snapshotted next. A mark counts even if it is not durable yet.
     pub fn pinned_by(&self) -> Option<GroupId> {
         self.pin().map(|(group, _)| group)
     }
 
-    /// Like [`Log::pinned_by`], with the last index that the oldest segment holds of the group.
-    /// Later entries are not in the way.
+    /// Like [`Log::pinned_by`], with the group's last index in the oldest segment. Later entries do
+    /// not pin the segment.
     pub fn pin(&self) -> Option<(GroupId, LogIndex)> {
         if self.ledger.segments.len() <= PIN_AFTER_SEGMENTS {
             return None;

@@ -1,8 +1,7 @@
-//! The bytes around a piece: the headers of files and blocks, with their checksums
-//! (`docs/internals/formats/snapshot.md`).
+//! Snapshot file and block headers, and their checksums (`docs/internals/formats/snapshot.md`).
 //!
-//! The checksums are seeded with the file's group and index and with the block's offset. So a block
-//! of another snapshot, or one written to the wrong place, is never valid.
+//! The checksums are seeded with the file's group and index and with the block's offset. A block of
+//! another snapshot, or one written at the wrong offset, is therefore never valid.
 
 use bytes::Bytes;
 use proto::ids::{GroupId, LogIndex, Slot};
@@ -75,8 +74,8 @@ pub(super) fn encode_file_header(kind: FileKind, group: GroupId, index: LogIndex
     Bytes::from(out)
 }
 
-/// Whether these bytes begin this file. If another version of Quartet wrote them, the result is
-/// `Err` with its version.
+/// Whether `bytes` starts with the header of this file. Returns `Err` with the format version if it
+/// is unsupported.
 pub(super) fn is_file_header(
     bytes: &[u8],
     kind: FileKind,

@@ -1,18 +1,19 @@
-//! A group's state at one index as one immutable file, and the pieces in which it travels to
-//! another node.
+//! Snapshots: a group's state at one log index as an immutable file, and the pieces in which it is
+//! sent to another node.
 //!
-//! A snapshot file is a row of blocks with checksums: the slots, then the tables, then a footer
-//! with the place in the log and each slot's digest (`docs/internals/formats/snapshot.md`). It is written
-//! under a temporary name, synced and renamed, so a file with the final name is whole.
+//! A snapshot file is a sequence of checksummed blocks: the slots, the tables, and a footer with
+//! the log position and each slot's digest (`docs/internals/formats/snapshot.md`). It is written
+//! under a temporary name, fsynced and renamed, so a file with the final name is complete.
 //!
-//! * [`SnapshotWriter`] returns the work in jobs, and the caller sets the pace.
-//! * [`read`] checks every byte. [`check_blocks`] verifies the checksums without loading the data.
-//! * [`SlotPieces`] and [`SlotAssembler`] carry single slots.
-//! * [`Partial`] keeps the slots that have arrived of a transfer, so that a receiver that was
-//!   killed asks for the rest only.
+//! * [`SnapshotWriter`] returns the work as jobs, and the caller sets the pace.
+//! * [`read`] verifies every byte. [`check_blocks`] verifies the checksums without loading the
+//!   data.
+//! * [`SlotPieces`] and [`SlotAssembler`] split and reassemble single slots.
+//! * [`Partial`] persists the slots received so far, so that a restarted receiver requests only the
+//!   rest.
 //!
-//! Invariant: every slot that leaves this module has the digest that was promised for it. Not here:
-//! the content of the tables (`node`).
+//! Invariant: every slot that this module returns matches its expected digest. The tables are
+//! opaque here; `node` defines them.
 
 mod block;
 mod partial;
@@ -30,7 +31,7 @@ use proto::ids::{GroupId, LogIndex};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Why a snapshot cannot be used, and what to do.
+/// An error that makes a snapshot unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotError {
     /// There is no such file.
@@ -38,7 +39,7 @@ pub enum SnapshotError {
         /// The file.
         file: String,
     },
-    /// The bytes are not those that were written.
+    /// The file is corrupt.
     Damage {
         /// The file.
         file: String,
@@ -47,7 +48,7 @@ pub enum SnapshotError {
         /// The check that failed.
         why: String,
     },
-    /// A later Quartet wrote it.
+    /// A newer Quartet version wrote the file.
     TooNew {
         /// The file.
         file: String,
@@ -63,19 +64,19 @@ impl fmt::Display for SnapshotError {
         match self {
             SnapshotError::Missing { file } => write!(
                 f,
-                "the snapshot {file} is missing although the log begins after it; run `quartet rebuild` on the data folder and start the node: it is filled from the others"
+                "the snapshot {file} is missing, but the log depends on it; run `quartet rebuild` on the data directory, and start the node to rebuild it from its peers"
             ),
             SnapshotError::Damage { file, offset, why } => write!(
                 f,
-                "the snapshot is damaged: {file} at byte {offset}: {why}; check the disk, then run `quartet rebuild` on the data folder and start the node: it is filled from the others"
+                "the snapshot is damaged: {file} at byte {offset}: {why}; check the disk, run `quartet rebuild` on the data directory, and start the node to rebuild it from its peers"
             ),
             SnapshotError::TooNew { file, version } => {
                 write!(
                     f,
-                    "{file} has format version {version}, newer than this Quartet reads; start a newer Quartet on it"
+                    "{file} has format version {version}, which this build does not support; use a newer Quartet version"
                 )
             }
-            SnapshotError::Disk(error) => write!(f, "a snapshot cannot be read or written: {error}"),
+            SnapshotError::Disk(error) => write!(f, "cannot read or write a snapshot: {error}"),
         }
     }
 }

@@ -1,10 +1,10 @@
-//! The part of a snapshot that has arrived here from another node, in a file that survives a crash
-//! of the receiver. Each piece is written as it comes; only whole slots count.
+//! A partially received snapshot, kept in a file so that a transfer can resume after the receiver
+//! crashes. Each piece is written on arrival, but only complete slots are recovered.
 //!
-//! The file is an aid and not a promise. It is read as far as it is valid, and a slot counts only
-//! if its digest is the one that the sender offers. So it needs no sync to be correct. It gets one
-//! now and then, so that a power cut costs little. A slot that arrives again is appended again, and
-//! the newer one counts.
+//! The file is only an optimization. It is read up to the first invalid block, and a slot is used
+//! only if its digest matches the sender's. Correctness therefore needs no fsync, but periodic
+//! fsyncs limit the work lost to a power failure. A slot that is received again is appended again,
+//! and the newer copy wins.
 
 use super::block::{self, BlockHeader, BlockKind, FILE_HEADER_BYTES, FileKind, FileSalt};
 use super::pieces::{SlotBuilder, SlotPiece};
@@ -18,12 +18,12 @@ use std::sync::Arc;
 /// Bytes between syncs.
 const SYNC_EVERY_BYTES: u64 = 8 * 1024 * 1024;
 
-/// The file of one transfer. See the module's description.
+/// The file of one transfer. See the module documentation.
 #[derive(Debug)]
 pub struct Partial {
     group: GroupId,
     offset: u64,
-    /// The end of the last whole slot.
+    /// The end of the last complete slot.
     whole_through: u64,
     synced: u64,
 }
@@ -64,23 +64,23 @@ impl Partial {
         ops
     }
 
-    /// Bytes of the file. If slots that came again have made it much larger than the shard, the
-    /// caller should begin a new one.
+    /// The size of the file. If repeated slots have made it much larger than the shard, the caller
+    /// should start a new one.
     pub fn bytes(&self) -> u64 {
         self.offset
     }
 
-    /// The operations that remove the file, once the snapshot is installed or of no use.
+    /// The operations that remove the file, once the snapshot is installed or abandoned.
     pub fn remove(group: GroupId) -> Vec<DiskOp> {
         vec![DiskOp::Remove { file: file_name(group) }, DiskOp::SyncFolder]
     }
 
-    /// Reads the slots that an earlier start has received, as far as the file is valid, and
-    /// continues it. `None` if there is no file. Blocking.
+    /// Recovers the slots received before a restart, up to the first invalid block, and resumes the
+    /// file. `None` if there is no file. Blocking.
     ///
     /// # Errors
     /// [`DiskError`].
-    #[allow(clippy::type_complexity)] // a pair, and only here
+    #[allow(clippy::type_complexity)] // this type is used only here
     pub fn recover(
         disk: &mut dyn Disk,
         group: GroupId,

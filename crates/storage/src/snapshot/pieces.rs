@@ -1,10 +1,10 @@
-//! Cuts a slot into pieces, and puts it together again.
+//! Splits a slot into pieces, and reassembles it.
 //!
-//! The first piece begins with the slot's newest deletion (u64, little-endian). Then the records of
-//! its items follow in the slot's order (`state::item`), one after the other over all pieces. No
-//! record is cut. A large collection is many records, so its pieces are bounded too.
+//! The first piece starts with the slot's newest deletion (u64, little-endian). The records of its
+//! items follow in the slot's order (`state::item`), continuing across pieces. A record is never
+//! split. A large collection consists of many records, so its pieces are bounded too.
 //!
-//! Invariant: the same content is always cut in the same way, so its pieces are the same bytes on
+//! Invariant: the same content is always split in the same way, so its pieces are identical on
 //! every node.
 
 use crate::state::{Record, SlotState, decode_record, encode_record};
@@ -15,21 +15,20 @@ use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES, SNAPSHOT_CHUNK_BYTES};
 use proto::slots::slot_of;
 use std::sync::Arc;
 
-/// No piece is longer: it holds the largest record alone, and everything around key, field and
-/// value.
+/// The size limit of a piece: enough for the largest record, including its framing.
 const MAX_PIECE_BYTES: usize = SNAPSHOT_CHUNK_BYTES + MAX_KEY_BYTES + 2 * MAX_VALUE_BYTES + 256;
 
-/// Cuts a slot into encoded pieces of at most `SNAPSHOT_CHUNK_BYTES`. A larger record has a piece
+/// Splits a slot into encoded pieces of at most `SNAPSHOT_CHUNK_BYTES`. A larger record has a piece
 /// of its own. An empty slot is one piece without items.
 pub struct SlotPieces {
     slot: Arc<SlotState>,
-    /// The place of the next item: a position, and how many items at this position were taken.
+    /// The next item: its position, and the number of items at this position that are already
+    /// encoded.
     position: u64,
     taken: usize,
-    /// The first element of the next record, if the item is a collection of which some elements
-    /// were taken.
+    /// The index of the next element, if the item is a partly encoded collection.
     element: usize,
-    /// The record that did not fit into the piece before.
+    /// The record that did not fit into the previous piece.
     carry: BytesMut,
     number: u32,
     ended: bool,
@@ -47,7 +46,7 @@ pub struct SlotPiece {
 }
 
 impl SlotPieces {
-    /// Keeps the content as it is now. The shard may change its own copy meanwhile.
+    /// Holds an immutable view of the slot. The shard may keep changing its own copy.
     pub fn new(slot: Arc<SlotState>) -> Self {
         SlotPieces {
             slot,
@@ -112,20 +111,20 @@ impl Iterator for SlotPieces {
     }
 }
 
-/// Why a piece was not taken. The transfer of the slot must begin again.
+/// Why a piece was rejected. The transfer of the slot must restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssembleError {
     /// This is not the next piece.
     OutOfOrder,
-    /// Its bytes are no items of this slot.
+    /// The piece does not contain valid items of this slot.
     Malformed,
-    /// The piece, or the slot, is longer than its bound.
+    /// The piece or the slot exceeds its size limit.
     TooLarge,
-    /// The slot does not have the digest that was promised.
+    /// The slot does not match its expected digest.
     OtherDigest,
 }
 
-/// Puts a slot together from its pieces, without a check of its digest.
+/// Reassembles a slot from its pieces, without checking its digest.
 pub(super) struct SlotBuilder {
     slot: Slot,
     state: SlotState,
@@ -139,7 +138,7 @@ impl SlotBuilder {
         SlotBuilder { slot, state: SlotState::default(), last_key: None, next_number: 0, ended: false }
     }
 
-    /// Takes the next piece. Returns the slot with the last one.
+    /// Adds the next piece. Returns the slot after the last one.
     pub(super) fn push(
         &mut self,
         number: u32,
@@ -161,8 +160,7 @@ impl SlotBuilder {
         while !rest.is_empty() {
             let Record { key, item, continues } =
                 decode_record(&mut rest).map_err(|_| AssembleError::Malformed)?;
-            // A record may continue a collection only right behind the collection's own last
-            // record.
+            // A continuation record must directly follow the previous record of its collection.
             let taken = if continues {
                 self.last_key == Some(key.clone())
                     && self.state.edit(&key, |known| known.extend(item)) == Some(true)
@@ -180,7 +178,7 @@ impl SlotBuilder {
     }
 }
 
-/// Puts one slot together from its pieces, in order, up to a bound of bytes.
+/// Reassembles one slot from its pieces, in order, up to a size limit.
 pub struct SlotAssembler {
     builder: SlotBuilder,
     digest: u128,
@@ -193,10 +191,10 @@ impl SlotAssembler {
         SlotAssembler { builder: SlotBuilder::new(slot), digest, bytes_left: max_bytes }
     }
 
-    /// Takes the next piece. Returns the slot with the last one.
+    /// Adds the next piece. Returns the slot after the last one.
     ///
     /// # Errors
-    /// [`AssembleError`]. The assembler cannot be used any more then.
+    /// [`AssembleError`]. The assembler must then be discarded.
     pub fn push(
         &mut self,
         number: u32,
@@ -238,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_of_all_shapes_survive_being_cut() {
+    fn slots_round_trip_through_pieces() {
         let chunk = SNAPSHOT_CHUNK_BYTES;
         let shapes: [&[usize]; 7] = [
             &[],
@@ -298,24 +296,24 @@ mod tests {
     }
 
     #[test]
-    fn large_collections_travel_in_bounded_pieces() {
+    fn large_collections_are_split_into_bounded_pieces() {
         for (elements, bytes) in
             [(1, 4), (64, 10), (20_000, 20), (30, SNAPSHOT_CHUNK_BYTES / 4), (3, 1 << 20)]
         {
             let (slot, state) = collections(elements, bytes);
             let pieces: Vec<SlotPiece> = SlotPieces::new(state.clone()).collect();
-            let most = SNAPSHOT_CHUNK_BYTES.max(2 * bytes + 1000);
-            assert!(pieces.iter().all(|piece| piece.data.len() <= most));
+            let limit = SNAPSHOT_CHUNK_BYTES.max(2 * bytes + 1000);
+            assert!(pieces.iter().all(|piece| piece.data.len() <= limit));
             let whole = assemble(slot, state.digest(), &pieces).expect("taken").expect("whole");
             assert_eq!((whole.digest(), whole.bytes()), (state.digest(), state.bytes()));
             assert!(whole.iter().eq(state.iter()));
             let again: Vec<SlotPiece> = SlotPieces::new(Arc::new(whole)).collect();
-            assert!(again == pieces, "one content has one cut");
+            assert!(again == pieces, "equal content must give equal pieces");
         }
     }
 
     #[test]
-    fn a_collection_goes_on_only_where_it_ended() {
+    fn continuation_must_follow_its_collection() {
         let record = |key: &[u8], item: &Item, from: usize| {
             let mut out = BytesMut::new();
             let next = encode_record(&mut out, key, item, from);
@@ -345,12 +343,12 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused() {
+    fn invalid_pieces_are_rejected() {
         let (slot, state) = slot_with(&[SNAPSHOT_CHUNK_BYTES / 2; 6]);
         let pieces: Vec<SlotPiece> = SlotPieces::new(state.clone()).collect();
         assert!(pieces.len() > 2);
         let digest = state.digest();
-        let error = |result: Result<Option<SlotState>, AssembleError>| result.expect_err("refused");
+        let error = |result: Result<Option<SlotState>, AssembleError>| result.expect_err("rejected");
         assert_eq!(error(assemble(slot, digest, &pieces[1..])), AssembleError::OutOfOrder);
         assert_eq!(error(assemble(slot, digest + 1, &pieces)), AssembleError::OtherDigest);
         assert_eq!(error(assemble(Slot(slot.0 ^ 1), digest, &pieces)), AssembleError::Malformed);

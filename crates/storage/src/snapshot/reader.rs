@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// The content of a snapshot file.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// The place in the log that it stands for.
+    /// The log position of the snapshot.
     pub point: SnapshotPoint,
     /// Its slots, in order.
     pub slots: Vec<(Slot, SlotState)>,
@@ -38,7 +38,7 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
     let footer: Footer = loop {
         let offset = blocks.offset;
         let Some((header, payload)) = blocks.next(disk)? else {
-            return Err(damage(offset, "its bytes are not what was written"));
+            return Err(damage(offset, "a block is truncated or has an invalid checksum"));
         };
         match header.kind {
             BlockKind::Slot => {
@@ -50,11 +50,11 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
                     None
                 };
                 match taken {
-                    None => return Err(damage(offset, "its pieces do not make a slot")),
+                    None => return Err(damage(offset, "the pieces of a slot are malformed")),
                     Some(None) => builder = Some((slot, begun, current)),
                     Some(Some(state)) => {
                         if slots.insert(slot, (begun, state)).is_some() {
-                            return Err(damage(offset, "it holds a slot twice"));
+                            return Err(damage(offset, "it contains a slot twice"));
                         }
                     }
                 }
@@ -72,16 +72,16 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
     };
     let end = blocks.offset;
     if end != blocks.len_bytes {
-        return Err(damage(end, "bytes follow its footer"));
+        return Err(damage(end, "unexpected data follows its footer"));
     }
     if builder.is_some() || footer.point.index != index || footer.tables_bytes != tables.len() as u64 {
-        return Err(damage(end, "its footer does not fit what is before it"));
+        return Err(damage(end, "its footer does not match its content"));
     }
     let mut found = Vec::with_capacity(footer.slots.len());
     for (slot, digest) in footer.slots {
         let (offset, state) = slots.remove(&slot).unwrap_or_default();
         if state.digest() != digest {
-            return Err(damage(offset, &format!("slot {slot} does not have its digest")));
+            return Err(damage(offset, &format!("slot {slot} does not match its digest")));
         }
         found.push((slot, state));
     }
@@ -92,7 +92,7 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
 }
 
 /// Checks that a file is the complete snapshot of this group and index, and that every block has
-/// its checksum. Holds one block in memory at a time. Blocking.
+/// a valid checksum. Holds one block in memory at a time. Blocking.
 ///
 /// # Errors
 /// [`SnapshotError`].
@@ -100,16 +100,16 @@ pub fn check_blocks(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Res
     let mut blocks = open(disk, group, index)?;
     let why = loop {
         match blocks.next(disk)? {
-            None => break "its bytes are not what was written",
+            None => break "a block is truncated or has an invalid checksum",
             Some((header, _)) if header.kind != BlockKind::Footer => {}
             Some(_) if blocks.offset == blocks.len_bytes => return Ok(()),
-            Some(_) => break "bytes follow its footer",
+            Some(_) => break "unexpected data follows its footer",
         }
     };
     Err(SnapshotError::Damage { file: blocks.file, offset: blocks.offset, why: why.to_owned() })
 }
 
-/// Checks the file's header, and returns the blocks behind it.
+/// Checks the file's header, and returns the blocks after it.
 fn open(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Blocks, SnapshotError> {
     let file = file_name(group, index);
     let Some(len_bytes) = disk.len_bytes(&file)? else { return Err(SnapshotError::Missing { file }) };
@@ -119,14 +119,14 @@ fn open(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Blocks, 
             Ok(Blocks { file, salt: FileSalt::new(group, index), offset: header.len() as u64, len_bytes })
         }
         Ok(false) => {
-            let why = "it does not begin like this snapshot".to_owned();
+            let why = "its header is invalid or belongs to another snapshot".to_owned();
             Err(SnapshotError::Damage { file, offset: 0, why })
         }
         Err(version) => Err(SnapshotError::TooNew { file, version }),
     }
 }
 
-/// Reads the blocks of a file, one after the other.
+/// Reads the blocks of a file in order.
 pub(super) struct Blocks {
     pub(super) file: String,
     pub(super) salt: FileSalt,

@@ -1,14 +1,14 @@
 //! Writes a snapshot file, one job at a time.
 //!
-//! It holds references to the slots as they were, and the shard goes on meanwhile. The caller puts
-//! the snapshot's mark into the log only after the last job has succeeded, so nothing refers to an
-//! unfinished file.
+//! The writer holds immutable references to the slots, so the shard keeps applying writes
+//! meanwhile. The caller appends the snapshot mark to the log only after the last job has
+//! succeeded, so the log never refers to an unfinished file.
 
 use super::block::{self, BlockHeader, BlockKind, FileKind, FileSalt};
 use super::pieces::SlotPieces;
 use super::{file_name, temporary_name};
 use crate::disk::DiskOp;
-use crate::state::{Remains, SlotState};
+use crate::state::{LazyFree, SlotState};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Slot};
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::vec;
 
-/// Bytes between syncs. So no single sync makes the log wait long.
+/// Bytes between fsyncs. Small fsyncs avoid stalling the WAL.
 const SYNC_EVERY_BYTES: usize = 1024 * 1024;
 
 /// The content of the last block.
@@ -49,14 +49,14 @@ pub struct SnapshotWriter {
     unsynced_bytes: usize,
     ended: bool,
     /// Slots that are written, to be freed.
-    remains: Remains,
+    lazy_free: LazyFree,
 }
 
 impl SnapshotWriter {
-    /// Takes the slots in rising order. This is cheap, because it holds references.
+    /// Takes the slots in ascending order. This is cheap, because it holds references.
     ///
     /// # Panics
-    /// If the slots are not in rising order.
+    /// If the slots are not in ascending order.
     pub fn new(
         group: GroupId,
         point: SnapshotPoint,
@@ -76,18 +76,18 @@ impl SnapshotWriter {
             offset: 0,
             unsynced_bytes: 0,
             ended: false,
-            remains: Remains::default(),
+            lazy_free: LazyFree::default(),
         }
     }
 
-    /// The place in the log that the snapshot stands for.
+    /// The log position of the snapshot.
     pub fn point(&self) -> &SnapshotPoint {
         &self.footer.point
     }
 
-    /// The next job for `Lane::Bulk`. It holds pieces up to half of `max_bytes` or more: most slots
-    /// are small, and a job for each would take long. `None` when all is done. Once the last job
-    /// has succeeded, the file is durable under its name.
+    /// Returns the next job for `Lane::Bulk`, or `None` when finished. A job collects pieces until
+    /// it has at least half of `max_bytes`, because most slots are small and one job per slot would
+    /// be slow. Once the last job has succeeded, the file is durable under its final name.
     #[allow(clippy::should_implement_trait)] // the argument sets the pace
     pub fn next(&mut self, max_bytes: usize) -> Option<Vec<DiskOp>> {
         if self.ended {
@@ -101,7 +101,7 @@ impl SnapshotWriter {
             self.offset = data.len() as u64;
             ops.push(DiskOp::Write { file: file.clone(), offset: 0, data });
         }
-        // Most slots are small, and a call of the system for each would cost more than a copy.
+        // Most slots are small, and one system call per slot would cost more than a copy.
         let mut blocks = Vec::with_capacity(max_bytes.min(SNAPSHOT_CHUNK_BYTES));
         while !self.ended && (blocks.is_empty() || blocks.len() < max_bytes / 2) {
             let (header, data) = self.next_block();
@@ -124,22 +124,22 @@ impl SnapshotWriter {
         Some(ops)
     }
 
-    /// Whether the last job was handed out.
+    /// Whether the last job has been returned.
     pub fn has_ended(&self) -> bool {
         self.ended
     }
 
     /// Slots that are no longer needed here, to be freed.
-    pub fn remains(&mut self) -> &mut Remains {
-        &mut self.remains
+    pub fn lazy_free(&mut self) -> &mut LazyFree {
+        &mut self.lazy_free
     }
 
-    /// Gives up an unfinished snapshot. Returns the operations that remove its file.
+    /// Abandons an unfinished snapshot. Returns the operations that remove its file.
     pub fn abandon(&mut self) -> Vec<DiskOp> {
         self.ended = true;
         let current = self.current.take().map(|(_, pieces)| pieces.into_slot());
         let rest = std::mem::take(&mut self.slots).map(|(_, slot)| slot);
-        current.into_iter().chain(rest).for_each(|slot| self.remains.take_slot(slot));
+        current.into_iter().chain(rest).for_each(|slot| self.lazy_free.take_slot(slot));
         vec![DiskOp::Remove { file: temporary_name(self.group, self.footer.point.index) }]
     }
 
@@ -157,7 +157,7 @@ impl SnapshotWriter {
                 return (header, piece.data);
             }
             if let Some((_, pieces)) = self.current.take() {
-                self.remains.take_slot(pieces.into_slot());
+                self.lazy_free.take_slot(pieces.into_slot());
             }
             let Some((slot, state)) = self.slots.find(|(_, state)| !is_blank(state)) else { break };
             self.current = Some((slot, SlotPieces::new(state)));

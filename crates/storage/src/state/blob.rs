@@ -1,10 +1,9 @@
-//! Bytes as the state keeps them: compact, shared, and never a slice of another buffer.
+//! The byte string type of the state: compact, shared, and never a slice of another buffer.
 //!
-//! A key or value arrives as a slice of a network or log buffer that may have megabytes. The state
-//! copies it once, here, so that a stored value of a hundred bytes takes a hundred bytes. Up to
-//! `INLINE_BYTES` are stored in place (counters, flags, most keys). Longer content is one
-//! reference-counted allocation without spare room, so cloning a slot or answering a read copies
-//! none of it.
+//! A key or value arrives as a slice of a network or log buffer that may be megabytes long. The
+//! state copies it once, here, so that a small value does not keep that buffer alive. Up to
+//! `INLINE_BYTES` are stored inline (counters, flags, most keys). Longer content is one exact-size,
+//! reference-counted allocation, so cloning a slot or serving a read does not copy it.
 
 use bytes::Bytes;
 use std::fmt;
@@ -13,8 +12,8 @@ use std::sync::Arc;
 /// The longest content that needs no allocation of its own.
 pub(super) const INLINE_BYTES: usize = 22;
 
-/// A reply copies shorter content. From this length on it shares the state's bytes, because sharing
-/// costs an allocation too.
+/// Replies share content of at least this length. Shorter content is copied, because sharing also
+/// costs an allocation.
 const SHARED_REPLY_BYTES: usize = 1024;
 
 /// Immutable bytes.
@@ -45,7 +44,7 @@ impl Blob {
         }
     }
 
-    /// Replaces the content. It keeps the allocation if that fits and nobody else holds it.
+    /// Replaces the content. Reuses the allocation if it has the same size and is not shared.
     pub(super) fn assign(&mut self, content: &[u8]) {
         if let Form::Shared { bytes, marked: false } = &mut self.0
             && bytes.len() == content.len()
@@ -56,7 +55,7 @@ impl Blob {
         *self = Blob::from(content);
     }
 
-    /// One bit for the owner of the blob, which has no room for it elsewhere.
+    /// A flag bit that the owner of the blob can use, to save space in its own type.
     pub(super) fn marked(&self) -> bool {
         match &self.0 {
             Form::Inline { length, .. } => length & MARK != 0,

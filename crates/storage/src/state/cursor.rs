@@ -1,19 +1,19 @@
-//! SCAN's cursor: a slot and a place in it, in one number below 2^53, so that it survives clients
-//! that hold numbers as doubles.
+//! The `SCAN` cursor: a slot and a place in it, encoded as a number below 2^53 so that clients can
+//! store it as a double.
 //!
 //! ```text
 //! bit   63 … 53 | 52 … 39 | 38 … 12                                  | 11 … 0
 //!       zero    | slot    | place (upper 27 bits of xxh3 of the key) | 0xA5C
 //! ```
 //!
-//! It names the next place to look at. So the server keeps nothing about a scan, a cursor works on
-//! every node and after any change of leader, and a key that exists during the whole scan is
-//! answered exactly once. A client begins with 0, and the answer 0 ends the scan.
+//! The cursor identifies the next place to scan. The server therefore keeps no scan state, a cursor
+//! works on every node and across failovers, and a key that exists throughout the scan is returned
+//! exactly once. A scan starts with cursor 0 and ends when the server returns 0.
 //!
 //! Older cursors had the slot in bits 48 to 61 and 48 bits of the hash below it. They are still
-//! understood, so a scan continues over an upgrade. The size of the number distinguishes the two
-//! forms, except for old cursors into the first 32 slots. For these the last bits do, but for one
-//! number in 4,096.
+//! accepted, so a scan continues across an upgrade. The magnitude of the number distinguishes the
+//! two forms, except for old cursors into the first 32 slots. The low bits distinguish those, in
+//! all but one case in 4,096.
 
 use proto::ids::Slot;
 use proto::limits::SLOT_COUNT;
@@ -27,8 +27,7 @@ const MARK_BITS: u32 = 12;
 const MARK: u64 = 0xA5C;
 const SLOT_SHIFT: u32 = PLACE_BITS + MARK_BITS;
 
-/// Whether these two positions of a slot are in one place, so that no cursor can stand between
-/// them.
+/// Whether two positions in a slot share a place, so that no cursor can point between them.
 pub(super) fn is_one_place(a: u64, b: u64) -> bool {
     a >> PLACE_SHIFT == b >> PLACE_SHIFT
 }
@@ -41,7 +40,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// Reads the number that a client sends; `None` if it cannot be a cursor.
+    /// Parses a cursor from a client; `None` if it is invalid.
     pub fn from_number(number: u64) -> Option<Cursor> {
         let slot = number >> SLOT_SHIFT;
         if slot < u64::from(SLOT_COUNT) && number & ((1 << MARK_BITS) - 1) == MARK {
@@ -58,17 +57,17 @@ impl Cursor {
         u64::from(self.slot.0) << SLOT_SHIFT | self.position >> PLACE_SHIFT << MARK_BITS | MARK
     }
 
-    /// The slot to look at next.
+    /// The next slot to scan.
     pub fn slot(self) -> Slot {
         self.slot
     }
 
-    /// The position in the slot to look at next.
+    /// The next position to scan in the slot.
     pub(super) fn position(self) -> u64 {
         self.position
     }
 
-    /// The cursor behind everything in the place of this position; `None` after the last slot.
+    /// The cursor after the place that contains this position; `None` after the last slot.
     pub(super) fn after(slot: Slot, position: u64) -> Option<Cursor> {
         let next = ((position >> PLACE_SHIFT) + 1) << PLACE_SHIFT;
         if next >> POSITION_BITS == 0 {

@@ -1,4 +1,4 @@
-//! The keys of one database among those of a shard (`proto::database`).
+//! Per-database views of a shard's keys (`proto::database`).
 
 use super::{Item, ShardState};
 use proto::database::Database;
@@ -16,8 +16,8 @@ impl ShardState {
         slots.map(Slot)
     }
 
-    /// The number of its keys in this shard. It looks at single keys only in a slot with overdue
-    /// items of two databases.
+    /// The number of keys of a database in this shard. This iterates over keys only in a slot that
+    /// has both overdue items and keys of a numbered database.
     pub fn len_in(&self, database: Database) -> usize {
         let tagged = |database| self.slots_of(database).map(|slot| self.tagged_in(slot)).sum::<usize>();
         match database {
@@ -46,7 +46,7 @@ impl ShardState {
         }
     }
 
-    /// Its keys in this shard, with their items.
+    /// The keys of a database in this shard, with their items.
     pub fn iter_database(&self, database: Database) -> impl Iterator<Item = (&[u8], &Item)> {
         self.slots_of(database)
             .flat_map(|slot| self.iter_slot(slot))

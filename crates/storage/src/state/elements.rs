@@ -1,12 +1,11 @@
-//! Elements with names: the members of a set, the fields of a hash, the members of a sorted set
-//! with their scores.
+//! Named elements: the members of a set, the fields of a hash, and the scored members of a sorted
+//! set.
 //!
-//! They are in the order of (48-bit hash of the name, name), as keys are in a slot, and for the
-//! same reason: a position means the same after any change and on any replica. So SSCAN, HSCAN and
-//! ZSCAN need no state on the server.
+//! Like the keys of a slot, they are ordered by (48-bit hash of the name, name), so a position is
+//! stable across changes and replicas. `SSCAN`, `HSCAN` and `ZSCAN` therefore need no server state.
 //!
-//! Each collection keeps the sum of its elements' hashes and of their bytes. So changing one of a
-//! million elements costs O(log n) for the data, the digest and the memory count alike.
+//! Each collection maintains the sum of its elements' hashes and sizes. Changing one element costs
+//! O(log n), including the update of the digest and the memory accounting.
 //!
 //! ```text
 //! member of a set       | name                          a name or value: u32 le n, n bytes
@@ -14,7 +13,7 @@
 //! scored member         | score (f64 le) | name
 //! ```
 //!
-//! Not here: what arbitration keeps about an element (`node::state_machine::arbitration`).
+//! `node::state_machine::arbitration` holds the arbitration metadata of elements.
 
 use super::blob::Blob;
 use super::item::{ItemError, number, piece};
@@ -25,9 +24,9 @@ use proto::limits::MAX_VALUE_BYTES;
 use proto::score::Score;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The memory of an element beside itself: its share of spare room in its leaf, and of the nodes
-/// above.
-pub(super) const SHARE_BYTES: usize = 16;
+/// The memory overhead per element: its share of the spare capacity in its leaf and of the inner
+/// nodes.
+pub(super) const ELEMENT_OVERHEAD_BYTES: usize = 16;
 
 /// An element with a name that is unique in its collection.
 pub trait Element: Summed + PartialEq {
@@ -35,11 +34,11 @@ pub trait Element: Summed + PartialEq {
     fn position(&self) -> u64;
     /// Its name.
     fn name(&self) -> &Blob;
-    /// Bytes outside of the element itself.
+    /// The heap memory that the element owns.
     fn heap_bytes(&self) -> usize;
     /// Appends the element's bytes.
     fn encode(&self, out: &mut BytesMut);
-    /// Takes an element's bytes from the front of `input`.
+    /// Decodes an element from the front of `input`.
     ///
     /// # Errors
     /// [`ItemError`] if there is no valid element.
@@ -190,7 +189,7 @@ fn digest_of<E: Element>(element: &E) -> u128 {
 }
 
 fn bytes_of<E: Element>(element: &E) -> u64 {
-    (size_of::<E>() + SHARE_BYTES + element.heap_bytes()) as u64
+    (size_of::<E>() + ELEMENT_OVERHEAD_BYTES + element.heap_bytes()) as u64
 }
 
 /// A collection of named elements.
@@ -216,12 +215,12 @@ impl<E: Element> PartialEq for Elements<E> {
 impl<E: Element> Eq for Elements<E> {}
 
 impl<E: Element> Elements<E> {
-    /// How many elements it has.
+    /// The number of elements.
     pub fn len(&self) -> usize {
         self.sequence.len()
     }
 
-    /// Whether it has none.
+    /// Whether it is empty.
     pub fn is_empty(&self) -> bool {
         self.sequence.is_empty()
     }
@@ -231,7 +230,7 @@ impl<E: Element> Elements<E> {
         self.sum
     }
 
-    /// About how many bytes its elements occupy.
+    /// The approximate memory use of the elements.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -292,7 +291,7 @@ impl<E: Element> Elements<E> {
         old
     }
 
-    /// Removes the elements with these indexes, which rise.
+    /// Removes the elements with these ascending indexes.
     pub fn remove_all(&mut self, indices: &[usize]) {
         let (mut sum, mut bytes) = (0_u128, 0);
         for old in indices.iter().filter_map(|index| self.sequence.get(*index)) {
@@ -304,7 +303,7 @@ impl<E: Element> Elements<E> {
         self.bytes -= bytes;
     }
 
-    /// The nodes, to be freed.
+    /// Returns the tree nodes for lazy freeing.
     pub(super) fn into_nodes(self) -> Nodes<E> {
         self.sequence.into_nodes()
     }
@@ -324,7 +323,7 @@ impl<E: Element> Elements<E> {
         self.sequence.range(index..usize::MAX)
     }
 
-    /// Appends an element. Returns `false` if its place is not behind all others.
+    /// Appends an element. Returns `false` if it does not sort after all others.
     pub(super) fn push(&mut self, element: E) -> bool {
         let last = self.len().checked_sub(1).and_then(|last| self.sequence.get(last));
         let place = |element: &E| (element.position(), element.name().clone());
@@ -337,15 +336,15 @@ impl<E: Element> Elements<E> {
         true
     }
 
-    /// One step of a scan. It returns about `count` elements from a position on, and the position
-    /// where the next step begins (`None` at the end). It stops once the elements have
-    /// `most_bytes`. Elements with the same position stay together.
-    pub fn scan(&self, position: u64, count: usize, most_bytes: usize) -> (Vec<&E>, Option<u64>) {
+    /// Runs one scan iteration. Returns about `count` elements starting at `position`, and the
+    /// position for the next iteration (`None` at the end). Stops early once the elements total
+    /// `max_bytes`. Elements with the same position are returned together.
+    pub fn scan(&self, position: u64, count: usize, max_bytes: usize) -> (Vec<&E>, Option<u64>) {
         let start = self.sequence.partition_point(|element| element.position() < position);
         let (mut found, mut bytes): (Vec<&E>, usize) = (Vec::new(), 0);
         for element in self.iter_from(start) {
             let parted = found.last().is_some_and(|last| last.position() == element.position());
-            if (found.len() >= count || bytes >= most_bytes) && !parted {
+            if (found.len() >= count || bytes >= max_bytes) && !parted {
                 return (found, Some(element.position()));
             }
             found.push(element);
@@ -385,20 +384,20 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_answers_every_element_once() {
+    fn scan_returns_every_element_once() {
         let mut elements = Elements::default();
         (0..500u32).for_each(|n| assert!(elements.insert(Member::new(&n.to_le_bytes())).is_none()));
         let long = Member::new(&[b'x'; 5_000]);
         assert!(elements.insert(long).is_none());
-        for (count, most_bytes) in
+        for (count, max_bytes) in
             [(1, 9_999), (7, 9_999), (500, 9_999), (501, 9_999), (1000, 4_000), (1000, 9_999)]
         {
             let (mut seen, mut from) = (Vec::new(), Some(0));
             while let Some(position) = from {
-                let (found, next) = elements.scan(position, count, most_bytes);
+                let (found, next) = elements.scan(position, count, max_bytes);
                 assert!(
                     next.is_none()
-                        || most_bytes == 9_999
+                        || max_bytes == 9_999
                         || found.iter().any(|member| member.heap_bytes() > 4_000)
                 );
                 seen.extend(found.into_iter().cloned());

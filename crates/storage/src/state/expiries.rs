@@ -1,15 +1,14 @@
-//! An index of the expiries in a shard: which keys expire when, and which have expired and still
-//! have an item.
+//! The expiry index of a shard: when keys expire, and which expired keys still have an item.
 //!
-//! A key is absent from the first entry on whose timestamp reaches its expiry, for every reader.
-//! Its item may stay a little longer: when very many keys expire together, their items are removed
-//! a few at a time ([`ShardState::sweep`](super::ShardState::sweep)). No answer may depend on that.
-//! So this index counts the items that are left, slot by slot, and keeps the newest of their
-//! expiries: each counts as a deletion in its slot.
+//! A key is absent for every reader from the first log entry whose timestamp reaches its expiry.
+//! Its item may remain a little longer as an *overdue* item: when many keys expire at once, they
+//! are removed in small batches ([`ShardState::sweep`](super::ShardState::sweep)). No reply may
+//! depend on this. The index therefore counts the overdue items per slot and tracks their newest
+//! expiry, because each counts as a deletion in its slot.
 //!
-//! Invariants: `keys` holds the expiry of every item that has one, once for each item. `overdue`
-//! counts those of them that are at or before `passed_ms`, and `ahead` the others. In the index of
-//! an overlay only the counts are complete ([`Expiries::counts`]).
+//! Invariants: `keys` holds the expiry of every item that has one, once per item. `overdue` counts
+//! those at or before `passed_ms`, and `ahead` counts the others. In the index of an overlay, only
+//! the counts are complete ([`Expiries::counts`]).
 
 use std::collections::BTreeMap;
 
@@ -26,15 +25,15 @@ struct Overdue {
     latest_ms: u64,
 }
 
-/// See the module's description.
+/// See the module documentation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Expiries {
     keys: BTreeMap<Due, u32>,
     overdue: BTreeMap<u16, Overdue>,
     overdue_len: usize,
     passed_ms: u64,
-    /// How many keys have an expiry that has not come, and the sum of these expiries. So the mean
-    /// time to live costs nothing to compute.
+    /// The number of keys with a future expiry, and the sum of those expiries. This gives the mean
+    /// TTL in constant time.
     ahead: (usize, u128),
 }
 
@@ -53,8 +52,8 @@ impl Expiries {
         }
     }
 
-    /// The counts without `keys`, for an overlay. So the copy costs little, however many keys have
-    /// an expiry.
+    /// Returns a copy without `keys`, for an overlay. Its cost is independent of the number of
+    /// expiring keys.
     pub(super) fn counts(&self) -> Expiries {
         Expiries { keys: BTreeMap::new(), overdue: self.overdue.clone(), ..*self }
     }
@@ -85,7 +84,7 @@ impl Expiries {
         self.overdue_len += keys;
     }
 
-    /// Moves the time on to this millisecond.
+    /// Advances the time to this millisecond.
     pub(super) fn pass(&mut self, to_ms: u64) {
         let from_ms = std::mem::replace(&mut self.passed_ms, to_ms);
         if self.next_ms_after(from_ms).is_none_or(|at| at > to_ms) {
@@ -111,19 +110,19 @@ impl Expiries {
         self.keys.range((ms.checked_add(1)?, 0, 0)..).next().map(|((at, ..), _)| *at)
     }
 
-    /// How many keys have an expiry that has not come, and the sum of these expiries.
+    /// The number of keys with a future expiry, and the sum of those expiries.
     pub(super) fn ahead(&self) -> (usize, u128) {
         self.ahead
     }
 
-    /// The first expiry that has not come.
+    /// The earliest future expiry.
     pub(super) fn next_ms(&self) -> Option<u64> {
         self.next_ms_after(self.passed_ms)
     }
 
-    /// How many items have an expiry up to this millisecond, counted up to `most`.
-    pub(super) fn count_by(&self, ms: u64, most: usize) -> usize {
-        self.keys.range(..=(ms, u16::MAX, u64::MAX)).take(most).count()
+    /// How many items have an expiry up to this millisecond, counted up to `limit`.
+    pub(super) fn count_by(&self, ms: u64, limit: usize) -> usize {
+        self.keys.range(..=(ms, u16::MAX, u64::MAX)).take(limit).count()
     }
 
     /// The expiries up to this millisecond.
@@ -168,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_due_is_counted_until_it_is_removed() {
+    fn overdue_items_are_counted_until_removed() {
         let mut expiries = Expiries::default();
         for due in [(10, 1, 5), (10, 1, 5), (20, 1, 6), (20, 2, 7), (90, 2, 8)] {
             expiries.insert(due);
@@ -192,7 +191,7 @@ mod tests {
             (None, None, 1)
         );
         expiries.insert((40, 3, 1));
-        assert_eq!(expiries.overdue_len(), 1, "it was due when it came");
+        assert_eq!(expiries.overdue_len(), 1, "it had expired before it was inserted");
         expiries.remove((90, 2, 8));
         assert_eq!((expiries.overdue_len(), expiries.next_ms(), expiries.ahead()), (1, None, (0, 0)));
     }

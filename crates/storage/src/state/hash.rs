@@ -1,24 +1,22 @@
-//! A hash: fields with values, some of which may have an expiry.
+//! A hash: fields with values and optional expiries.
 //!
-//! The expiries are a sorted set beside the fields, with milliseconds for scores. So a hash without
-//! any pays one pointer for them, and has the bytes and the digest of its fields alone.
+//! The expiries are a separate sorted set whose scores are milliseconds. A hash without expiries
+//! pays only one pointer, and its size and digest are those of its fields alone.
 //!
-//! Invariant: every expiry belongs to a field that is there.
-//!
-//! Not here: when a field goes (`field_expiries`).
+//! Invariant: every expiry belongs to an existing field. `field_expiries` removes expired fields.
 
 use super::elements::{Element, Elements, Field};
-use super::remains::Piecemeal;
+use super::lazy_free::IncrementalFree;
 use super::sorted_set::SortedSet;
 use proto::limits::MAX_FIELD_EXPIRY_MS;
 use proto::score::Score;
 use std::ops::Deref;
 
-/// The content of a hash. It is read as its fields.
+/// The content of a hash. It dereferences to its fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hash {
     fields: Elements<Field>,
-    /// Never an empty one.
+    /// `None` instead of an empty set.
     expiries: Option<Box<SortedSet>>,
 }
 
@@ -37,7 +35,7 @@ impl Hash {
         self.fields.insert(field)
     }
 
-    /// Sets a field. If it has an expiry, that stays.
+    /// Sets a field and keeps its expiry, if any.
     pub fn update(&mut self, field: Field) {
         self.fields.insert(field);
     }
@@ -58,7 +56,7 @@ impl Hash {
         self.expiries.as_ref()?.order().get(0).map(|first| first.score.get() as u64)
     }
 
-    /// Gives a field an expiry, if it is there.
+    /// Sets the expiry of a field, if the field exists.
     pub fn expire(&mut self, name: &[u8], at_ms: u64) {
         if self.fields.contains(name) {
             let score = Score::new(at_ms.clamp(1, MAX_FIELD_EXPIRY_MS) as f64).expect("it is a number");
@@ -66,21 +64,21 @@ impl Hash {
         }
     }
 
-    /// Takes a field's expiry away. Returns whether it had one.
+    /// Removes the expiry of a field. Returns whether it had one.
     pub fn persist(&mut self, name: &[u8]) -> bool {
         let had_one = self.expiries.as_mut().is_some_and(|expiries| expiries.remove(name).is_some());
         self.expiries.take_if(|expiries| expiries.is_empty());
         had_one
     }
 
-    /// Removes the field that expires first, if it does by this millisecond.
+    /// Removes the field that expires first, if it has expired by this millisecond.
     pub(super) fn remove_due(&mut self, by_ms: u64) -> Option<Field> {
         self.first_expiry_ms().filter(|at_ms| *at_ms <= by_ms)?;
         let name = self.expiries.as_ref()?.order().get(0)?.name.clone();
         self.remove(name.as_slice())
     }
 
-    /// Appends a field with its expiry. Returns `false` if its place is not behind all others.
+    /// Appends a field with its expiry. Returns `false` if it does not sort after all others.
     pub(super) fn push(&mut self, (field, expiry_ms): (Field, Option<u64>)) -> bool {
         let expiry = expiry_ms.map(|at_ms| (field.name().clone(), at_ms));
         let is_in_order = self.fields.push(field);
@@ -95,15 +93,15 @@ impl Hash {
         self.fields.sum().wrapping_add(self.expiries.as_ref().map_or(0, |all| all.members().sum()))
     }
 
-    /// About how many bytes its fields and expiries occupy.
+    /// The approximate memory use of the fields and expiries.
     pub(super) fn bytes(&self) -> u64 {
         /// The sorted set itself, and the place of the hash in its shard's index.
         const EXPIRIES_BYTES: u64 = 256;
         self.fields.bytes() + self.expiries.as_ref().map_or(0, |all| EXPIRIES_BYTES + all.bytes())
     }
 
-    /// The nodes, to be freed.
-    pub(super) fn into_nodes(self) -> Vec<Box<dyn Piecemeal>> {
+    /// Returns the tree nodes for lazy freeing.
+    pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
         let expiries = self.expiries.into_iter().flat_map(|all| all.into_nodes());
         expiries.chain([Box::new(self.fields.into_nodes()) as _]).collect()
     }

@@ -1,4 +1,4 @@
-//! One key's content, and its bytes in snapshots and digests.
+//! The value of one key, and its encoding in snapshots and digests.
 //!
 //! ```text
 //! byte  0        1       2       3 ..          (11 ..)          ..                    ..
@@ -9,18 +9,18 @@
 //! value of a collection      | elements of this record u32 le | element | element …      (`elements`, `list`, `stream`)
 //! ```
 //!
-//! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, 6 a stream. Kind 7 is a hash
-//! with a field that expires: behind each field stands its expiry (u64 le), or 0. Flag 1: the item
+//! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, and 6 a stream. Kind 7 is a
+//! hash with expiring fields: each field is followed by its expiry (u64 le), or 0. Flag 1: the item
 //! has an expiry. Flag 2: the value was edited in place (`Item::edited`). Flag 4: the record
-//! continues the collection of the record before it. No other flag is defined. Version history: 1,
-//! the first. Kinds 2 to 7 and flag 4 came later, and a build that does not have them refuses them.
+//! continues the collection of the previous record. No other flag is defined. The format version is
+//! 1. Kinds 2 to 7 and flag 4 were added later, and builds without them reject them.
 //!
-//! A string is one record. A collection is as many as it needs: a record ends with the element that
-//! brings its elements to `RECORD_BYTES`. So an item has exactly one encoding, and no record is
-//! larger than two arguments of a command.
+//! A string is one record. A collection takes as many as it needs: a record ends with the element
+//! that brings its size to `RECORD_BYTES`. An item therefore has exactly one encoding, and no
+//! record is larger than two command arguments.
 //!
-//! The digest of a string is the hash of its bytes. The digest of a collection is the hash of the
-//! head, the number of elements and their sum, which the collection keeps.
+//! The digest of a string is the hash of its encoding. The digest of a collection is the hash of
+//! its header, its element count, and the sum of element hashes that the collection maintains.
 
 use super::blob::Blob;
 use super::elements::{Element, Elements, Field, Member, put_piece};
@@ -78,8 +78,8 @@ impl Item {
         Item::new(Value::String(Blob::from(content)), version, None)
     }
 
-    /// The same item, marked as edited in place by APPEND or SETRANGE. `OBJECT ENCODING` then
-    /// answers `raw`, as in Redis.
+    /// Marks the item as edited in place by `APPEND` or `SETRANGE`. `OBJECT ENCODING` then returns
+    /// `raw`, as in Redis.
     pub fn edited(self) -> Item {
         match self.value {
             Value::String(content) => Item { value: Value::String(content.mark()), ..self },
@@ -102,12 +102,12 @@ impl Item {
         Hash::of(&self.value)?.first_expiry_ms()
     }
 
-    /// When it changes by itself, because it expires or one of its fields does.
+    /// The earliest time at which the item or one of its fields expires.
     pub fn changes_at_ms(&self) -> Option<u64> {
         self.expires_at_ms().into_iter().chain(self.field_expiry_ms()).min()
     }
 
-    /// Bytes of the value that are outside of the item.
+    /// The heap memory that the value owns.
     pub(super) fn heap_bytes(&self) -> usize {
         self.value.heap_bytes()
     }
@@ -137,7 +137,7 @@ impl Item {
         (head, MAX_HEAD_BYTES - unused)
     }
 
-    /// The item's part of its slot's digest. It never takes a pass over a collection.
+    /// The item's contribution to its slot's digest. This never iterates over a collection.
     pub fn digest(&self, key: &[u8]) -> u128 {
         let (head, head_bytes) = self.head(key, 0);
         let Value::String(content) = &self.value else {
@@ -225,10 +225,10 @@ pub fn encode_item(key: &[u8], item: &Item) -> Bytes {
     out.freeze()
 }
 
-/// The item of these records, which must be all of it.
+/// Decodes an item from all of its records.
 ///
 /// # Errors
-/// [`ItemError`] if the bytes are no whole item.
+/// [`ItemError`] if the input is not exactly one item.
 pub fn decode_item(mut input: &[u8]) -> Result<Item, ItemError> {
     let mut first = decode_record(&mut input)?;
     while !input.is_empty() {
@@ -240,16 +240,16 @@ pub fn decode_item(mut input: &[u8]) -> Result<Item, ItemError> {
     if first.continues { Err(ItemError::Order) } else { Ok(first.item) }
 }
 
-/// Why bytes are no item.
+/// An error in an encoded item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ItemError {
     /// The bytes end inside the item.
     Length,
-    /// This build does not have the format.
+    /// This build does not support the format.
     Format(u8),
-    /// This build does not have the kind of value.
+    /// This build does not support the kind of value.
     Kind(u8),
-    /// Undefined flags, an expiry of 0, or a score that cannot be one.
+    /// Undefined flags, an expiry of 0, or an invalid score.
     Flags,
     /// A key or value beyond the limits.
     Size,
@@ -283,7 +283,7 @@ pub struct Record {
     pub continues: bool,
 }
 
-/// Takes one record from the front of `input`.
+/// Decodes one record from the front of `input`.
 ///
 /// # Errors
 /// [`ItemError`] if there is no valid record.
@@ -358,19 +358,19 @@ fn decode_run<C: Collection, E>(
     if count == 0 { Err(ItemError::Order) } else { Ok(collection.into_value()) }
 }
 
-/// The parts of a record that continues another one wait until they are joined to it.
+/// The parts of a continuation record are buffered until they are joined to their stream.
 fn decode_stream(input: &mut &[u8], continues: bool) -> Result<Value, ItemError> {
     if !continues {
         return decode_run(input, Part::decode, Stream::push);
     }
     let count = number::<4>(input)?;
     let parts = (0..count).map(|_| Part::decode(input)).collect::<Result<Vec<_>, _>>()?;
-    if parts.is_empty() { Err(ItemError::Order) } else { Ok(Stream::of_loose(parts).into_value()) }
+    if parts.is_empty() { Err(ItemError::Order) } else { Ok(Stream::continuation(parts).into_value()) }
 }
 
 impl Item {
-    /// Appends the elements of a record to those that are there. Returns `false` if the record does
-    /// not continue this item.
+    /// Appends the elements of a continuation record. Returns `false` if the record does not
+    /// continue this item.
     pub(crate) fn extend(&mut self, record: Item) -> bool {
         fn all<E: Element>(into: &mut Elements<E>, more: &Elements<E>) -> bool {
             more.iter().all(|element| into.push(element.clone()))
@@ -487,8 +487,8 @@ mod tests {
         stream.add(Entry::new(id(5), [(&b"f"[..], &b"v"[..])].into_iter()));
         stream.add_group(Group::new(Blob::from(&b"g"[..]), id(5), None));
         stream.edit_group(b"g", |group| {
-            group.note(b"c", 7, true);
-            group.give(id(5), b"c", 7, 1);
+            group.touch_consumer(b"c", 7, true);
+            group.deliver(id(5), b"c", 7, 1);
         });
         let item = Item::new(stream.into_value(), Timestamp(0x0102), None);
         let bytes = encoded(b"k", &item);
@@ -504,7 +504,7 @@ mod tests {
         000000000100000000000000";
 
     #[test]
-    fn every_cut_and_every_wrong_head_is_refused() {
+    fn truncated_records_and_invalid_headers_are_rejected() {
         let bytes =
             encoded(b"key", &Item::new(Value::String(Blob::from(&b"value"[..])), Timestamp(9), Some(8)));
         for length in 0..bytes.len() {

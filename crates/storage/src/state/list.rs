@@ -1,15 +1,14 @@
-//! A list: elements in the order in which they were put.
+//! A list: elements in insertion order.
 //!
-//! The digest depends on that order, so a plain sum will not do. It is a polynomial in a prime
+//! The digest must depend on the order, so a plain sum is not enough. It is a polynomial in a prime
 //! field, the sum of `h(element i) · P^i`, computed for two bases `P` (see [`Fingerprint`]).
-//! Pushing or popping at an end and replacing an element cost O(log n). Inserting or removing in
-//! the middle, and cutting off much, compute the digest again from those of the leaves, which keep
-//! theirs.
+//! Pushing, popping and replacing an element cost O(log n). Inserting or removing in the middle,
+//! and large trims, recompute the digest from the cached digests of the leaves.
 //!
-//! An element has the bytes of a value: u32 le n, n bytes.
+//! An element is encoded like a value: u32 le n, then n bytes.
 
 use super::blob::Blob;
-use super::elements::SHARE_BYTES;
+use super::elements::ELEMENT_OVERHEAD_BYTES;
 use super::sequence::{Iter, Nodes, Sequence, Summed};
 use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
@@ -65,7 +64,7 @@ impl Fingerprint {
         self.map(|at, part| add(part, PRIME - other.0[at]))
     }
 
-    /// The fingerprint of the same elements, so many places closer to the end.
+    /// The fingerprint of the same elements, moved `places` toward the end.
     fn shifted(self, places: usize) -> Fingerprint {
         self.map(|at, part| multiply(part, power(BASES[at], places as u64)))
     }
@@ -76,20 +75,20 @@ impl Fingerprint {
     }
 }
 
-/// How many elements lie before a run, as the powers that shift its fingerprint. Most runs have the
-/// same length, so the powers for the last length are kept.
-struct Passed {
+/// The offset of a run, as the powers that shift its fingerprint. Most runs have the same length,
+/// so the powers for the last length are cached.
+struct RunOffset {
     powers: [u64; 2],
     step: (usize, [u64; 2]),
 }
 
-impl Default for Passed {
-    fn default() -> Passed {
-        Passed { powers: [1, 1], step: (0, [1, 1]) }
+impl Default for RunOffset {
+    fn default() -> RunOffset {
+        RunOffset { powers: [1, 1], step: (0, [1, 1]) }
     }
 }
 
-impl Passed {
+impl RunOffset {
     fn shift(&self, fingerprint: Fingerprint) -> Fingerprint {
         fingerprint.map(|at, part| multiply(part, self.powers[at]))
     }
@@ -121,8 +120,8 @@ impl Summed for Blob {
     }
 }
 
-/// Popping one element takes about as long as passing over the leaves of so many.
-const POPPED_SHARE: usize = 200;
+/// Popping one element costs about as much as summing the leaves of this many elements.
+const POP_COST_RATIO: usize = 200;
 
 /// One of the two ends of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,16 +141,16 @@ pub struct List {
 }
 
 fn bytes_of(element: &Blob) -> u64 {
-    (size_of::<Blob>() + SHARE_BYTES + element.heap_bytes()) as u64
+    (size_of::<Blob>() + ELEMENT_OVERHEAD_BYTES + element.heap_bytes()) as u64
 }
 
 impl List {
-    /// How many elements it has.
+    /// The number of elements.
     pub fn len(&self) -> usize {
         self.sequence.len()
     }
 
-    /// Whether it has none.
+    /// Whether it is empty.
     pub fn is_empty(&self) -> bool {
         self.sequence.is_empty()
     }
@@ -161,7 +160,7 @@ impl List {
         u128::from(self.fingerprint.0[0]) << 64 | u128::from(self.fingerprint.0[1])
     }
 
-    /// About how many bytes the elements occupy.
+    /// The approximate memory use of the elements.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -230,15 +229,15 @@ impl List {
         self.sum_up();
     }
 
-    /// Removes the elements at these indexes, which rise. Costs a pass over the leaves.
+    /// Removes the elements at these ascending indexes. Costs a pass over the leaves.
     pub fn remove_all(&mut self, indices: &[usize]) {
         self.sequence.remove_all(indices);
         self.sum_up();
     }
 
-    /// Keeps only the elements at these indexes. If much is cut off, it is not read.
+    /// Keeps only the elements at these indexes. A large trim does not read the removed elements.
     pub fn retain(&mut self, range: Range<usize>) {
-        if self.len() - range.len() > 64 + self.len() / POPPED_SHARE {
+        if self.len() - range.len() > 64 + self.len() / POP_COST_RATIO {
             self.sequence.keep(range);
             self.sum_up();
             return;
@@ -252,16 +251,16 @@ impl List {
     }
 
     fn sum_up(&mut self) {
-        let (mut all, mut passed) = (Run::default(), Passed::default());
+        let (mut all, mut offset) = (Run::default(), RunOffset::default());
         self.sequence.each_sum(|len, run| {
-            all.fingerprint = all.fingerprint.plus(passed.shift(run.fingerprint));
+            all.fingerprint = all.fingerprint.plus(offset.shift(run.fingerprint));
             all.bytes += run.bytes;
-            passed.pass(len);
+            offset.pass(len);
         });
         (self.fingerprint, self.bytes) = (all.fingerprint, all.bytes);
     }
 
-    /// The nodes, to be freed.
+    /// Returns the tree nodes for lazy freeing.
     pub(super) fn into_nodes(self) -> Nodes<Blob> {
         self.sequence.into_nodes()
     }
@@ -276,14 +275,14 @@ mod tests {
     }
 
     fn check(list: &List) {
-        let mut anew = List::default();
-        list.iter().for_each(|element| anew.push(ListEnd::Back, element.clone()));
-        assert_eq!((anew.sum(), anew.bytes()), (list.sum(), list.bytes()));
-        assert_eq!(&anew, list);
+        let mut copy = List::default();
+        list.iter().for_each(|element| copy.push(ListEnd::Back, element.clone()));
+        assert_eq!((copy.sum(), copy.bytes()), (list.sum(), list.bytes()));
+        assert_eq!(&copy, list);
     }
 
     #[test]
-    fn the_fingerprint_is_that_of_the_elements_however_they_came() {
+    fn fingerprint_is_independent_of_edit_history() {
         let mut list = List::default();
         for number in 0..400 {
             list.push(if number % 3 == 0 { ListEnd::Front } else { ListEnd::Back }, blob(number));
@@ -314,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_counts() {
+    fn fingerprint_depends_on_order() {
         let of = |order: &[usize]| {
             let mut list = List::default();
             order.iter().for_each(|&number| list.push(ListEnd::Back, blob(number)));
@@ -332,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn the_field_is_a_field() {
+    fn bases_have_inverses() {
         for base in BASES {
             assert!(base < PRIME && base > 1 << 58);
             assert_eq!(multiply(base, power(base, PRIME - 2)), 1);

@@ -1,23 +1,22 @@
-//! A shard's data in memory: slots, keys, values, expiries, digests.
+//! The in-memory data of a shard: slots, keys, values, expiries and digests.
 //!
-//! Slots are behind `Arc`s. A snapshot takes the pointers, and a write copies a slot only if a
-//! snapshot still holds it. The timestamps of the log alone decide about expiry
-//! ([`ShardState::advance`]), and never a clock. So every replica removes the same keys at the same
-//! entry.
+//! Slots are copy-on-write: a snapshot clones their `Arc`s, and a write copies a slot only while a
+//! snapshot holds it. Expiry depends only on log timestamps ([`ShardState::advance`]), never on a
+//! clock, so every replica removes the same keys at the same entry.
 //!
-//! No single call takes long, however large a value is. Memory that is no longer needed is freed
-//! later (`remains`). If very many keys expire together, some of their items stay for a while, but
-//! no reader sees them (`expiries`).
+//! No single call is slow, however large a value is. Unused memory is freed incrementally
+//! (`lazy_free`). If many keys expire at once, some of their items remain for a while, invisible to
+//! readers (`expiries`).
 //!
 //! Invariants:
 //!
 //! * `expiry` holds exactly the expiries of the items.
 //! * `len` and `bytes` are the sums over the slots.
-//! * Nothing here keeps a caller's buffer in memory (`blob`).
-//! * An overdue item is an expired one that is still here. No answer about a key shows whether it
-//!   is, but `bytes`, the digests and the length of a step of `scan` do.
+//! * The state never keeps a caller's buffer alive (`blob`).
+//! * An *overdue* item has expired but is not yet removed. No reply about a key reveals it, but
+//!   `bytes`, the digests and the size of a `scan` batch do.
 //!
-//! Not here: what commands do to values (`node::state_machine::types`), and files (`snapshot`).
+//! `node::state_machine::types` implements the commands, and `snapshot` the files.
 
 mod blob;
 mod cursor;
@@ -29,7 +28,7 @@ mod hash;
 mod item;
 mod list;
 mod prefetch;
-mod remains;
+mod lazy_free;
 mod sequence;
 mod slot;
 mod sorted_set;
@@ -44,12 +43,12 @@ pub use hash::Hash;
 pub use item::{Item, ItemError, Record, decode_item, decode_record, encode_item, encode_record};
 pub use list::{List, ListEnd, Run};
 pub use prefetch::prefetch;
-pub use remains::Remains;
+pub use lazy_free::LazyFree;
 pub use sequence::{Iter, Sequence, Summed};
 pub use slot::SlotState;
 pub use sorted_set::{Ranked, SortedSet};
 pub use stream::{Counters, Entry, EntrySum, Stream};
-pub use stream_group::{Consumer, Given, Group};
+pub use stream_group::{Consumer, Group, PendingEntry};
 pub use value::{Collection, Value};
 
 use expiries::Expiries;
@@ -83,7 +82,7 @@ pub struct ShardState {
     /// The number of items, overdue ones included.
     len: usize,
     bytes: u64,
-    remains: Remains,
+    lazy_free: LazyFree,
 }
 
 impl ShardState {
@@ -98,7 +97,7 @@ impl ShardState {
             last: Timestamp::ZERO,
             len: 0,
             bytes: 0,
-            remains: Remains::default(),
+            lazy_free: LazyFree::default(),
         }
     }
 
@@ -137,27 +136,27 @@ impl ShardState {
         self.len() == 0
     }
 
-    /// About how many bytes of memory the data occupies, overhead included.
+    /// The approximate memory use of the data, overhead included.
     pub fn bytes(&self) -> u64 {
         self.bytes + self.expiry.bytes()
     }
 
     /// Memory that the state no longer needs and that is not yet freed.
-    pub fn remains(&mut self) -> &mut Remains {
-        &mut self.remains
+    pub fn lazy_free(&mut self) -> &mut LazyFree {
+        &mut self.lazy_free
     }
 
     /// The content of a slot, overdue items included.
     ///
     /// # Panics
-    /// If the slot is not of this shard.
+    /// If the slot does not belong to this shard.
     fn slot(&self, slot: Slot) -> &SlotState {
         &self.slots[self.index(slot)]
     }
 
     fn index(&self, slot: Slot) -> usize {
         let index = usize::from(slot.0.wrapping_sub(self.first.0));
-        assert!(index < self.slots.len(), "slot {slot} is not of this shard");
+        assert!(index < self.slots.len(), "slot {slot} does not belong to this shard");
         index
     }
 
@@ -170,7 +169,7 @@ impl ShardState {
         item.expires_at_ms().is_some_and(|at| at <= self.last.wall_ms())
     }
 
-    /// About how many bytes a key and its item occupy; `None` if the key is absent.
+    /// The approximate memory use of a key and its item; `None` if the key is absent.
     pub fn bytes_of(&self, key: &[u8]) -> Option<u64> {
         self.get(key).map(|item| slot::weight(key, item))
     }
@@ -206,7 +205,7 @@ impl ShardState {
             }
         }
         if let Some(old) = &old {
-            self.remains.take_value(&old.value);
+            self.lazy_free.take_value(&old.value);
         }
         old
     }
@@ -252,11 +251,11 @@ impl ShardState {
         Some(result)
     }
 
-    /// Call this before a change that takes much out of a large value. The memory is then freed
-    /// later, and not by the change.
+    /// Call this before a change that removes much of a large value, so that the memory is freed
+    /// incrementally instead of during the change.
     pub fn keep_until_freed(&mut self, key: &[u8]) {
         if let Some(item) = self.slots[self.index(slot_of(key))].get(key) {
-            self.remains.take_value(&item.value);
+            self.lazy_free.take_value(&item.value);
         }
     }
 
@@ -266,7 +265,7 @@ impl ShardState {
         self.take_out(key, at)
     }
 
-    /// The same, also for an overdue item.
+    /// Like `remove`, but also removes an overdue item.
     fn take_out(&mut self, key: &[u8], at: Timestamp) -> Option<Item> {
         let slot = slot_of(key);
         let index = self.index(slot);
@@ -281,7 +280,7 @@ impl ShardState {
         let old = old?;
         self.field_expiries.moved(key, old.field_expiry_ms(), None);
         self.forget_expiry(slot, key, old.expires_at_ms());
-        self.remains.take_value(&old.value);
+        self.lazy_free.take_value(&old.value);
         Some(old)
     }
 
@@ -291,12 +290,12 @@ impl ShardState {
         }
     }
 
-    /// Moves the time on to an entry's timestamp. From now on every key whose expiry has come is
-    /// absent. It counts as deleted at its expiry, or at its version if that is later. Its item
-    /// goes with [`ShardState::sweep`], or when the key is written.
+    /// Advances the time to an entry's timestamp. Every key that has expired by then becomes
+    /// absent, and counts as deleted at its expiry, or at its version if that is later. Its item is
+    /// removed by [`ShardState::sweep`], or when the key is written.
     ///
     /// # Panics
-    /// If the time would go back.
+    /// If the time would move backward.
     pub fn advance(&mut self, to: Timestamp) {
         assert!(to >= self.last, "entries are applied in the order of their timestamps");
         self.last = to;
@@ -308,16 +307,15 @@ impl ShardState {
         self.expiry.overdue_len()
     }
 
-    /// The number of items with an expiry up to this millisecond, counted up to `most`.
-    pub fn due_by(&self, ms: u64, most: usize) -> usize {
-        self.expiry.count_by(ms, most)
+    /// The number of items with an expiry up to this millisecond, counted up to `limit`.
+    pub fn due_by(&self, ms: u64, limit: usize) -> usize {
+        self.expiry.count_by(ms, limit)
     }
 
-    /// Removes about so many overdue items, those that expired first before the others. Returns
-    /// their keys.
-    pub fn sweep(&mut self, most: usize) -> Vec<Expired> {
+    /// Removes about `limit` overdue items, oldest expiry first. Returns their keys.
+    pub fn sweep(&mut self, limit: usize) -> Vec<Expired> {
         let mut expired = Vec::new();
-        while expired.len() < most
+        while expired.len() < limit
             && let Some((at, slot, position)) = self.expiry.first_overdue()
         {
             let keys = keys_at(self.slot(Slot(slot)), position)
@@ -330,7 +328,7 @@ impl ShardState {
         expired
     }
 
-    /// A key with an overdue item.
+    /// Returns the key's expiry information if its item is overdue.
     pub fn overdue(&self, key: &[u8]) -> Option<Expired> {
         if self.expiry.overdue_len() == 0 {
             return None;
@@ -341,14 +339,14 @@ impl ShardState {
     }
 
     /// Removes a key's item if it is overdue, before the key is written. The caller must first
-    /// record what arbitration keeps about the key.
+    /// record the key's arbitration metadata.
     pub fn settle(&mut self, key: &[u8]) -> Option<Expired> {
         let expired = self.overdue(key)?;
         self.take_out(key, expired.at);
         Some(expired)
     }
 
-    /// The earliest expiry of a key or a field that is there, in milliseconds since the Unix epoch.
+    /// The earliest expiry of an existing key or field, in milliseconds since the Unix epoch.
     pub fn next_expiry_ms(&self) -> Option<u64> {
         self.expiry.next_ms().into_iter().chain(self.next_field_expiry_ms()).min()
     }
@@ -359,8 +357,8 @@ impl ShardState {
         self.expiry.ahead()
     }
 
-    /// Records that a key is absent since this time, if it is absent. A write that found nothing to
-    /// delete does so.
+    /// If the key is absent, records a deletion at this time. Used by writes that found nothing to
+    /// delete.
     pub fn note_absence(&mut self, key: &[u8], at: Timestamp) {
         if self.get(key).is_none() {
             let index = self.index(slot_of(key));
@@ -374,16 +372,16 @@ impl ShardState {
         for content in self.slots.iter_mut().filter(|content| !content.is_empty()) {
             let mut empty = SlotState::default();
             empty.note_deletion(content.newest_deletion().max(at));
-            self.remains.take_slot(std::mem::replace(content, Arc::new(empty)));
+            self.lazy_free.take_slot(std::mem::replace(content, Arc::new(empty)));
         }
-        self.remains.take_expiries(self.expiry.take());
+        self.lazy_free.take_expiries(self.expiry.take());
         self.field_expiries = FieldExpiries::default();
         self.len = 0;
         self.bytes = 0;
     }
 
-    /// A shard of these keys alone, as they are now, with the newest deletions of their slots. The
-    /// overlay of tentative writes uses it to try writes out.
+    /// Returns a shard with only these keys and the newest deletions of their slots. The overlay of
+    /// tentative writes executes writes speculatively on it.
     pub fn excerpt(&self, keys: &[&[u8]]) -> ShardState {
         let slots = || keys.iter().map(|key| slot_of(key).0);
         let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
@@ -399,21 +397,21 @@ impl ShardState {
         excerpt
     }
 
-    /// The whole shard as it is now, to try writes out. It shares the slots with this one, overdue
-    /// items included. It counts the expiries and has no index of them, so its time must not move
-    /// on.
+    /// Returns a copy of the shard for speculative execution. It shares the slots with this one,
+    /// including overdue items. It has expiry counts but no expiry index, so its time must not
+    /// advance.
     pub fn overlay(&self) -> ShardState {
         let (slots, expiry) = (self.slots.clone(), self.expiry.counts());
         ShardState {
             slots,
             expiry,
             field_expiries: FieldExpiries::default(),
-            remains: Remains::default(),
+            lazy_free: LazyFree::default(),
             ..*self
         }
     }
 
-    /// The same, without the items and fields that expire up to this time.
+    /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
     pub fn overlay_at(&self, at: Timestamp) -> ShardState {
         let mut copy = self.overlay();
         for (due_ms, slot, position) in self.expiry.due_by(at.wall_ms()) {
@@ -421,12 +419,12 @@ impl ShardState {
                 .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
             due.for_each(|(key, _)| drop(copy.take_out(key, at)));
         }
-        let most = MAX_FIELDS_EXPIRED_AT_ONCE;
-        copy.remove_fields(&self.field_expiries.due_by(at, most), at, most);
+        let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
+        copy.remove_fields(&self.field_expiries.due_by(at, limit), at, limit);
         copy
     }
 
-    /// The slots as they are now, for a snapshot: a few hundred pointers.
+    /// Returns the current slots for a snapshot. This only clones a few hundred pointers.
     pub fn freeze(&self) -> Vec<(Slot, Arc<SlotState>)> {
         self.slots().zip(self.slots.iter().cloned()).collect()
     }
@@ -436,7 +434,7 @@ impl ShardState {
         self.slots().zip(self.slots.iter().map(|content| content.digest())).collect()
     }
 
-    /// The same without slots that never held anything. Their digest is zero.
+    /// Like [`ShardState::slot_digests`], without slots that were never used, whose digest is zero.
     pub fn touched_slot_digests(&self) -> impl Iterator<Item = (Slot, u128)> + '_ {
         self.slots()
             .zip(&self.slots)
@@ -464,14 +462,14 @@ impl ShardState {
         }
         self.len = self.len - old.len() + new.len();
         self.bytes = self.bytes - old.bytes() + new.bytes();
-        self.remains.take_slot(old);
+        self.lazy_free.take_slot(old);
     }
 
-    /// Releases everything at once, to be freed.
-    pub fn into_remains(mut self) -> Remains {
-        self.slots.into_iter().for_each(|content| self.remains.take_slot(content));
-        self.remains.take_expiries(self.expiry.take());
-        self.remains
+    /// Converts the whole shard into a queue of memory to free.
+    pub fn into_lazy_free(mut self) -> LazyFree {
+        self.slots.into_iter().for_each(|content| self.lazy_free.take_slot(content));
+        self.lazy_free.take_expiries(self.expiry.take());
+        self.lazy_free
     }
 
     /// Every key with its item, in the order of slots and positions.
@@ -479,23 +477,23 @@ impl ShardState {
         self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_overdue(item))
     }
 
-    /// The same of one slot.
+    /// Every key of one slot with its item.
     pub fn iter_slot(&self, slot: Slot) -> impl Iterator<Item = (&[u8], &Item)> {
         self.slot(slot).iter().filter(|(_, item)| !self.is_overdue(item))
     }
 
-    /// One step of SCAN, from a cursor whose slot is of this shard; one before it starts at the
-    /// front. It looks at about `count` items, and stops once their names have `most_bytes`.
-    /// Returns the items, and the cursor for the next step: perhaps to a slot of the next shard, or
-    /// `None` after the last slot of all. Items in the same place stay together.
+    /// Runs one `SCAN` iteration over the keys of one database. A cursor before this shard starts
+    /// at its first slot. Examines about `count` items of that database, and stops early once the
+    /// keys total `max_bytes`. Items in the same place are returned together.
     ///
-    /// It finds the keys of one database. Those of others do not count.
+    /// Returns the items and the next cursor, which may point into the next shard, or is `None`
+    /// after the last slot of the key space.
     pub fn scan(
         &self,
         database: Database,
         from: Cursor,
         count: usize,
-        most_bytes: usize,
+        max_bytes: usize,
     ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
         let (mut found, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
         let slots = || self.slots_of(database);
@@ -510,7 +508,7 @@ impl ShardState {
                     found.push((key, item));
                 }
                 let parted = items.peek().is_some_and(|&(next, ..)| cursor::is_one_place(next, position));
-                if (looked_at >= count || bytes >= most_bytes) && !parted {
+                if (looked_at >= count || bytes >= max_bytes) && !parted {
                     return (found, Cursor::after(slot, position));
                 }
             }
@@ -521,7 +519,7 @@ impl ShardState {
 
     /// A key of a database, selected by `seed`; `None` if there is none.
     pub fn random_key(&self, database: Database, seed: u64) -> Option<&[u8]> {
-        /// After so many draws that hit overdue items or another database, the first key will do.
+        /// After this many samples hit overdue items or another database, the first key is used.
         const TRIES: u64 = 64;
         let drawn = (0..TRIES).filter_map(|number| {
             let seed = seed.wrapping_add(number << 40 | number);

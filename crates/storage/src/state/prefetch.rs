@@ -1,10 +1,10 @@
-//! Brings the items of several keys into the processor's cache, before they are read or written.
+//! Prefetches the items of several keys into the CPU cache before they are read or written.
 //!
-//! The way to a value passes four pointers, and in a large state each is a cache miss. One lookup
-//! waits for them in turn. Here each step is taken for all keys before the next one, so the
-//! processor waits for the misses of one step together (group prefetching, Chen et al. 2004).
+//! Reaching a value takes four pointer dereferences, and in a large state each is a cache miss. A
+//! single lookup waits for them in sequence. This module performs each step for all keys before the
+//! next step, so that the misses overlap (group prefetching, Chen et al. 2004).
 //!
-//! It changes nothing, and any bytes may be named as a key.
+//! Prefetching has no side effects and accepts any key.
 
 use super::ShardState;
 use super::slot::{SlotState, position_of};
@@ -13,10 +13,10 @@ use proto::slots::slot_of;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// A processor has about so many misses in flight.
+/// About the number of cache misses that a CPU can have in flight.
 const KEYS_AT_ONCE: usize = 32;
 const CACHE_LINE_BYTES: usize = 64;
-/// The processor fetches the rest of a longer value by itself.
+/// The hardware prefetcher loads the rest of a longer value.
 const VALUE_BYTES: usize = 4 * CACHE_LINE_BYTES;
 
 /// Prefetches each key in its shard.
@@ -40,7 +40,7 @@ pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, &'a [u8])>) {
     }
 }
 
-/// Safe Rust has no prefetch instruction. A load whose result nothing waits for does the same.
+/// Safe Rust has no prefetch instruction, but a load that nothing depends on has the same effect.
 fn touch(places: &[(&Arc<SlotState>, u64)]) {
     for (slot, _) in places {
         black_box((Arc::strong_count(slot), slot.len(), slot.bytes()));
@@ -66,7 +66,7 @@ mod tests {
     use proto::ids::Slot;
 
     #[test]
-    fn any_number_of_keys_may_be_named_whether_present_absent_or_of_another_shard() {
+    fn prefetch_accepts_present_absent_and_foreign_keys() {
         let keys: Vec<Vec<u8>> = (0..3_000).map(|number| format!("k{number}").into_bytes()).collect();
         let mut state = ShardState::new(Slot(4_096), 8_192);
         for key in keys.iter().filter(|key| (4_096..12_288).contains(&slot_of(key).0)).step_by(2) {

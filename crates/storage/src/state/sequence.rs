@@ -1,21 +1,21 @@
-//! A persistent sequence that finds elements by their index. Every collection is made of it.
+//! A persistent, indexable sequence. Every collection is built on it.
 //!
-//! It is a tree. Its leaves hold runs of elements, and its inner nodes count the elements below
-//! them. Finding the n-th element, inserting before it, removing it, and finding a place in a
-//! sorted sequence cost O(log n).
+//! It is a tree whose leaves hold runs of elements and whose inner nodes count the elements below
+//! them. Access, insertion and removal by index, and binary search in a sorted sequence, cost O(log
+//! n).
 //!
-//! A copy shares every node (`Arc`), and a change of one copy makes only the nodes on its path
-//! anew. So a frozen slot and the present one differ by a few nodes, however large the collection.
-//! No write copies more than `LEAF_ITEMS` elements and a few times `FAN` pointers.
+//! A clone shares every node (`Arc`), and a change copies only the nodes on its path. A frozen slot
+//! and the current one therefore differ by a few nodes, however large the collection is. No write
+//! copies more than `LEAF_ITEMS` elements and a few times `FAN` pointers.
 //!
-//! A leaf keeps the sum of its elements ([`Summed`]) until it changes, so that a list can be cut
-//! without a look at each element. The sum is computed when the leaf is full, or when it is needed.
+//! A leaf caches the sum of its elements ([`Summed`]) until it changes, so that a list can be
+//! trimmed without reading every element. The sum is computed when the leaf fills up, or on demand.
 //!
-//! Invariants: only the root may be an empty node. A branch's count is the number of elements below
-//! it. A node that has become small is joined with a neighbour if both fit into one, so removals
-//! leave no row of tiny nodes. The shape depends on the history, and no result shows it.
+//! Invariants: only the root may be empty. A branch's count is the number of elements below it. A
+//! small node is merged with a sibling if both fit into one, so removals do not leave many tiny
+//! nodes. The shape depends on the history, but no result depends on the shape.
 //!
-//! Not here: order, digests and bytes (`elements`, `list`, `sorted_set`).
+//! `elements`, `list` and `sorted_set` add ordering, digests and encodings.
 
 use std::fmt;
 use std::ops::Range;
@@ -97,7 +97,7 @@ impl<T: Summed> Node<T> {
         }
     }
 
-    /// The number of elements or branches in this node, and the most that it may have.
+    /// The number of elements or branches in this node, and its capacity.
     fn width(&self) -> (usize, usize) {
         match self {
             Node::Leaf(leaf) => (leaf.items.len(), LEAF_ITEMS),
@@ -113,8 +113,7 @@ impl<T: Summed> Node<T> {
         }
     }
 
-    /// Inserts before this index. Returns the part that did not fit, which belongs right behind
-    /// this node.
+    /// Inserts before this index. If the node splits, returns its new right sibling.
     fn insert(&mut self, index: usize, value: T) -> Option<Node<T>> {
         match self {
             Node::Leaf(leaf) => {
@@ -123,7 +122,7 @@ impl<T: Summed> Node<T> {
                     items.reserve_exact(2.max(items.len() / 4));
                 }
                 items.insert(index, value);
-                let right = Leaf::new(part(items, index, LEAF_ITEMS)?);
+                let right = Leaf::new(split_if_full(items, index, LEAF_ITEMS)?);
                 // If the sequence grows at an end, the fuller of the two does not change again.
                 if leaf.items.len() > right.items.len() {
                     leaf.sum()
@@ -140,7 +139,7 @@ impl<T: Summed> Node<T> {
                 let count = right.count();
                 branch.count -= count;
                 branches.insert(at + 1, Branch { count, node: Arc::new(right) });
-                part(branches, at + 1, FAN).map(Node::Inner)
+                split_if_full(branches, at + 1, FAN).map(Node::Inner)
             }
         }
     }
@@ -185,7 +184,7 @@ impl<T: Summed> Node<T> {
         match (self, other) {
             (Node::Leaf(leaf), Node::Leaf(more)) => leaf.items_mut().extend(more.items),
             (Node::Inner(branches), Node::Inner(more)) => branches.extend(more),
-            _ => unreachable!("neighbours are of one height"),
+            _ => unreachable!("siblings have the same height"),
         }
     }
 
@@ -214,8 +213,8 @@ impl<T: Summed> Node<T> {
         }
     }
 
-    /// Removes the elements at these indexes, which rise and count from `start`. At least one
-    /// element must stay.
+    /// Removes the elements at these ascending indexes, where this node starts at index `start`. At
+    /// least one element must remain.
     fn remove_all(&mut self, indices: &[usize], mut start: usize) {
         match self {
             Node::Leaf(leaf) => {
@@ -268,33 +267,33 @@ fn place<T: Summed>(branches: &[Branch<T>], mut index: usize, before: bool) -> (
     unreachable!("the index is within the sequence")
 }
 
-/// Splits a node that has outgrown its size, just after something was inserted at `index`. If that
-/// was at an end, the other part stays full. So a sequence that only grows there wastes nothing.
-fn part<U>(things: &mut Vec<U>, index: usize, most: usize) -> Option<Vec<U>> {
-    if things.len() <= most {
+/// Splits a node that has exceeded its capacity after an insertion at `index`. If the insertion was
+/// at an end, the other half stays full, so a sequence that only grows there wastes no space.
+fn split_if_full<U>(items: &mut Vec<U>, index: usize, capacity: usize) -> Option<Vec<U>> {
+    if items.len() <= capacity {
         return None;
     }
-    let at = if index + 1 == things.len() {
-        most
+    let at = if index + 1 == items.len() {
+        capacity
     } else if index == 0 {
         1
     } else {
-        things.len() / 2
+        items.len() / 2
     };
-    let right = things.split_off(at);
-    things.shrink_to(at);
+    let right = items.split_off(at);
+    items.shrink_to(at);
     Some(right)
 }
 
-/// Joins the branch with a neighbour if it is less than a quarter full, and the two fill at most
+/// Merges the branch with a sibling if it is less than a quarter full, and the two fill at most
 /// three quarters of one node.
 fn join_if_small<T: Summed>(branches: &mut Vec<Branch<T>>, at: usize) {
-    let (width, most) = branches[at].node.width();
-    if width >= most / 4 {
+    let (width, capacity) = branches[at].node.width();
+    if width >= capacity / 4 {
         return;
     }
     let fits =
-        |other: usize| branches.get(other).is_some_and(|b| b.node.width().0 + width <= most - most / 4);
+        |other: usize| branches.get(other).is_some_and(|b| b.node.width().0 + width <= capacity - capacity / 4);
     let left = if fits(at + 1) {
         at
     } else if at > 0 && fits(at - 1) {
@@ -308,12 +307,12 @@ fn join_if_small<T: Summed>(branches: &mut Vec<Branch<T>>, at: usize) {
 }
 
 impl<T: Summed> Sequence<T> {
-    /// How many elements it has.
+    /// The number of elements.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether it has none.
+    /// Whether it is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -342,7 +341,7 @@ impl<T: Summed> Sequence<T> {
         self.len += 1;
         if let Some(right) = self.root.insert(index, value) {
             let left = std::mem::replace(&mut self.root, Node::Inner(Vec::with_capacity(2)));
-            let Node::Inner(branches) = &mut self.root else { unreachable!("just made") };
+            let Node::Inner(branches) = &mut self.root else { unreachable!("the root was just replaced") };
             for node in [left, right] {
                 branches.push(Branch { count: node.count(), node: Arc::new(node) });
             }
@@ -395,7 +394,7 @@ impl<T: Summed> Sequence<T> {
         self.lower();
     }
 
-    /// Removes the elements at these indexes, which rise. It visits each node on the way once.
+    /// Removes the elements at these ascending indexes. It visits each node on the way once.
     ///
     /// # Panics
     /// If one is beyond the end.
@@ -430,7 +429,7 @@ impl<T: Summed> Sequence<T> {
         }
     }
 
-    /// The nodes, to be freed.
+    /// Returns the tree nodes for lazy freeing.
     pub(super) fn into_nodes(self) -> Nodes<T> {
         Nodes(vec![self.root])
     }
@@ -543,8 +542,8 @@ impl<T: Summed> ExactSizeIterator for Iter<'_, T> {}
 pub(super) struct Nodes<T: Summed>(Vec<Node<T>>);
 
 impl<T: Summed> Nodes<T> {
-    /// Frees nodes until the steps are used up: one for each element and branch. Nodes that another
-    /// sequence shares stay. Returns whether none is left.
+    /// Frees nodes until `steps` reaches 0, at one step per element or branch. Nodes shared with
+    /// another sequence are kept. Returns whether the queue is empty.
     pub(super) fn free(&mut self, steps: &mut usize) -> bool {
         while *steps > 0 {
             let Some(node) = self.0.pop() else { return true };
@@ -569,10 +568,10 @@ mod tests {
         }
     }
 
-    /// Its own random numbers, so that a failure repeats.
-    struct Draw(u64);
+    /// A seeded generator, so that failures are reproducible.
+    struct Rng(u64);
 
-    impl Draw {
+    impl Rng {
         fn below(&mut self, bound: usize) -> usize {
             self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (self.0 >> 33) as usize % bound
@@ -583,7 +582,7 @@ mod tests {
         assert_eq!(sequence.len(), model.len());
         assert!(sequence.iter().eq(model.iter()));
         assert!(sequence.iter().rev().eq(model.iter().rev()));
-        sound(&sequence.root, true);
+        check_node(&sequence.root, true);
         assert_eq!(sequence.root.count(), model.len());
         let (mut len, mut sum) = (0, 0);
         sequence.each_sum(|run, of_run| (len, sum) = (len + run, sum + of_run));
@@ -591,37 +590,37 @@ mod tests {
     }
 
     /// Checks the invariants, and returns the height.
-    fn sound(node: &Node<u32>, is_root: bool) -> usize {
-        let (width, most) = node.width();
-        assert!(width <= most && (is_root || width > 0));
+    fn check_node(node: &Node<u32>, is_root: bool) -> usize {
+        let (width, capacity) = node.width();
+        assert!(width <= capacity && (is_root || width > 0));
         let Node::Inner(branches) = node else { return 0 };
-        let heights: Vec<usize> = branches.iter().map(|branch| sound(&branch.node, false)).collect();
+        let heights: Vec<usize> = branches.iter().map(|branch| check_node(&branch.node, false)).collect();
         assert!(heights.windows(2).all(|pair| pair[0] == pair[1]));
         assert!(branches.iter().all(|branch| branch.count == branch.node.count()));
         heights[0] + 1
     }
 
     #[test]
-    fn a_sequence_does_what_a_vector_does() {
+    fn sequence_matches_a_vector() {
         for (seed, bias) in [(1, 60), (2, 50), (3, 40), (4, 90)] {
-            let (mut draw, mut sequence, mut model) = (Draw(seed), Sequence::default(), Vec::new());
+            let (mut rng, mut sequence, mut model) = (Rng(seed), Sequence::default(), Vec::new());
             for step in 0..6000 {
                 // Waves of growing and shrinking, at random places and at the ends.
                 let bias = if (step / 1500) % 2 == 0 { bias } else { 100 - bias };
-                if model.is_empty() || draw.below(100) < bias {
-                    let at = match draw.below(4) {
+                if model.is_empty() || rng.below(100) < bias {
+                    let at = match rng.below(4) {
                         0 => 0,
                         1 => model.len(),
-                        _ => draw.below(model.len() + 1),
+                        _ => rng.below(model.len() + 1),
                     };
                     sequence.insert(at, step);
                     model.insert(at, step);
                 } else {
-                    let at = draw.below(model.len());
+                    let at = rng.below(model.len());
                     assert_eq!(sequence.remove(at), model.remove(at));
                 }
                 if !model.is_empty() {
-                    let at = draw.below(model.len());
+                    let at = rng.below(model.len());
                     assert_eq!(sequence.get(at), Some(&model[at]));
                     *sequence.get_mut(at) += 1;
                     model[at] += 1;
@@ -635,7 +634,7 @@ mod tests {
             assert!(sequence.range(from..to).eq(model[from..to].iter()));
             assert!(sequence.range(from..usize::MAX).rev().eq(model[from..].iter().rev()));
             while !model.is_empty() {
-                let at = draw.below(model.len());
+                let at = rng.below(model.len());
                 assert_eq!(sequence.remove(at), model.remove(at));
             }
             check(&sequence, &model);
@@ -645,8 +644,8 @@ mod tests {
     #[test]
     fn a_sorted_sequence_finds_places() {
         let mut sequence = Sequence::default();
-        let mut draw = Draw(9);
-        let mut model: Vec<u32> = (0..5000).map(|_| draw.below(100_000) as u32).collect();
+        let mut rng = Rng(9);
+        let mut model: Vec<u32> = (0..5000).map(|_| rng.below(100_000) as u32).collect();
         for number in &model {
             sequence.insert(sequence.partition_point(|other| other < number), *number);
         }
@@ -661,10 +660,10 @@ mod tests {
     #[test]
     fn growth_at_the_ends_fills_the_leaves_and_stays_flat() {
         let back: Sequence<u32> = (0..100_000).collect();
-        assert_eq!(sound(&back.root, true), 3);
+        assert_eq!(check_node(&back.root, true), 3);
         let mut front = Sequence::default();
         (0..100_000).rev().for_each(|number| front.insert(0, number));
-        assert_eq!(sound(&front.root, true), 3);
+        assert_eq!(check_node(&front.root, true), 3);
         assert!(front == back);
     }
 
@@ -689,11 +688,11 @@ mod tests {
     }
 
     #[test]
-    fn many_are_taken_out_at_once_as_one_by_one() {
-        let mut draw = Draw(5);
+    fn bulk_removal_matches_the_model() {
+        let mut rng = Rng(5);
         for (len, share) in [(1, 50), (64, 3), (65, 99), (5_000, 1), (5_000, 30), (5_000, 97), (70_000, 60)] {
             let original: Sequence<u32> = (0..len).collect();
-            let indices: Vec<usize> = (0..len as usize).filter(|_| draw.below(100) < share).collect();
+            let indices: Vec<usize> = (0..len as usize).filter(|_| rng.below(100) < share).collect();
             let mut sequence = original.clone();
             sequence.remove_all(&indices);
             let left = |index: &u32| indices.binary_search(&(*index as usize)).is_err();
@@ -727,7 +726,7 @@ mod tests {
     }
 
     #[test]
-    fn freeing_takes_as_many_steps_as_there_are_elements_and_spares_what_is_shared() {
+    fn freeing_is_incremental_and_skips_shared_nodes() {
         let original: Sequence<u32> = (0..100_000).collect();
         let mut changed = original.clone();
         *changed.get_mut(5) = 7;
@@ -738,7 +737,7 @@ mod tests {
             }
             rounds
         };
-        assert!(steps_for(changed) <= 4, "only one path is its own");
+        assert!(steps_for(changed) <= 4, "only one path is unshared");
         check(&original, &(0..100_000).collect::<Vec<_>>());
         let rounds = steps_for(original);
         assert!((600..=1_100).contains(&rounds), "{rounds} rounds of 100 steps");

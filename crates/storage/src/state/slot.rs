@@ -1,11 +1,11 @@
-//! One hash slot: its items in the order of (48-bit hash of the key, key), and its digest.
+//! One hash slot: its items, ordered by (48-bit hash of the key, key), and its digest.
 //!
-//! By this order SCAN needs no state on the server: a position means the same after any change and
-//! on any replica.
+//! With this order, a position is stable across changes and replicas, so `SCAN` needs no server
+//! state.
 //!
-//! A slot of a few hundred items is a sorted vector, which wastes the least memory and is quick to
-//! copy when a snapshot holds the old one. A larger one (one hash tag for everything, or very many
-//! keys) is a persistent map. So no single write copies more than a few nodes of it.
+//! A slot with up to a few hundred items is a sorted vector, which uses the least memory and is
+//! cheap to copy while a snapshot holds it. A larger slot (a popular hash tag, or very many keys)
+//! is a persistent map, so a write copies only a few nodes.
 
 use super::blob::Blob;
 use super::item::Item;
@@ -20,30 +20,30 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 const LARGE_ITEMS: usize = 512;
 /// With fewer, it becomes a vector again.
 const SMALL_ITEMS: usize = 128;
-/// The memory of an item beside the payload: the entry itself and its share of spare room.
+/// The memory overhead per item: the entry itself and its share of spare capacity.
 const ITEM_OVERHEAD_BYTES: usize = size_of::<Entry>() + 8;
 
-/// The place of a key in its slot's order: 48 bits.
+/// The position of a key in its slot's order: 48 bits.
 pub(super) fn position_of(key: &[u8]) -> u64 {
     xxh3_64(key) >> 16
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct SortKey {
     position: u64,
     key: Blob,
 }
 
 #[derive(Clone, Debug)]
 struct Entry {
-    place: Place,
+    place: SortKey,
     item: Item,
 }
 
 #[derive(Clone, Debug)]
 enum Items {
     Small(Vec<Entry>),
-    Large(OrdMap<Place, Item>),
+    Large(OrdMap<SortKey, Item>),
 }
 
 /// The content of one slot.
@@ -53,7 +53,7 @@ pub struct SlotState {
     sum: u128,
     newest_deletion: Timestamp,
     bytes: u64,
-    /// How many of the items are of another database than 0.
+    /// The number of items in databases other than 0.
     tagged: usize,
     /// How many of those have an expiry.
     tagged_expiring: usize,
@@ -114,7 +114,7 @@ impl SlotState {
         self.len() == 0
     }
 
-    /// How many of the items are of another database than 0.
+    /// The number of items in databases other than 0.
     pub fn tagged_len(&self) -> usize {
         self.tagged
     }
@@ -124,7 +124,7 @@ impl SlotState {
         self.tagged_expiring
     }
 
-    /// About how many bytes the items occupy, overhead included.
+    /// The approximate memory use of the items, overhead included.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -154,7 +154,7 @@ impl SlotState {
         let position = position_of(key);
         match &self.items {
             Items::Small(entries) => find(entries, position, key).ok().map(|at| &entries[at].item),
-            Items::Large(map) => map.get(&Place { position, key: Blob::from(key) }),
+            Items::Large(map) => map.get(&SortKey { position, key: Blob::from(key) }),
         }
     }
 
@@ -187,11 +187,11 @@ impl SlotState {
                     if entries.len() == entries.capacity() {
                         entries.reserve_exact(4.max(entries.len() / 8));
                     }
-                    entries.insert(at, Entry { place: Place { position, key: Blob::from(key) }, item });
+                    entries.insert(at, Entry { place: SortKey { position, key: Blob::from(key) }, item });
                     None
                 }
             },
-            Items::Large(map) => map.insert(Place { position, key: Blob::from(key) }, item),
+            Items::Large(map) => map.insert(SortKey { position, key: Blob::from(key) }, item),
         };
         match &old {
             Some(old) => self.forget(key, old),
@@ -209,7 +209,8 @@ impl SlotState {
         self.edit_if(key, |_| true, change)
     }
 
-    /// Gives a string without expiry a new content. Returns whether the key has one.
+    /// Overwrites a string without expiry in place. Returns `false` if the key holds no such
+    /// string.
     pub(super) fn overwrite(&mut self, key: &[u8], content: &[u8], at: Timestamp) -> bool {
         let is_plain = |item: &Item| matches!(item.value, Value::String(_)) && item.expires_at_ms().is_none();
         let assign = |item: &mut Item| {
@@ -230,7 +231,7 @@ impl SlotState {
         let position = position_of(key);
         let item = match &mut self.items {
             Items::Small(entries) => find(entries, position, key).ok().map(|at| &mut entries[at].item),
-            Items::Large(map) => map.get_mut(&Place { position, key: Blob::from(key) }),
+            Items::Large(map) => map.get_mut(&SortKey { position, key: Blob::from(key) }),
         }
         .filter(|item| fits(item))?;
         self.sum = self.sum.wrapping_sub(item.digest(key));
@@ -248,7 +249,7 @@ impl SlotState {
         let position = position_of(key);
         let old = match &mut self.items {
             Items::Small(entries) => find(entries, position, key).ok().map(|at| entries.remove(at).item),
-            Items::Large(map) => map.remove(&Place { position, key: Blob::from(key) }),
+            Items::Large(map) => map.remove(&SortKey { position, key: Blob::from(key) }),
         }?;
         self.forget(key, &old);
         self.tagged -= usize::from(is_tagged(key));
@@ -262,7 +263,7 @@ impl SlotState {
         self.tagged_expiring -= usize::from(is_tagged_expiring(key, old));
     }
 
-    /// Chooses the form that fits the number of items.
+    /// Switches between the vector and the map according to the number of items.
     fn resize(&mut self) {
         match &mut self.items {
             Items::Small(entries) if entries.len() > LARGE_ITEMS => {
@@ -296,7 +297,7 @@ impl SlotState {
                 let start = entries.partition_point(|entry| entry.place.position < position);
                 (&entries[start..], None)
             }
-            Items::Large(map) => (&[][..], Some(map.range(Place { position, key: Blob::from(&b""[..]) }..))),
+            Items::Large(map) => (&[][..], Some(map.range(SortKey { position, key: Blob::from(&b""[..]) }..))),
         };
         let small = small.iter().map(|entry| (&entry.place, &entry.item));
         small
@@ -312,8 +313,8 @@ impl SlotState {
         }
     }
 
-    /// A key: the one with this number in a small slot, or one near a position drawn from `number`
-    /// in a large one. `None` if there is none.
+    /// Selects a key: by index in a small slot, or near a position derived from `number` in a large
+    /// one. `None` if the slot is empty.
     pub(super) fn pick(&self, number: u64) -> Option<&[u8]> {
         match &self.items {
             Items::Small(entries) => {

@@ -1,15 +1,15 @@
-//! A sorted set: members with scores, ordered by name and by score.
+//! A sorted set: scored members, indexed by name and by score.
 //!
-//! The same members are in two orders. [`Elements`] has them by name, with digest and bytes; scans
-//! and snapshots use this order. A sequence has them by (score, name), so that ranks, and ranges by
-//! rank, score or name, cost O(log n). Members of equal score are in the order of their names'
-//! bytes. The second order follows from the first, so it is in neither digest nor snapshot.
+//! [`Elements`] holds the members by name, with the digest and size; scans and snapshots use this
+//! order. A sequence holds them by (score, name), so that ranks, and ranges by rank, score or name,
+//! cost O(log n). Members with equal scores are ordered bytewise by name. The second index is
+//! derived from the first, so it is not part of digests or snapshots.
 //!
-//! Invariant: both orders have the same members with the same scores.
+//! Invariant: both indexes have the same members with the same scores.
 
 use super::blob::Blob;
-use super::elements::{Element, Elements, SHARE_BYTES, Scored};
-use super::remains::Piecemeal;
+use super::elements::{Element, Elements, ELEMENT_OVERHEAD_BYTES, Scored};
+use super::lazy_free::IncrementalFree;
 use super::sequence::{Iter, Sequence, Summed};
 use proto::score::Score;
 use std::ops::Range;
@@ -37,12 +37,12 @@ pub struct SortedSet {
 }
 
 impl SortedSet {
-    /// How many members it has.
+    /// The number of members.
     pub fn len(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether it has none.
+    /// Whether it is empty.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -57,9 +57,9 @@ impl SortedSet {
         &self.order
     }
 
-    /// About how many bytes the members occupy. The two orders share long names.
+    /// The approximate memory use of the members. The two orders share long names.
     pub(super) fn bytes(&self) -> u64 {
-        self.members.bytes() + (self.len() * (size_of::<Ranked>() + SHARE_BYTES)) as u64
+        self.members.bytes() + (self.len() * (size_of::<Ranked>() + ELEMENT_OVERHEAD_BYTES)) as u64
     }
 
     /// A member's score.
@@ -115,8 +115,8 @@ impl SortedSet {
         self.order.remove_all(&ranks.collect::<Vec<_>>());
     }
 
-    /// The nodes, to be freed.
-    pub(super) fn into_nodes(self) -> [Box<dyn Piecemeal>; 2] {
+    /// Returns the tree nodes for lazy freeing.
+    pub(super) fn into_nodes(self) -> [Box<dyn IncrementalFree>; 2] {
         [Box::new(self.members.into_nodes()), Box::new(self.order.into_nodes())]
     }
 
@@ -125,8 +125,7 @@ impl SortedSet {
         self.order.iter()
     }
 
-    /// Appends a member in the order of names. Returns `false` if its place is not behind all
-    /// others.
+    /// Appends a member in name order. Returns `false` if it does not sort after all others.
     pub(super) fn push(&mut self, member: Scored) -> bool {
         let ranked = Ranked { score: member.score, name: member.name().clone() };
         if !self.members.push(member) {

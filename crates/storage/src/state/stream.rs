@@ -1,29 +1,28 @@
-//! A stream: entries in the order of their ids, and the groups of consumers that share them.
+//! A stream: entries ordered by ID, and their consumer groups.
 //!
-//! An id never comes back: the stream remembers the last one, also when its entry is deleted. So a
-//! stream without entries keeps its key.
+//! IDs are never reused: the stream remembers the last one even if its entry is deleted. A stream
+//! without entries therefore keeps its key.
 //!
-//! Snapshots and digests see a stream as a row of parts: its counters first, then the entries, then
-//! each group with its consumers and with what they have been given.
+//! Snapshots and digests treat a stream as a sequence of parts: its counters, then its entries,
+//! then each group with its consumers and pending entries.
 //!
 //! ```text
 //! part      | u8 | bytes                          an id: ms u64 le, number u64 le; a name: u32 le n, n bytes
 //! counters  | 1  | last id | entries added u64 le | newest deleted id
 //! entry     | 2  | id | fields and values, each u32 le n, n bytes, as one name
-//! group     | 3  | name | last given id | entries read u64 le, u64::MAX if unknown
-//! consumer  | 4  | group | name | last seen ms u64 le | last given ms u64 le, 0 if never
-//! given     | 5  | group | consumer | id | given at ms u64 le | times u64 le
+//! group     | 3  | name | last delivered id | entries read u64 le, u64::MAX if unknown
+//! consumer  | 4  | group | name | last seen ms u64 le | last active ms u64 le, 0 if never
+//! pending   | 5  | group | consumer | id | delivered at ms u64 le | delivery count u64 le
 //! ```
 //!
-//! Not here: groups themselves (`stream_group`), and what commands do
-//! (`node::state_machine::types`).
+//! `stream_group` implements consumer groups, and `node::state_machine::types` the commands.
 
 use super::blob::Blob;
-use super::elements::{SHARE_BYTES, put_piece};
+use super::elements::{ELEMENT_OVERHEAD_BYTES, put_piece};
 use super::item::{ItemError, number, piece};
-use super::remains::Piecemeal;
+use super::lazy_free::IncrementalFree;
 use super::sequence::{Sequence, Summed};
-use super::stream_group::{Consumer, Given, Group};
+use super::stream_group::{Consumer, PendingEntry, Group};
 use bytes::{BufMut, BytesMut};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
@@ -31,15 +30,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Cutting off one entry takes about as long as passing over the leaves of so many.
-const CUT_SHARE: usize = 200;
+/// Removing one entry costs about as much as summing the leaves of this many entries.
+const TRIM_COST_RATIO: usize = 200;
 
-/// An entry: fields with values, in the order in which they were given.
+/// A stream entry: an ID and its field-value pairs, in their original order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Its id.
     pub id: StreamId,
-    /// Names and values in turns, each with its length.
+    /// Alternating names and values, each with a length prefix.
     content: Blob,
 }
 
@@ -54,7 +53,7 @@ impl Entry {
         Entry { id, content: Blob::from(content) }
     }
 
-    /// Names and values in turns.
+    /// Alternating names and values.
     pub fn pieces(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.content.as_slice();
         std::iter::from_fn(move || {
@@ -65,7 +64,7 @@ impl Entry {
         })
     }
 
-    /// About how many bytes the names and values have.
+    /// The approximate size of the names and values.
     pub fn content_bytes(&self) -> usize {
         self.content.as_slice().len()
     }
@@ -90,28 +89,28 @@ impl Summed for Entry {
 }
 
 fn bytes_of(entry: &Entry) -> u64 {
-    (size_of::<Entry>() + SHARE_BYTES + entry.content.heap_bytes()) as u64
+    (size_of::<Entry>() + ELEMENT_OVERHEAD_BYTES + entry.content.heap_bytes()) as u64
 }
 
-/// The numbers that a stream keeps beside its entries.
+/// The metadata of a stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// The last id that an entry had.
+    /// The last generated ID.
     pub last: StreamId,
-    /// How many entries there ever were.
+    /// The number of entries ever added.
     pub added: u64,
-    /// The highest id that was deleted by itself, and not cut off at the front.
+    /// The highest ID that was deleted explicitly rather than trimmed.
     pub newest_deleted: StreamId,
 }
 
-/// A part of a stream, as snapshots and digests see it.
+/// A unit of a stream's encoding in snapshots and digests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     Counters(Counters),
     Entry(Entry),
     Group { name: Blob, last: StreamId, read: Option<u64> },
     Consumer { group: Blob, name: Blob, seen_ms: u64, active_ms: Option<u64> },
-    Given { group: Blob, given: Given },
+    PendingEntry { group: Blob, pending: PendingEntry },
 }
 
 fn put_id(out: &mut BytesMut, id: StreamId) {
@@ -150,13 +149,13 @@ impl Part {
                 out.put_u64_le(*seen_ms);
                 out.put_u64_le(active_ms.unwrap_or(0));
             }
-            Part::Given { group, given } => {
+            Part::PendingEntry { group, pending } => {
                 out.put_u8(5);
                 put_piece(out, group);
-                put_piece(out, &given.consumer);
-                put_id(out, given.id);
-                out.put_u64_le(given.at_ms);
-                out.put_u64_le(given.times);
+                put_piece(out, &pending.consumer);
+                put_id(out, pending.id);
+                out.put_u64_le(pending.at_ms);
+                out.put_u64_le(pending.times);
             }
         }
     }
@@ -187,7 +186,7 @@ impl Part {
             5 => {
                 let (group, consumer, id) = (name(input)?, name(input)?, take_id(input)?);
                 let (at_ms, times) = (number::<8>(input)?, number::<8>(input)?);
-                Part::Given { group, given: Given { id, consumer, at_ms, times } }
+                Part::PendingEntry { group, pending: PendingEntry { id, consumer, at_ms, times } }
             }
             _ => return Err(ItemError::Flags),
         })
@@ -209,12 +208,12 @@ pub struct Stream {
     /// The digests of all entries and groups.
     sum: u128,
     bytes: u64,
-    /// Parts of a record that continues another one, until they are joined to it.
-    loose: Vec<Part>,
+    /// The parts of a continuation record, until they are joined to their stream.
+    unjoined: Vec<Part>,
 }
 
 impl Stream {
-    /// How many entries it has.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
@@ -262,9 +261,9 @@ impl Stream {
     /// Appends an entry.
     ///
     /// # Panics
-    /// If its id is not behind all that there ever were.
+    /// If its ID is not greater than the last generated ID.
     pub fn add(&mut self, entry: Entry) {
-        assert!(entry.id > self.counters.last, "ids only rise");
+        assert!(entry.id > self.counters.last, "stream IDs must increase");
         self.counters.last = entry.id;
         self.counters.added += 1;
         self.append(entry);
@@ -293,10 +292,10 @@ impl Stream {
         true
     }
 
-    /// Cuts off so many of the oldest entries. If they are many, they are not read.
-    pub fn cut(&mut self, count: usize) {
+    /// Removes the oldest `count` entries. A large trim does not read them.
+    pub fn trim(&mut self, count: usize) {
         let count = count.min(self.len());
-        if count <= 64 + self.len() / CUT_SHARE {
+        if count <= 64 + self.len() / TRIM_COST_RATIO {
             for _ in 0..count {
                 let entry = self.entries.remove(0);
                 self.forget(&entry);
@@ -329,7 +328,7 @@ impl Stream {
         self.groups.get(&Blob::from(name)).map(|group| &**group)
     }
 
-    /// Adds a group that is not there yet.
+    /// Adds a group, which must not exist yet.
     pub fn add_group(&mut self, group: Group) {
         self.sum = self.sum.wrapping_add(group.sum());
         self.bytes += group.bytes();
@@ -359,12 +358,12 @@ impl Stream {
         self.sum.wrapping_add(Part::Counters(self.counters).digest())
     }
 
-    /// About how many bytes entries and groups occupy.
+    /// The approximate memory use of the entries and groups.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// How many parts it has. There is always one: its counters.
+    /// The number of parts. The counters are always one.
     pub(super) fn part_count(&self) -> usize {
         1 + self.len() + self.groups().map(Group::part_count).sum::<usize>()
     }
@@ -382,7 +381,7 @@ impl Stream {
         counters.into_iter().chain(entries).chain(groups)
     }
 
-    /// Takes the next part. Returns `false` if it does not belong there.
+    /// Appends a decoded part. Returns `false` if it is out of order.
     pub(super) fn push(&mut self, part: Part) -> bool {
         match part {
             Part::Counters(counters) => {
@@ -407,8 +406,8 @@ impl Stream {
                 let consumer = Consumer::new(seen_ms, active_ms);
                 return self.edit_last_group(&group, |group| group.push_consumer(name, consumer));
             }
-            Part::Given { group, given } => {
-                return self.edit_last_group(&group, |group| group.push_given(given));
+            Part::PendingEntry { group, pending } => {
+                return self.edit_last_group(&group, |group| group.push_pending(pending));
             }
         }
         true
@@ -419,19 +418,19 @@ impl Stream {
             && self.edit_group(name.as_slice(), change) == Some(true)
     }
 
-    /// A record that continues another one: its parts wait for that.
-    pub(super) fn of_loose(parts: Vec<Part>) -> Stream {
-        Stream { loose: parts, ..Stream::default() }
+    /// Wraps the parts of a continuation record, for `join`.
+    pub(super) fn continuation(parts: Vec<Part>) -> Stream {
+        Stream { unjoined: parts, ..Stream::default() }
     }
 
-    /// Joins the parts of such a record to this stream.
+    /// Appends the parts of a continuation record to this stream.
     pub(super) fn join(&mut self, more: &Stream) -> bool {
-        more.loose.iter().all(|part| self.push(part.clone()))
+        more.unjoined.iter().all(|part| self.push(part.clone()))
     }
 
-    /// The nodes, to be freed.
-    pub(super) fn into_nodes(self) -> Vec<Box<dyn Piecemeal>> {
-        let mut nodes: Vec<Box<dyn Piecemeal>> = vec![Box::new(self.entries.into_nodes())];
+    /// Returns the tree nodes for lazy freeing.
+    pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
+        let mut nodes: Vec<Box<dyn IncrementalFree>> = vec![Box::new(self.entries.into_nodes())];
         nodes.extend(self.groups.into_values().filter_map(Arc::into_inner).flat_map(Group::into_nodes));
         nodes
     }
@@ -450,9 +449,9 @@ mod tests {
         Entry::new(id(ms), [(name.as_bytes(), value.as_bytes())].into_iter())
     }
 
-    /// The same stream made of its parts, in records of so many.
+    /// Rebuilds a stream from its parts, `size` parts per record.
     fn rebuilt(stream: &Stream, size: usize) -> Stream {
-        let (mut anew, mut at) = (Stream::default(), 0);
+        let (mut copy, mut at) = (Stream::default(), 0);
         while at < stream.part_count() {
             let parts: Vec<Part> = stream.parts_from(at).take(size).collect();
             for part in &parts {
@@ -461,56 +460,56 @@ mod tests {
                 assert_eq!(Part::decode(&mut &bytes[..]).as_ref(), Ok(part));
             }
             at += parts.len();
-            assert!(anew.join(&Stream::of_loose(parts)));
+            assert!(copy.join(&Stream::continuation(parts)));
         }
-        anew
+        copy
     }
 
     #[test]
-    fn a_stream_is_its_parts_however_it_came_to_be() {
+    fn stream_round_trips_through_its_parts() {
         let mut stream = Stream::default();
         (1..=3_000).for_each(|ms| stream.add(entry(ms)));
         (1..=3_000).step_by(7).for_each(|ms| assert!(stream.remove(id(ms)) && !stream.remove(id(ms))));
-        stream.cut(10);
-        stream.cut(1_500);
+        stream.trim(10);
+        stream.trim(1_500);
         stream.add_group(Group::new(Blob::from(&b"workers"[..]), id(2_500), Some(2)));
         stream.add_group(Group::new(Blob::from(&b"audit"[..]), StreamId::ZERO, None));
         for (nth, ms) in (2_000..2_300).enumerate() {
             let consumer: &[u8] = [&b"ann"[..], b"bob", b"cy"][nth % 3];
             stream.edit_group(b"workers", |group| {
-                group.note(consumer, 5_000 + ms, true);
-                group.give(id(ms), consumer, 5_000 + ms, 1);
+                group.touch_consumer(consumer, 5_000 + ms, true);
+                group.deliver(id(ms), consumer, 5_000 + ms, 1);
             });
         }
         stream.edit_group(b"workers", |group| {
-            assert!(group.take_back(id(2_010)).is_some() && group.take_back(id(2_010)).is_none());
-            group.give(id(2_011), b"bob", 9_000, 2);
+            assert!(group.remove_pending(id(2_010)).is_some() && group.remove_pending(id(2_010)).is_none());
+            group.deliver(id(2_011), b"bob", 9_000, 2);
             assert_eq!(group.remove_consumer(b"cy"), Some(100 - 1));
         });
         for size in [1, 2, 100, 1_000_000] {
-            let anew = rebuilt(&stream, size);
-            assert_eq!((anew.sum(), anew.bytes()), (stream.sum(), stream.bytes()), "{size}");
-            assert_eq!(anew, stream);
+            let copy = rebuilt(&stream, size);
+            assert_eq!((copy.sum(), copy.bytes()), (stream.sum(), stream.bytes()), "{size}");
+            assert_eq!(copy, stream);
         }
         assert!(stream.remove_group(b"workers") && stream.remove_group(b"audit"));
-        stream.cut(usize::MAX);
+        stream.trim(usize::MAX);
         assert_eq!((stream.len(), stream.bytes(), stream.sum, stream.part_count()), (0, 0, 0, 1));
         assert_eq!(stream.counters(), Counters { last: id(3_000), added: 3_000, newest_deleted: id(2_997) });
     }
 
     #[test]
-    fn parts_out_of_order_are_refused() {
+    fn parts_out_of_order_are_rejected() {
         let mut stream = Stream::default();
         assert!(!stream.push(Part::Entry(entry(5))), "there are no counters");
         let counters = Counters { last: id(9), added: 9, ..Counters::default() };
         assert!(stream.push(Part::Counters(counters)) && !stream.push(Part::Counters(counters)));
         assert!(stream.push(Part::Entry(entry(5))) && !stream.push(Part::Entry(entry(5))));
-        assert!(!stream.push(Part::Entry(entry(10))), "behind the last id");
+        assert!(!stream.push(Part::Entry(entry(10))), "greater than the last ID");
         let group = || Blob::from(&b"g"[..]);
-        let given = Given { id: id(5), consumer: Blob::from(&b"c"[..]), at_ms: 1, times: 1 };
-        assert!(!stream.push(Part::Given { group: group(), given: given.clone() }));
+        let pending = PendingEntry { id: id(5), consumer: Blob::from(&b"c"[..]), at_ms: 1, times: 1 };
+        assert!(!stream.push(Part::PendingEntry { group: group(), pending: pending.clone() }));
         assert!(stream.push(Part::Group { name: group(), last: id(5), read: None }));
-        assert!(!stream.push(Part::Given { group: group(), given }), "there is no such consumer");
+        assert!(!stream.push(Part::PendingEntry { group: group(), pending }), "there is no such consumer");
         assert!(!stream.push(Part::Entry(entry(6))), "groups come last");
     }
 }

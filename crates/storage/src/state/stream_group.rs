@@ -1,36 +1,35 @@
-//! A group of consumers that share the entries of a stream: up to where it has been given entries,
-//! and which of them its consumers are not done with.
+//! A consumer group: its last delivered ID, its consumers, and its pending entries list (PEL).
 //!
-//! Invariant: what a consumer holds is in `given` with its name, and the other way round.
+//! Invariant: an ID is in a consumer's list exactly if the group's PEL assigns it to that consumer.
 
 use super::blob::Blob;
-use super::elements::SHARE_BYTES;
-use super::remains::Piecemeal;
+use super::elements::ELEMENT_OVERHEAD_BYTES;
+use super::lazy_free::IncrementalFree;
 use super::sequence::{Sequence, Summed};
 use super::stream::Part;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 
-/// The memory of a group or a consumer beside its name and its entries.
+/// The memory overhead of a group or a consumer, excluding its name and entries.
 const HEAD_BYTES: usize = 256;
 
-/// An entry with which a consumer is not done.
+/// An entry that was delivered to a consumer and is not yet acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Given {
-    /// The entry. It may be deleted by now.
+pub struct PendingEntry {
+    /// The ID of the entry, which may have been deleted since.
     pub id: StreamId,
-    /// Who has it.
+    /// The consumer that owns it.
     pub consumer: Blob,
-    /// Since when, in milliseconds since the Unix epoch.
+    /// The time of the last delivery, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// How often it was given.
+    /// The delivery count.
     pub times: u64,
 }
 
-impl Summed for Given {
+impl Summed for PendingEntry {
     type Sum = ();
 
-    fn sum(_: &[Given]) {}
+    fn sum(_: &[PendingEntry]) {}
 }
 
 impl Summed for StreamId {
@@ -42,21 +41,21 @@ impl Summed for StreamId {
 /// A consumer of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Consumer {
-    /// When it last asked for something, in milliseconds since the Unix epoch.
+    /// The time of its last read or claim attempt, in milliseconds since the Unix epoch.
     pub seen_ms: u64,
-    /// When it last got something.
+    /// The time at which it last received an entry.
     pub active_ms: Option<u64>,
-    held: Sequence<StreamId>,
+    pending_ids: Sequence<StreamId>,
 }
 
 impl Consumer {
     pub(super) fn new(seen_ms: u64, active_ms: Option<u64>) -> Consumer {
-        Consumer { seen_ms, active_ms, held: Sequence::default() }
+        Consumer { seen_ms, active_ms, pending_ids: Sequence::default() }
     }
 
-    /// The entries with which it is not done.
-    pub fn held(&self) -> &Sequence<StreamId> {
-        &self.held
+    /// The IDs of its pending entries.
+    pub fn pending_ids(&self) -> &Sequence<StreamId> {
+        &self.pending_ids
     }
 }
 
@@ -64,13 +63,13 @@ impl Consumer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     name: Blob,
-    /// The last entry that it has been given.
+    /// The last delivered ID.
     pub last: StreamId,
-    /// How many entries there were up to that one, if that is known.
+    /// The number of entries added up to that ID, if known.
     pub read: Option<u64>,
     consumers: BTreeMap<Blob, Consumer>,
-    given: Sequence<Given>,
-    /// The digests of consumers and given entries.
+    pending: Sequence<PendingEntry>,
+    /// The sum of the digests of the consumers and pending entries.
     sum: u128,
     bytes: u64,
 }
@@ -79,7 +78,7 @@ impl Group {
     /// A group without consumers.
     pub fn new(name: Blob, last: StreamId, read: Option<u64>) -> Group {
         let bytes = (HEAD_BYTES + 2 * name.heap_bytes()) as u64;
-        Group { name, last, read, consumers: BTreeMap::new(), given: Sequence::default(), sum: 0, bytes }
+        Group { name, last, read, consumers: BTreeMap::new(), pending: Sequence::default(), sum: 0, bytes }
     }
 
     /// Its name.
@@ -97,19 +96,19 @@ impl Group {
         self.consumers.get(&Blob::from(name))
     }
 
-    /// The entries with which its consumers are not done, in the order of their ids.
-    pub fn given(&self) -> &Sequence<Given> {
-        &self.given
+    /// The pending entries, ordered by ID.
+    pub fn pending(&self) -> &Sequence<PendingEntry> {
+        &self.pending
     }
 
-    /// The number of given entries before this id.
+    /// The number of pending entries before this ID.
     pub fn place(&self, id: StreamId) -> usize {
-        self.given.partition_point(|given| given.id < id)
+        self.pending.partition_point(|pending| pending.id < id)
     }
 
-    /// The given entry with this id.
-    pub fn given_at(&self, id: StreamId) -> Option<&Given> {
-        self.given.get(self.place(id)).filter(|given| given.id == id)
+    /// The pending entry with this ID.
+    pub fn pending_entry(&self, id: StreamId) -> Option<&PendingEntry> {
+        self.pending.get(self.place(id)).filter(|pending| pending.id == id)
     }
 
     fn digest_of_consumer(&self, name: &Blob, consumer: &Consumer) -> u128 {
@@ -117,13 +116,13 @@ impl Group {
         Part::Consumer { group: self.name.clone(), name: name.clone(), seen_ms, active_ms }.digest()
     }
 
-    fn digest_of_given(&self, given: &Given) -> u128 {
-        Part::Given { group: self.name.clone(), given: given.clone() }.digest()
+    fn digest_of_pending(&self, pending: &PendingEntry) -> u128 {
+        Part::PendingEntry { group: self.name.clone(), pending: pending.clone() }.digest()
     }
 
-    /// Notes that a consumer asked for something (and got something, `is_active`). Returns whether
-    /// it is new.
-    pub fn note(&mut self, name: &[u8], now_ms: u64, is_active: bool) -> bool {
+    /// Updates a consumer's seen time, and its active time if `is_active`. Creates the consumer if
+    /// necessary, and returns whether it did.
+    pub fn touch_consumer(&mut self, name: &[u8], now_ms: u64, is_active: bool) -> bool {
         let name = Blob::from(name);
         let known = self.consumers.remove(&name);
         let is_new = known.is_none();
@@ -146,46 +145,46 @@ impl Group {
         is_new
     }
 
-    /// Gives an entry to a consumer that is there, whoever had it before.
+    /// Makes an entry pending for an existing consumer, replacing any previous owner.
     ///
     /// # Panics
-    /// If the consumer is not there.
-    pub fn give(&mut self, id: StreamId, consumer: &[u8], at_ms: u64, times: u64) {
-        self.take_back(id);
-        let given = Given { id, consumer: Blob::from(consumer), at_ms, times };
+    /// If the consumer does not exist.
+    pub fn deliver(&mut self, id: StreamId, consumer: &[u8], at_ms: u64, times: u64) {
+        self.remove_pending(id);
+        let pending = PendingEntry { id, consumer: Blob::from(consumer), at_ms, times };
         let place = self.place(id);
-        self.insert(place, given);
+        self.insert(place, pending);
     }
 
-    fn insert(&mut self, place: usize, given: Given) {
-        self.sum = self.sum.wrapping_add(self.digest_of_given(&given));
-        self.bytes += bytes_of(&given);
-        let held = &mut self.consumers.get_mut(&given.consumer).expect("it is there").held;
-        held.insert(held.partition_point(|id| *id < given.id), given.id);
-        self.given.insert(place, given);
+    fn insert(&mut self, place: usize, pending: PendingEntry) {
+        self.sum = self.sum.wrapping_add(self.digest_of_pending(&pending));
+        self.bytes += bytes_of(&pending);
+        let pending_ids = &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
+        pending_ids.insert(pending_ids.partition_point(|id| *id < pending.id), pending.id);
+        self.pending.insert(place, pending);
     }
 
-    /// Nobody has this entry any more. Returns who had it.
-    pub fn take_back(&mut self, id: StreamId) -> Option<Given> {
+    /// Removes an entry from the PEL and returns it.
+    pub fn remove_pending(&mut self, id: StreamId) -> Option<PendingEntry> {
         let place = self.place(id);
-        self.given.get(place).filter(|given| given.id == id)?;
-        let given = self.given.remove(place);
-        self.sum = self.sum.wrapping_sub(self.digest_of_given(&given));
-        self.bytes -= bytes_of(&given);
-        let held = &mut self.consumers.get_mut(&given.consumer).expect("it has the entry").held;
-        held.remove(held.partition_point(|other| *other < id));
-        Some(given)
+        self.pending.get(place).filter(|pending| pending.id == id)?;
+        let pending = self.pending.remove(place);
+        self.sum = self.sum.wrapping_sub(self.digest_of_pending(&pending));
+        self.bytes -= bytes_of(&pending);
+        let pending_ids = &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
+        pending_ids.remove(pending_ids.partition_point(|other| *other < id));
+        Some(pending)
     }
 
-    /// Removes a consumer and what it was given. Returns how many entries those are.
+    /// Removes a consumer and its pending entries. Returns the number of those entries.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
-        let held: Vec<StreamId> = self.consumer(name)?.held.iter().copied().collect();
-        held.iter().for_each(|id| drop(self.take_back(*id)));
+        let pending_ids: Vec<StreamId> = self.consumer(name)?.pending_ids.iter().copied().collect();
+        pending_ids.iter().for_each(|id| drop(self.remove_pending(*id)));
         let name = Blob::from(name);
         let consumer = self.consumers.remove(&name)?;
         self.sum = self.sum.wrapping_sub(self.digest_of_consumer(&name, &consumer));
         self.bytes -= (HEAD_BYTES + name.heap_bytes()) as u64;
-        Some(held.len())
+        Some(pending_ids.len())
     }
 
     /// The digest of all its parts.
@@ -202,7 +201,7 @@ impl Group {
     }
 
     pub(super) fn part_count(&self) -> usize {
-        1 + self.consumers.len() + self.given.len()
+        1 + self.consumers.len() + self.pending.len()
     }
 
     pub(super) fn parts_from(&self, index: usize) -> impl Iterator<Item = Part> {
@@ -213,13 +212,13 @@ impl Group {
             Part::Consumer { group: group(), name: name.clone(), seen_ms, active_ms }
         });
         let from = index.saturating_sub(1 + self.consumers.len());
-        let given = self.given.range(from..usize::MAX).cloned();
-        let given = given.map(move |given| Part::Given { group: group(), given });
-        head.into_iter().chain(consumers).chain(given)
+        let pending = self.pending.range(from..usize::MAX).cloned();
+        let pending = pending.map(move |pending| Part::PendingEntry { group: group(), pending });
+        head.into_iter().chain(consumers).chain(pending)
     }
 
     pub(super) fn push_consumer(&mut self, name: Blob, consumer: Consumer) -> bool {
-        if !self.given.is_empty() || self.consumers.last_key_value().is_some_and(|(last, _)| *last >= name) {
+        if !self.pending.is_empty() || self.consumers.last_key_value().is_some_and(|(last, _)| *last >= name) {
             return false;
         }
         self.bytes += (HEAD_BYTES + name.heap_bytes()) as u64;
@@ -228,23 +227,23 @@ impl Group {
         true
     }
 
-    pub(super) fn push_given(&mut self, given: Given) -> bool {
-        let last = self.given.len().checked_sub(1).and_then(|last| self.given.get(last));
+    pub(super) fn push_pending(&mut self, pending: PendingEntry) -> bool {
+        let last = self.pending.len().checked_sub(1).and_then(|last| self.pending.get(last));
         let is_next =
-            last.is_none_or(|last| last.id < given.id) && self.consumers.contains_key(&given.consumer);
+            last.is_none_or(|last| last.id < pending.id) && self.consumers.contains_key(&pending.consumer);
         if is_next {
-            self.insert(self.given.len(), given);
+            self.insert(self.pending.len(), pending);
         }
         is_next
     }
 
-    pub(super) fn into_nodes(self) -> Vec<Box<dyn Piecemeal>> {
-        let mut nodes: Vec<Box<dyn Piecemeal>> = vec![Box::new(self.given.into_nodes())];
-        nodes.extend(self.consumers.into_values().map(|consumer| Box::new(consumer.held.into_nodes()) as _));
+    pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
+        let mut nodes: Vec<Box<dyn IncrementalFree>> = vec![Box::new(self.pending.into_nodes())];
+        nodes.extend(self.consumers.into_values().map(|consumer| Box::new(consumer.pending_ids.into_nodes()) as _));
         nodes
     }
 }
 
-fn bytes_of(given: &Given) -> u64 {
-    (size_of::<Given>() + size_of::<StreamId>() + 2 * SHARE_BYTES + given.consumer.heap_bytes()) as u64
+fn bytes_of(pending: &PendingEntry) -> u64 {
+    (size_of::<PendingEntry>() + size_of::<StreamId>() + 2 * ELEMENT_OVERHEAD_BYTES + pending.consumer.heap_bytes()) as u64
 }

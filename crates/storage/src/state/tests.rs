@@ -1,4 +1,4 @@
-//! The shard as a whole: expiry, counters, freezing, scanning.
+//! Tests of a whole shard: expiry, counters, snapshots and scans.
 
 use super::*;
 use bytes::Bytes;
@@ -17,7 +17,7 @@ fn at(wall_ms: u64) -> Timestamp {
 }
 
 #[test]
-fn keys_fall_due_at_their_expiry_and_not_before() {
+fn keys_expire_exactly_at_their_expiry() {
     let mut state = shard();
     state.put(b"a", expiring(100, at(1)));
     state.put(b"b", expiring(200, at(1)));
@@ -35,7 +35,7 @@ fn keys_fall_due_at_their_expiry_and_not_before() {
 }
 
 #[test]
-fn a_key_that_was_due_when_it_was_written_counts_as_deleted_at_its_version() {
+fn key_written_already_expired_is_deleted_at_its_version() {
     let mut state = shard();
     state.put(b"a", expiring(100, at(150)));
     state.advance(at(200));
@@ -90,12 +90,12 @@ fn a_frozen_slot_does_not_change_under_its_holder() {
     assert_eq!(
         before,
         Arc::as_ptr(&state.slots[usize::from(slot_of(b"a").0)]),
-        "copied though nobody held it"
+        "an unshared slot was copied"
     );
 }
 
 #[test]
-fn a_shard_made_of_another_ones_slots_is_the_same_shard() {
+fn shard_restored_from_slots_equals_the_original() {
     let mut state = shard();
     for number in 0..100u64 {
         state.put(format!("key:{number}").as_bytes(), expiring(number + 10, at(0)));
@@ -115,7 +115,7 @@ fn a_shard_made_of_another_ones_slots_is_the_same_shard() {
 }
 
 #[test]
-fn what_is_tried_out_on_an_excerpt_or_overlay_does_not_reach_the_shard() {
+fn writes_to_an_excerpt_or_overlay_do_not_change_the_shard() {
     let mut state = shard();
     state.put(b"a", expiring(100, at(1)));
     state.put(b"b", Item::string(b"v", at(2)));
@@ -161,7 +161,7 @@ fn a_flush_leaves_deletions_where_there_were_keys() {
 }
 
 #[test]
-fn a_scan_answers_every_key_once_whatever_the_count() {
+fn scan_returns_every_key_once_for_any_count() {
     let mut state = shard();
     for number in 0..300 {
         state.put(format!("{{tag}}{number}").as_bytes(), Item::string(b"", at(1)));
@@ -213,7 +213,7 @@ fn random_keys_are_spread_over_small_and_large_slots() {
 }
 
 #[test]
-fn a_random_key_is_found_behind_very_many_overdue_items() {
+fn random_key_skips_many_overdue_items() {
     let mut state = shard();
     for number in 0..10_000 {
         state.put(format!("key:{number}").as_bytes(), expiring(100, at(1)));
@@ -232,7 +232,7 @@ fn set(members: std::ops::Range<u32>) -> Value {
 }
 
 #[test]
-fn an_edit_in_place_leaves_what_a_put_would_have_left() {
+fn edit_in_place_equals_put() {
     let (mut edited, mut put) = (shard(), shard());
     for state in [&mut edited, &mut put] {
         state.put(b"k", Item::new(set(0..1000), at(1), Some(900)));
@@ -265,10 +265,10 @@ fn a_collection_that_becomes_empty_deletes_its_key() {
     assert_eq!(state.version_of(b"k"), at(5));
 }
 
-/// Every answer that a shard gives about its keys.
-fn told(state: &ShardState, names: &[String]) -> Vec<String> {
+/// Everything that a reader can observe about the keys of a shard.
+fn observe(state: &ShardState, names: &[String]) -> Vec<String> {
     let cursor = Cursor::from_number(0).expect("a cursor");
-    let mut told = vec![
+    let mut observe = vec![
         format!("{} {:?} {}", state.len(), state.next_expiry_ms(), state.is_empty()),
         format!("{:?}", state.iter().map(|(key, _)| key.to_vec()).collect::<Vec<_>>()),
         format!("{:?}", state.scan(Database::MAIN, cursor, usize::MAX, usize::MAX).0.len()),
@@ -276,14 +276,14 @@ fn told(state: &ShardState, names: &[String]) -> Vec<String> {
     ];
     for name in names {
         let (key, slot) = (name.as_bytes(), slot_of(name.as_bytes()));
-        told.push(format!("{name} {:?} {} {}", state.get(key), state.version_of(key), state.len_of(slot)));
-        told.push(format!("{} {}", state.newest_deletion(slot), state.iter_slot(slot).count()));
+        observe.push(format!("{name} {:?} {} {}", state.get(key), state.version_of(key), state.len_of(slot)));
+        observe.push(format!("{} {}", state.newest_deletion(slot), state.iter_slot(slot).count()));
     }
-    told
+    observe
 }
 
 #[test]
-fn nobody_can_tell_an_overdue_item_from_one_that_was_removed() {
+fn overdue_items_are_indistinguishable_from_removed_ones() {
     let (mut lazy, mut eager) = (shard(), shard());
     let names: Vec<String> =
         (0..600).map(|n| if n % 3 == 0 { format!("{{tag}}{n}") } else { format!("key:{n}") }).collect();
@@ -297,12 +297,12 @@ fn nobody_can_tell_an_overdue_item_from_one_that_was_removed() {
         lazy.advance(at(now));
         eager.advance(at(now));
         eager.sweep(usize::MAX);
-        assert_eq!(told(&lazy, &names), told(&eager, &names), "at {now}");
+        assert_eq!(observe(&lazy, &names), observe(&eager, &names), "at {now}");
         // An overlay has no next expiry.
         assert_eq!(lazy.overlay().len(), eager.len());
-        assert_eq!(told(&lazy.overlay(), &names)[1..], told(&eager, &names)[1..], "at {now}, in an overlay");
+        assert_eq!(observe(&lazy.overlay(), &names)[1..], observe(&eager, &names)[1..], "at {now}, in an overlay");
         assert!(lazy.sweep(50).len() >= 50);
-        assert_eq!(told(&lazy, &names), told(&eager, &names), "at {now}, after some were swept");
+        assert_eq!(observe(&lazy, &names), observe(&eager, &names), "at {now}, after some were swept");
         // A write to an overdue key finds it absent.
         let key = names[(now % 90) as usize + 1].as_bytes();
         for state in [&mut lazy, &mut eager] {
@@ -310,10 +310,10 @@ fn nobody_can_tell_an_overdue_item_from_one_that_was_removed() {
             state.edit(key, at(now), |_| ((), true));
             assert_eq!(state.put(key, Item::string(b"new", at(now))), None);
         }
-        assert_eq!(told(&lazy, &names), told(&eager, &names), "at {now}, after a write");
+        assert_eq!(observe(&lazy, &names), observe(&eager, &names), "at {now}, after a write");
     }
     assert!(lazy.overdue_len() > 100);
-    // A replica that is made of the shard's slots continues where it is.
+    // A replica restored from the shard's slots has the same overdue items.
     let mut copy = shard();
     lazy.freeze().into_iter().for_each(|(slot, content)| copy.replace_slot(slot, content));
     copy.advance(lazy.last());
@@ -324,14 +324,14 @@ fn nobody_can_tell_an_overdue_item_from_one_that_was_removed() {
 }
 
 #[test]
-fn what_a_deletion_leaves_is_freed_in_steps_and_counted_until_then() {
+fn deleted_values_are_freed_incrementally_and_counted_until_then() {
     let mut state = shard();
     let rounds = |state: &mut ShardState| {
-        let (mut rounds, mut bytes) = (0, state.remains().bytes());
-        while !state.remains().is_empty() {
-            state.remains().free(1_000);
-            assert!(state.remains().bytes() <= bytes);
-            (rounds, bytes) = (rounds + 1, state.remains().bytes());
+        let (mut rounds, mut bytes) = (0, state.lazy_free().bytes());
+        while !state.lazy_free().is_empty() {
+            state.lazy_free().free(1_000);
+            assert!(state.lazy_free().bytes() <= bytes);
+            (rounds, bytes) = (rounds + 1, state.lazy_free().bytes());
         }
         assert_eq!(bytes, 0);
         rounds
@@ -340,9 +340,9 @@ fn what_a_deletion_leaves_is_freed_in_steps_and_counted_until_then() {
     state.put(b"small", Item::new(set(0..10), at(1), None));
     let bytes = state.bytes();
     state.remove(b"small", at(2));
-    assert!(state.remains().is_empty(), "it is free already");
+    assert!(state.lazy_free().is_empty(), "it is free already");
     state.remove(b"large", at(2));
-    assert!(state.bytes() == 0 && state.remains().bytes() * 10 > bytes * 9);
+    assert!(state.bytes() == 0 && state.lazy_free().bytes() * 10 > bytes * 9);
     assert!((100..200).contains(&rounds(&mut state)));
     // A value that something else still holds stays, and nothing is freed.
     state.put(b"large", Item::new(set(0..100_000), at(3), None));
@@ -358,7 +358,7 @@ fn what_a_deletion_leaves_is_freed_in_steps_and_counted_until_then() {
 }
 
 #[test]
-fn each_database_has_its_own_keys_and_no_question_mixes_them() {
+fn databases_are_isolated() {
     let numbered = Database::selected(3).expect("there is one");
     let mut state = shard();
     let name = |database: Database, number: u32| database.stored(&Bytes::from(format!("k{number}")));
@@ -405,7 +405,7 @@ fn each_database_has_its_own_keys_and_no_question_mixes_them() {
 }
 
 #[test]
-fn a_string_that_is_overwritten_in_place_is_as_if_put_and_leaves_snapshots_alone() {
+fn overwrite_in_place_equals_put_and_preserves_snapshots() {
     let (key, at) = (b"key", Timestamp(9));
     let olds: [fn() -> Item; 4] = [
         || Item::string(&[1; 100], Timestamp(1)),

@@ -1,20 +1,20 @@
-//! The value of a key: bytes, or a collection of one of five shapes.
+//! The value of a key: a string, or one of five collection types.
 //!
-//! Collections are behind an `Arc`. Copying a slot that a snapshot holds copies pointers, and a
-//! change then copies one collection's root and one path (`sequence`). A collection that becomes
-//! empty deletes its key ([`ShardState::edit`](super::ShardState::edit)), so no key ever has an
-//! empty one. A stream is never empty: its counters count as an element.
+//! Collections are held in an `Arc`. Copying a slot that a snapshot holds copies only pointers, and
+//! a change then copies one collection's root and one path (`sequence`). A collection that becomes
+//! empty deletes its key ([`ShardState::edit`](super::ShardState::edit)), so no key holds an empty
+//! one. A stream is never empty, because its counters count as an element.
 
 use super::blob::Blob;
 use super::elements::{Elements, Member};
 use super::hash::Hash;
 use super::list::List;
-use super::remains::Piecemeal;
+use super::lazy_free::IncrementalFree;
 use super::sorted_set::SortedSet;
 use super::stream::Stream;
 use std::sync::Arc;
 
-/// The memory of a collection beside its elements.
+/// The memory overhead of a collection, excluding its elements.
 const COLLECTION_BYTES: usize = 128;
 
 /// A typed value.
@@ -26,16 +26,16 @@ pub enum Value {
     Set(Arc<Elements<Member>>),
     /// Fields with values.
     Hash(Arc<Hash>),
-    /// Elements in the order in which they were put.
+    /// Elements in insertion order.
     List(Arc<List>),
     /// Members with scores.
     SortedSet(Arc<SortedSet>),
-    /// Entries with ids, and groups of consumers.
+    /// Entries with IDs, and consumer groups.
     Stream(Arc<Stream>),
 }
 
 impl Value {
-    /// The name of the type, as TYPE answers it.
+    /// The name of the type, as TYPE returns it.
     pub fn type_name(&self) -> &'static str {
         match self {
             Value::String(_) => "string",
@@ -64,7 +64,7 @@ impl Value {
         }
     }
 
-    /// The part of a collection's elements in the digest of its item.
+    /// The contribution of a collection's elements to the digest of its item.
     pub(super) fn elements_sum(&self) -> u128 {
         match self {
             Value::String(_) => 0,
@@ -76,7 +76,7 @@ impl Value {
         }
     }
 
-    /// Bytes outside of the value itself.
+    /// The heap memory that the value owns.
     pub(super) fn heap_bytes(&self) -> usize {
         let elements = match self {
             Value::String(content) => return content.heap_bytes(),
@@ -92,7 +92,7 @@ impl Value {
 
 impl Value {
     /// The parts of a collection, to be freed. None if something else still holds the collection.
-    pub(super) fn dismantle(self) -> Vec<Box<dyn Piecemeal>> {
+    pub(super) fn dismantle(self) -> Vec<Box<dyn IncrementalFree>> {
         match self {
             Value::String(_) => Vec::new(),
             Value::Set(set) => {
@@ -110,13 +110,13 @@ impl Value {
     }
 }
 
-/// A shape of collection, so that code for all shapes is written once.
+/// A collection type, for code that is generic over all of them.
 pub trait Collection: Clone + Default {
-    /// The collection in a value, if it has this shape.
+    /// Returns the collection if the value has this type.
     fn of(value: &Value) -> Option<&Self>;
-    /// The same, to be changed. It is copied first if a snapshot holds it too.
+    /// Like `of`, but mutable. Copies the collection first if a snapshot shares it.
     fn of_mut(value: &mut Value) -> Option<&mut Self>;
-    /// Makes a value of the collection.
+    /// Wraps the collection in a value.
     fn into_value(self) -> Value;
 }
 

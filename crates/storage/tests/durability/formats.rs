@@ -1,10 +1,10 @@
-//! The bytes of every format version are fixed. Files that were written once must stay readable for
-//! ever, and the newest version is still written as it was.
+//! The encoding of every format version is fixed. Old files must always remain readable, and the
+//! newest version must still be written identically.
 //!
-//! A fixture is a dump: the file's length, then its rows of 32 bytes that are not all zeros. A
-//! fixture of a released version never changes.
+//! A fixture is a hex dump: the file's length, then its non-zero rows of 32 bytes. The fixtures of
+//! a released version never change.
 
-use crate::hostile::HostileDisk;
+use crate::faulty_disk::FaultyDisk;
 use crate::identity::sample;
 use crate::log_crashes::{append, entries, owner};
 use crate::snapshots::{point, slots, write_all};
@@ -45,23 +45,23 @@ fn undump(text: &str) -> Vec<u8> {
     bytes
 }
 
-/// The names of a folder's files, and their dumps.
+/// The names of a directory's files, and their dumps.
 type Fixtures<'a> = &'a [(&'a str, &'a str)];
 
-/// Compares all files of a folder with their fixtures, and returns a folder made of the fixtures.
-fn compared(disk: &mut HostileDisk, fixtures: Fixtures<'_>) -> HostileDisk {
+/// Compares all files of a directory with their fixtures, and returns a directory made of the fixtures.
+fn compared(disk: &mut FaultyDisk, fixtures: Fixtures<'_>) -> FaultyDisk {
     let names: Vec<&str> = fixtures.iter().map(|(file, _)| *file).collect();
     assert_eq!(disk.list().expect("list"), names);
     for (file, fixture) in fixtures {
         let written = dump(disk.content(file));
-        assert!(written == *fixture, "{file} is written otherwise than its fixture says:\n{written}");
+        assert!(written == *fixture, "{file} differs from its fixture:\n{written}");
     }
     recorded(fixtures)
 }
 
-/// A folder made of fixtures.
-fn recorded(fixtures: Fixtures<'_>) -> HostileDisk {
-    let mut disk = HostileDisk::default();
+/// A directory made of fixtures.
+fn recorded(fixtures: Fixtures<'_>) -> FaultyDisk {
+    let mut disk = FaultyDisk::default();
     for (file, fixture) in fixtures {
         disk.create(file, 0).expect("create");
         disk.write(file, 0, &undump(fixture)).expect("write");
@@ -102,14 +102,14 @@ fn content() -> RecoveredGroup {
 }
 
 #[test]
-fn a_log_of_version_1_is_read_as_ever_and_goes_on_as_one_of_version_2() {
+fn log_version_1_is_readable_and_upgrades_to_version_2() {
     let mut disk = recorded(LOG_1);
     let (mut log, recovered) = Log::open_sized(&mut disk, &owner(2), SIZES).expect("opened");
     assert_eq!(recovered.groups[&GROUP], content());
     assert_eq!(recovered.groups[&GroupId::METADATA].entries.len(), 1);
     assert_eq!(recovered.truncated_tail, None);
     let versions = LOG_1.iter().take(2).map(|(file, _)| disk.content(file)[8]);
-    assert_eq!(versions.collect::<Vec<_>>(), [1, 2], "an earlier build must not read on in the newest");
+    assert_eq!(versions.collect::<Vec<_>>(), [1, 2], "an older build must reject the newest segment");
     let replica = ReplicaId::of(ReplicaNumber::INITIAL, NodeId(2));
     append(&mut disk, &mut log, &[Record::Born { group: GROUP, replica }]);
     let (_, recovered) = Log::open_sized(&mut disk, &owner(3), SIZES).expect("opened");
@@ -117,11 +117,11 @@ fn a_log_of_version_1_is_read_as_ever_and_goes_on_as_one_of_version_2() {
 }
 
 #[test]
-fn the_log_of_version_2_is_written_and_read_as_ever() {
+fn log_version_2_matches_its_fixture() {
     let replica = |number| ReplicaId::of(ReplicaNumber(number), NodeId(2));
     let born = |group, number| Record::Born { group, replica: replica(number) };
     let (metadata, state) = (GroupId::METADATA, Record::HardState { group: GROUP, state: STATE });
-    let mut disk = HostileDisk::default();
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     append(&mut disk, &mut log, &[born(GROUP, 0), born(metadata, 0), entries(1, 1, 3, 5, 2), state]);
     let gone = Record::Gone { group: metadata, replica: replica(0) };
@@ -140,8 +140,8 @@ fn the_log_of_version_2_is_written_and_read_as_ever() {
 }
 
 #[test]
-fn the_snapshot_of_version_1_is_written_and_read_as_ever() {
-    let mut disk = HostileDisk::default();
+fn snapshot_version_1_matches_its_fixture() {
+    let mut disk = FaultyDisk::default();
     let slots = slots(6, 40, 3);
     write_all(
         &mut disk,
@@ -168,8 +168,8 @@ fn the_snapshot_of_version_1_is_written_and_read_as_ever() {
 }
 
 #[test]
-fn the_identity_of_version_1_is_written_and_read_as_ever() {
-    let mut disk = HostileDisk::default();
+fn identity_version_1_matches_its_fixture() {
+    let mut disk = FaultyDisk::default();
     identity::store(&mut disk, &sample()).expect("stored");
     let mut disk = compared(&mut disk, IDENTITY_1);
     assert_eq!(disk.list().expect("list"), [IDENTITY_FILE]);

@@ -1,7 +1,7 @@
 //! The identity file: round trip, damage of every bit, crashes while it is replaced.
 
-use crate::draw::Draw;
-use crate::hostile::{Cut, HostileDisk};
+use crate::rng::Rng;
+use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use bytes::Bytes;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::Disk;
@@ -13,35 +13,35 @@ pub(crate) fn sample() -> Identity {
         node: NodeId(3),
         incarnation: Incarnation(9),
         cores: 1,
-        founding: Bytes::from_static(b"agreed"),
+        bootstrap_record: Bytes::from_static(b"agreed"),
     }
 }
 
 #[test]
-fn an_identity_comes_back_as_it_was_stored() {
-    let mut disk = HostileDisk::default();
+fn identity_round_trips() {
+    let mut disk = FaultyDisk::default();
     assert_eq!(load(&mut disk), Ok(None));
     store(&mut disk, &sample()).expect("stored");
-    disk.cut_power(&mut Draw::new(1), Cut::Lost);
+    disk.cut_power(&mut Rng::new(1), PowerLoss::Lost);
     assert_eq!(load(&mut disk), Ok(Some(sample())));
     assert_eq!(disk.list().expect("list"), [IDENTITY_FILE]);
 }
 
 #[test]
 fn a_failed_replacement_leaves_the_old_identity() {
-    let mut disk = HostileDisk::default();
+    let mut disk = FaultyDisk::default();
     store(&mut disk, &sample()).expect("stored");
     disk.fail_sync = true;
     let next = Identity { incarnation: Incarnation(10), ..sample() };
     assert!(matches!(store(&mut disk, &next), Err(IdentityError::Disk(error)) if error.sync));
     assert_eq!(load(&mut disk), Ok(Some(sample())));
-    disk.cut_power(&mut Draw::new(1), Cut::Torn);
+    disk.cut_power(&mut Rng::new(1), PowerLoss::Torn);
     assert_eq!(load(&mut disk), Ok(Some(sample())));
 }
 
 #[test]
-fn every_flipped_bit_and_every_cut_is_noticed() {
-    let mut disk = HostileDisk::default();
+fn every_bit_flip_and_truncation_is_detected() {
+    let mut disk = FaultyDisk::default();
     store(&mut disk, &sample()).expect("stored");
     let whole = disk.content(IDENTITY_FILE).to_vec();
     for at in 0..whole.len() as u64 {
@@ -59,8 +59,8 @@ fn every_flipped_bit_and_every_cut_is_noticed() {
 }
 
 #[test]
-fn a_later_version_and_another_cluster_are_refused_with_what_to_do() {
-    let mut disk = HostileDisk::default();
+fn newer_version_and_other_cluster_are_rejected_with_advice() {
+    let mut disk = FaultyDisk::default();
     store(&mut disk, &sample()).expect("stored");
     let mut bytes = disk.content(IDENTITY_FILE).to_vec();
     bytes[8] = 2;

@@ -4,8 +4,8 @@
 //! After every crash the log must hold all completed batches, and either all or nothing of the one
 //! in flight.
 
-use crate::draw::Draw;
-use crate::hostile::{Cut, HostileDisk};
+use crate::rng::Rng;
+use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
@@ -60,49 +60,49 @@ impl Model {
 }
 
 /// A record that is valid after those in the model.
-pub(crate) fn draw_record(draw: &mut Draw, model: &Model, term: &mut u64) -> Record {
-    let group = GroupId(draw.below(GROUPS) as u32);
+pub(crate) fn random_record(rng: &mut Rng, model: &Model, term: &mut u64) -> Record {
+    let group = GroupId(rng.below(GROUPS) as u32);
     let (mark, last) = (model.mark(group), model.last(group));
-    *term += u64::from(draw.once_in(20));
-    match draw.below(20) {
+    *term += u64::from(rng.once_in(20));
+    match rng.below(20) {
         0..=1 => {
             let state = HardState {
                 term: Term(*term),
-                vote: ReplicaId(draw.below(4)),
-                commit: LogIndex(draw.below(last + 1)),
+                vote: ReplicaId(rng.below(4)),
+                commit: LogIndex(rng.below(last + 1)),
             };
             Record::HardState { group, state }
         }
         2..=3 if last > mark => {
-            let index = LogIndex(mark + 1 + draw.below(last - mark));
+            let index = LogIndex(mark + 1 + rng.below(last - mark));
             let entries = &model.0[&group].entries;
             let term = entries.iter().find(|entry| entry.index == index).expect("held").term;
             Record::SnapshotMark { group, index, term, reset: false }
         }
-        4 if draw.once_in(4) => Record::SnapshotMark {
+        4 if rng.once_in(4) => Record::SnapshotMark {
             group,
-            index: LogIndex(mark + draw.below(20)),
+            index: LogIndex(mark + rng.below(20)),
             term: Term(*term),
             reset: true,
         },
-        5 if draw.once_in(4) => match model.0.get(&group).and_then(|kept| kept.replica) {
+        5 if rng.once_in(4) => match model.0.get(&group).and_then(|kept| kept.replica) {
             Some(replica) => Record::Gone { group, replica },
             None => {
                 let gone = model.0.get(&group).and_then(|kept| kept.gone);
-                let next = gone.map_or(0, |gone| gone.number().0 + 1 + draw.below(3));
+                let next = gone.map_or(0, |gone| gone.number().0 + 1 + rng.below(3));
                 Record::Born { group, replica: ReplicaId::of(ReplicaNumber(next), NodeId(2)) }
             }
         },
         _ => {
-            let truncate = if draw.once_in(6) { draw.below(last - mark + 1) } else { 0 };
+            let truncate = if rng.once_in(6) { rng.below(last - mark + 1) } else { 0 };
             let first = last + 1 - truncate;
-            let largest = if draw.once_in(40) { 40_000 } else { 300 };
-            let entries = (first..).take(1 + draw.below(6) as usize).map(|index| ConsensusEntry {
+            let largest = if rng.once_in(40) { 40_000 } else { 300 };
+            let entries = (first..).take(1 + rng.below(6) as usize).map(|index| ConsensusEntry {
                 index: LogIndex(index),
                 term: Term(*term),
-                kind: if draw.once_in(9) { EntryKind::ConfigurationChangeV2 } else { EntryKind::Normal },
-                data: Bytes::from(vec![draw.number() as u8; draw.below(largest) as usize]),
-                context: Bytes::from(vec![1; draw.below(3) as usize]),
+                kind: if rng.once_in(9) { EntryKind::ConfigurationChangeV2 } else { EntryKind::Normal },
+                data: Bytes::from(vec![rng.number() as u8; rng.below(largest) as usize]),
+                context: Bytes::from(vec![1; rng.below(3) as usize]),
             });
             Record::Entries { group, entries: entries.collect() }
         }
@@ -111,7 +111,7 @@ pub(crate) fn draw_record(draw: &mut Draw, model: &Model, term: &mut u64) -> Rec
 
 /// Counts events over all seeds, so that a test that covers nothing fails.
 #[derive(Debug, Default)]
-struct Weather {
+struct Coverage {
     crashes: u64,
     in_flight_kept: u64,
     in_flight_lost: u64,
@@ -123,8 +123,8 @@ struct Weather {
 }
 
 struct World {
-    draw: Draw,
-    disk: HostileDisk,
+    rng: Rng,
+    disk: FaultyDisk,
     log: Log,
     /// Everything that was pushed.
     pushed: Model,
@@ -144,11 +144,11 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> World {
-        let mut disk = HostileDisk::default();
-        let (log, recovered) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("an empty folder");
+        let mut disk = FaultyDisk::default();
+        let (log, recovered) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("an empty directory");
         assert!(recovered.groups.is_empty());
         World {
-            draw: Draw::new(seed),
+            rng: Rng::new(seed),
             disk,
             log,
             pushed: Model::default(),
@@ -164,33 +164,33 @@ impl World {
         }
     }
 
-    fn step(&mut self, weather: &mut Weather) {
-        match self.draw.below(12) {
+    fn step(&mut self, coverage: &mut Coverage) {
+        match self.rng.below(12) {
             0..=3 => {
-                let record = draw_record(&mut self.draw, &self.pushed, &mut self.term);
+                let record = random_record(&mut self.rng, &self.pushed, &mut self.term);
                 self.pushed.apply(&record);
                 self.log.push(record.clone());
                 self.queued.push(record);
             }
-            4..=5 => self.seal(weather),
+            4..=5 => self.seal(coverage),
             6..=8 => self.run_log_op(),
-            9..=10 => self.run_bulk_op(weather),
+            9..=10 => self.run_bulk_op(coverage),
             _ => {
-                if self.draw.once_in(8) {
-                    self.crash(weather);
+                if self.rng.once_in(8) {
+                    self.crash(coverage);
                 }
             }
         }
     }
 
-    fn seal(&mut self, weather: &mut Weather) {
+    fn seal(&mut self, coverage: &mut Coverage) {
         let Some((number, ops)) = self.log.seal() else {
             assert!(self.batch.is_some() || self.queued.is_empty());
             return;
         };
         assert!(self.batch.is_none());
         assert!(matches!(ops.last(), Some(DiskOp::Sync { .. })));
-        weather.inline_segments += u64::from(matches!(ops[0], DiskOp::CreateZeroed { .. }));
+        coverage.inline_segments += u64::from(matches!(ops[0], DiskOp::CreateZeroed { .. }));
         self.batch = Some(number);
         self.sealed = std::mem::take(&mut self.queued);
         self.log_ops = ops.into();
@@ -205,17 +205,17 @@ impl World {
         }
     }
 
-    fn run_bulk_op(&mut self, weather: &mut Weather) {
+    fn run_bulk_op(&mut self, coverage: &mut Coverage) {
         if !self.bulk_runs {
             let Some(ops) = self.log.maintenance() else { return };
-            weather.recycled += u64::from(matches!(ops[0], DiskOp::Rename { .. }));
-            weather.removed += u64::from(matches!(ops[0], DiskOp::Remove { .. }));
+            coverage.recycled += u64::from(matches!(ops[0], DiskOp::Rename { .. }));
+            coverage.removed += u64::from(matches!(ops[0], DiskOp::Remove { .. }));
             self.bulk_ops = ops.into();
             self.bulk_runs = true;
             return;
         }
         let op = self.bulk_ops.pop_front().expect("a job has operations");
-        self.disk.full = matches!(op, DiskOp::CreateZeroed { .. }) && self.draw.once_in(5);
+        self.disk.full = matches!(op, DiskOp::CreateZeroed { .. }) && self.rng.once_in(5);
         let result = disk::run(&mut self.disk, &[op]);
         self.disk.full = false;
         if result.is_err() || self.bulk_ops.is_empty() {
@@ -225,29 +225,29 @@ impl World {
         }
     }
 
-    /// The process dies in the middle of its work. Most times the power fails too.
-    fn crash(&mut self, weather: &mut Weather) {
-        weather.crashes += 1;
+    /// Kills the process during its work, usually together with a power failure.
+    fn crash(&mut self, coverage: &mut Coverage) {
+        coverage.crashes += 1;
         let in_flight = self.batch.is_some();
         if let Some(op @ DiskOp::Sync { .. }) = self.log_ops.pop_front()
-            && self.draw.once_in(4)
+            && self.rng.once_in(4)
         {
             // The sync fails and the node stops. The page cache still shows bytes that the disk
             // never got.
-            weather.failed_syncs += 1;
+            coverage.failed_syncs += 1;
             self.disk.fail_sync = true;
             disk::run(&mut self.disk, &[op]).expect_err("the sync fails");
         }
-        if let Some(op) = self.bulk_ops.pop_front().filter(|_| self.draw.once_in(2)) {
+        if let Some(op) = self.bulk_ops.pop_front().filter(|_| self.rng.once_in(2)) {
             disk::run(&mut self.disk, &[op]).expect("a healthy disk");
         }
         self.lose_power();
-        let mut recovered = self.reopen(weather);
-        if self.draw.once_in(3) {
+        let mut recovered = self.reopen(coverage);
+        if self.rng.once_in(3) {
             // A second crash, before anything was written. Everything that was read must be durable
             // by now.
             self.lose_power();
-            let again = self.reopen(weather);
+            let again = self.reopen(coverage);
             assert_eq!(again, recovered, "a second crash changed what the first recovery had shown");
             recovered = again;
         }
@@ -256,9 +256,9 @@ impl World {
             self.sealed.iter().for_each(|record| with_flight.apply(record));
             assert!(in_flight, "something that was never sealed appeared, or something completed is lost");
             assert_eq!(recovered, with_flight, "neither all nor nothing of the batch in flight");
-            weather.in_flight_kept += 1;
+            coverage.in_flight_kept += 1;
         } else {
-            weather.in_flight_lost += u64::from(in_flight);
+            coverage.in_flight_lost += u64::from(in_flight);
         }
         self.pushed = recovered.clone();
         self.completed = recovered;
@@ -271,38 +271,38 @@ impl World {
     }
 
     fn lose_power(&mut self) {
-        match self.draw.below(6) {
+        match self.rng.below(6) {
             0 => {} // only the process died
-            1 => self.disk.cut_power(&mut self.draw, Cut::Lost),
-            2 => self.disk.cut_power(&mut self.draw, Cut::Kept),
-            _ => self.disk.cut_power(&mut self.draw, Cut::Torn),
+            1 => self.disk.cut_power(&mut self.rng, PowerLoss::Lost),
+            2 => self.disk.cut_power(&mut self.rng, PowerLoss::Kept),
+            _ => self.disk.cut_power(&mut self.rng, PowerLoss::Torn),
         }
     }
 
-    fn reopen(&mut self, weather: &mut Weather) -> Model {
+    fn reopen(&mut self, coverage: &mut Coverage) -> Model {
         self.incarnation += 1;
         let opened = Log::open_sized(&mut self.disk, &owner(self.incarnation), SIZES);
-        let (log, recovered) = opened.unwrap_or_else(|error| panic!("a crash is no damage: {error}"));
+        let (log, recovered) = opened.unwrap_or_else(|error| panic!("a crash was reported as damage: {error}"));
         self.log = log;
-        weather.tails_cut += u64::from(recovered.truncated_tail.is_some());
+        coverage.tails_cut += u64::from(recovered.truncated_tail.is_some());
         Model(recovered.groups)
     }
 }
 
 #[test]
-fn nothing_completed_is_lost_and_no_batch_is_half_there() {
-    let mut weather = Weather::default();
+fn completed_batches_survive_and_batches_are_atomic() {
+    let mut coverage = Coverage::default();
     for seed in 0..4000 {
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let mut world = World::new(seed);
             for _ in 0..400 {
-                world.step(&mut weather);
+                world.step(&mut coverage);
             }
-            world.crash(&mut weather);
+            world.crash(&mut coverage);
         }));
         assert!(result.is_ok(), "seed {seed}");
     }
-    let Weather {
+    let Coverage {
         crashes,
         in_flight_kept,
         in_flight_lost,
@@ -311,7 +311,7 @@ fn nothing_completed_is_lost_and_no_batch_is_half_there() {
         removed,
         inline_segments,
         failed_syncs,
-    } = weather;
+    } = coverage;
     let rarest = [
         crashes,
         in_flight_kept,
@@ -322,11 +322,11 @@ fn nothing_completed_is_lost_and_no_batch_is_half_there() {
         inline_segments,
         failed_syncs,
     ];
-    assert!(rarest.into_iter().min() > Some(100), "too calm: {weather:?}");
+    assert!(rarest.into_iter().min() > Some(100), "insufficient fault coverage: {coverage:?}");
 }
 
 /// Appends a batch, completes it, and runs all maintenance that follows.
-pub(crate) fn append(disk: &mut HostileDisk, log: &mut Log, records: &[Record]) -> Vec<DiskOp> {
+pub(crate) fn append(disk: &mut FaultyDisk, log: &mut Log, records: &[Record]) -> Vec<DiskOp> {
     records.iter().for_each(|record| log.push(record.clone()));
     let (number, ops) = log.seal().expect("a batch");
     disk::run(disk, &ops).expect("a healthy disk");
@@ -355,10 +355,10 @@ fn mark(group: u32, index: u64, reset: bool) -> Record {
 
 #[test]
 fn the_disk_stays_bounded_and_a_quiet_group_pins_until_it_is_snapshotted() {
-    let mut disk = HostileDisk::default();
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     append(&mut disk, &mut log, &[entries(7, 1, 1, 10, 1)]);
-    let mut most_bytes = 0;
+    let mut peak_bytes = 0;
     for round in 0..400u64 {
         append(&mut disk, &mut log, &[entries(1, round * 10 + 1, 10, 300, 1)]);
         if log.bytes_since_snapshot(GroupId(1)) > 100_000 {
@@ -371,18 +371,18 @@ fn the_disk_stays_bounded_and_a_quiet_group_pins_until_it_is_snapshotted() {
             assert!(log.statistics().segments <= 4, "released at once: {:?}", log.statistics());
         }
         assert_eq!(log.disk_bytes(), disk.bytes(), "round {round}");
-        most_bytes = most_bytes.max(disk.bytes());
+        peak_bytes = peak_bytes.max(disk.bytes());
     }
     assert_eq!(log.pinned_by(), None);
-    assert!(most_bytes <= 8 * SIZES.largest_bytes, "{most_bytes} bytes for a log that holds 100,000");
+    assert!(peak_bytes <= 8 * SIZES.largest_bytes, "{peak_bytes} bytes for a log that holds 100,000");
     let (_, recovered) = Log::open_sized(&mut disk, &owner(2), SIZES).expect("opened");
     assert_eq!(recovered.groups[&GroupId(7)].mark, Some((LogIndex(1), Term(1))));
     assert_eq!(recovered.groups[&GroupId(1)].entries.last().map(|entry| entry.index), Some(LogIndex(4000)));
 }
 
 #[test]
-fn the_log_remembers_the_newest_replica_that_is_gone_when_nothing_else_is_left_of_it() {
-    let mut disk = HostileDisk::default();
+fn removed_replica_is_remembered_after_its_segments_are_released() {
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     let (group, replica) = (GroupId(7), |number| ReplicaId::of(ReplicaNumber(number), NodeId(2)));
     let born = |number| Record::Born { group, replica: replica(number) };
@@ -398,14 +398,14 @@ fn the_log_remembers_the_newest_replica_that_is_gone_when_nothing_else_is_left_o
     let left = RecoveredGroup { gone: Some(replica(4)), ..RecoveredGroup::default() };
     assert_eq!((&recovered.groups[&group], log.replica(group)), (&left, None));
     let again = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| log.push(born(3))));
-    assert!(again.is_err(), "a replica came back under a number that was over");
+    assert!(again.is_err(), "a replica was created with an obsolete number");
     log.push(born(5));
     assert_eq!(log.replica(group), Some(replica(5)));
 }
 
 #[test]
-fn a_full_disk_is_seen_coming_and_appending_goes_on_while_there_is_room() {
-    let mut disk = HostileDisk::default();
+fn full_disk_is_detected_early_and_appends_continue() {
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     disk.full = true;
     // The first segment has four blocks, two of them for batches.
@@ -427,8 +427,8 @@ fn a_full_disk_is_seen_coming_and_appending_goes_on_while_there_is_room() {
 }
 
 #[test]
-fn a_truncated_and_quiet_group_does_not_pin_a_segment_for_ever() {
-    let mut disk = HostileDisk::default();
+fn truncated_idle_group_does_not_pin_a_segment() {
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     append(&mut disk, &mut log, &[entries(1, 1, 20, 10, 1)]);
     append(&mut disk, &mut log, &[entries(2, 1, 10, 2000, 1)]);
@@ -441,14 +441,14 @@ fn a_truncated_and_quiet_group_does_not_pin_a_segment_for_ever() {
 }
 
 #[test]
-fn segments_of_another_owner_or_a_later_version_are_refused_with_what_to_do() {
-    let mut disk = HostileDisk::default();
+fn foreign_and_newer_segments_are_rejected() {
+    let mut disk = FaultyDisk::default();
     Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     let other_node = LogOwner { node: NodeId(3), ..owner(1) };
-    let error = Log::open_sized(&mut disk, &other_node, SIZES).err().expect("refused");
+    let error = Log::open_sized(&mut disk, &other_node, SIZES).err().expect("rejected");
     assert!(error.to_string().contains("node 2, not to core 0 of node 3"), "{error}");
     let other_cluster = LogOwner { cluster: ClusterId([9; 16]), ..owner(1) };
-    let error = Log::open_sized(&mut disk, &other_cluster, SIZES).err().expect("refused");
+    let error = Log::open_sized(&mut disk, &other_cluster, SIZES).err().expect("rejected");
     assert!(matches!(error, LogError::Foreign { .. }), "{error}");
     let file = "log-0-00000000000000000001.seg";
     let mut header = disk.content(file)[..76].to_vec();
@@ -456,6 +456,6 @@ fn segments_of_another_owner_or_a_later_version_are_refused_with_what_to_do() {
     let checksum = crc32c::crc32c(&header[..72]);
     header[72..].copy_from_slice(&checksum.to_le_bytes());
     disk.write(file, 0, &header).expect("write");
-    let error = Log::open_sized(&mut disk, &owner(1), SIZES).err().expect("refused");
+    let error = Log::open_sized(&mut disk, &owner(1), SIZES).err().expect("rejected");
     assert_eq!(error, LogError::TooNew { file: file.to_owned(), version: 3 });
 }

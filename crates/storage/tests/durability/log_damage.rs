@@ -1,12 +1,12 @@
-//! Flipped bits anywhere in a durable log. The log must refuse them with file and offset, and never
-//! read them as data or as a torn tail.
+//! Bit flips anywhere in a durable log. The log must reject them with file and offset, and never
+//! treat them as data or as a torn tail.
 //!
-//! There is one exception, which cannot be avoided: damage in the very last batch looks like a
-//! write that a crash tore, and is cut. So an idle log gets an empty batch behind its last one.
+//! One exception is unavoidable: damage in the very last batch is indistinguishable from a torn
+//! write, and is truncated. An idle log therefore appends an empty batch after its last one.
 
-use crate::draw::Draw;
-use crate::hostile::HostileDisk;
-use crate::log_crashes::{Model, SIZES, append, draw_record, entries, owner};
+use crate::rng::Rng;
+use crate::faulty_disk::FaultyDisk;
+use crate::log_crashes::{Model, SIZES, append, random_record, entries, owner};
 use std::collections::BTreeMap;
 use storage::disk::{Disk, DiskOp};
 use storage::log::{Log, LogError};
@@ -22,19 +22,19 @@ fn meaningful(offset: u64, data: &[u8]) -> Vec<u64> {
 
 #[test]
 fn every_flipped_bit_before_the_last_batch_is_damage() {
-    let (mut refused, mut cut) = (0, 0);
+    let (mut rejected, mut cut) = (0, 0);
     for seed in 0..600 {
-        let mut draw = Draw::new(seed);
-        let mut disk = HostileDisk::default();
+        let mut rng = Rng::new(seed);
+        let mut disk = FaultyDisk::default();
         let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
         let (mut model, mut before) = (Model::default(), Model::default());
         let mut term = 1;
         let mut writes: BTreeMap<String, Vec<(u64, Vec<u8>)>> = BTreeMap::new();
-        for _ in 0..1 + draw.below(60) {
+        for _ in 0..1 + rng.below(60) {
             before = model.clone();
-            let records: Vec<_> = (0..1 + draw.below(4))
+            let records: Vec<_> = (0..1 + rng.below(4))
                 .map(|_| {
-                    let record = draw_record(&mut draw, &model, &mut term);
+                    let record = random_record(&mut rng, &model, &mut term);
                     model.apply(&record);
                     record
                 })
@@ -52,19 +52,19 @@ fn every_flipped_bit_before_the_last_batch_is_damage() {
         let alive: Vec<String> =
             disk.list().expect("list").into_iter().filter(|file| writes.contains_key(file)).collect();
         for _ in 0..12 {
-            let file = &alive[draw.below(alive.len() as u64) as usize];
+            let file = &alive[rng.below(alive.len() as u64) as usize];
             let in_file = &writes[file];
-            let number = draw.below(in_file.len() as u64) as usize;
+            let number = rng.below(in_file.len() as u64) as usize;
             let bytes = meaningful(in_file[number].0, &in_file[number].1);
-            let offset = bytes[draw.below(bytes.len() as u64) as usize];
-            let bit = draw.below(8) as u8;
+            let offset = bytes[rng.below(bytes.len() as u64) as usize];
+            let bit = rng.below(8) as u8;
             let mut damaged = disk.clone();
             damaged.flip(file, offset, bit);
             let is_last_batch = Some(file) == alive.last() && number == in_file.len() - 1;
             match Log::open_sized(&mut damaged, &owner(2), SIZES) {
                 Err(LogError::Damage { file: named, offset: at, .. }) => {
-                    refused += 1;
-                    assert!(alive.contains(&named), "seed {seed}: it names {named}, which is not there");
+                    rejected += 1;
+                    assert!(alive.contains(&named), "seed {seed}: the error names a missing file, {named}");
                     assert!(*named < **file || at <= offset, "seed {seed}: it names byte {at} of {named}");
                 }
                 Err(other) => panic!("seed {seed}: {other}"),
@@ -79,12 +79,12 @@ fn every_flipped_bit_before_the_last_batch_is_damage() {
             }
         }
     }
-    assert!(refused > 5000 && cut > 100, "too few: {refused} refused, {cut} cut");
+    assert!(rejected > 5000 && cut > 100, "too few: {rejected} rejected, {cut} truncated");
 }
 
 #[test]
 fn a_missing_segment_is_damage() {
-    let mut disk = HostileDisk::default();
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     for round in 0..60 {
         append(&mut disk, &mut log, &[entries(1, round * 4 + 1, 4, 1000, 1)]);
@@ -102,7 +102,7 @@ fn a_missing_segment_is_damage() {
 
 #[test]
 fn a_value_that_looks_like_a_batch_is_not_taken_for_one() {
-    let mut disk = HostileDisk::default();
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open(&mut disk, &owner(1)).expect("opened");
     append(&mut disk, &mut log, &[entries(1, 1, 1, 10, 1)]);
     let ops = append(&mut disk, &mut log, &[entries(1, 2, 1, 9000, 1)]);
@@ -117,8 +117,8 @@ fn a_value_that_looks_like_a_batch_is_not_taken_for_one() {
     let (_, recovered) = Log::open(&mut disk, &owner(2)).expect("a torn tail, not damage");
     assert_eq!(recovered.truncated_tail.map(|tail| tail.offset), Some(*offset));
     assert_eq!(recovered.groups.values().map(|group| group.entries.len()).sum::<usize>(), 1);
-    // The rest of it is not taken for a batch either, if a crash tears the batch that takes its
-    // place before that reaches the disk.
+    // Its remainder is not mistaken for a batch either, if a crash loses the batch that replaces
+    // it.
     let (mut log, _) = Log::open(&mut disk, &owner(3)).expect("opened");
     append(&mut disk, &mut log, &[entries(1, 2, 1, 10, 2)]);
     disk.write(file, *offset, &[0; 4096]).expect("write");
@@ -128,7 +128,7 @@ fn a_value_that_looks_like_a_batch_is_not_taken_for_one() {
 
 #[test]
 fn a_capped_log_has_no_batch_whose_damage_looks_like_a_torn_write() {
-    let mut disk = HostileDisk::default();
+    let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     assert!(log.wants_cap());
     let written = append(&mut disk, &mut log, &[entries(1, 1, 3, 40, 1)]);

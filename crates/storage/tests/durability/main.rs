@@ -1,12 +1,12 @@
-//! The storage crate on a hostile disk: crashes at every operation, torn and lost writes, flipped
-//! bits, failed syncs.
+//! Tests the storage crate on a faulty disk: crashes at every operation, torn and lost writes, bit
+//! flips, and failed fsyncs.
 //!
-//! Everything is drawn from a seed, and a failure names the seed.
+//! All randomness comes from a seed, which a failure prints.
 
-mod draw;
-mod folder;
+mod rng;
+mod data_dir;
 mod formats;
-mod hostile;
+mod faulty_disk;
 mod identity;
 mod log_crashes;
 mod log_damage;

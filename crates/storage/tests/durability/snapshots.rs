@@ -1,7 +1,7 @@
-//! Snapshot files and partial receptions over the hostile disk.
+//! Complete and partially received snapshot files on a faulty disk.
 
-use crate::draw::Draw;
-use crate::hostile::{Cut, HostileDisk};
+use crate::rng::Rng;
+use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ReplicaId, Slot, Term};
@@ -27,12 +27,12 @@ pub(crate) fn point(index: u64) -> SnapshotPoint {
 }
 
 pub(crate) fn slots(keys: usize, largest: u64, seed: u64) -> Slots {
-    let mut draw = Draw::new(seed);
+    let mut rng = Rng::new(seed);
     let mut slots: BTreeMap<Slot, SlotState> =
         (0..4).map(|slot| (Slot(slot * 4000), SlotState::default())).collect();
     for number in 0..keys {
         let key = format!("{{{}}}{number}", number % 5);
-        let value = vec![number as u8; draw.below(largest) as usize];
+        let value = vec![number as u8; rng.below(largest) as usize];
         let slot = slots.entry(slot_of(key.as_bytes())).or_default();
         slot.put(key.as_bytes(), Item::string(&value, Timestamp(number as u64 + 1)));
     }
@@ -40,7 +40,7 @@ pub(crate) fn slots(keys: usize, largest: u64, seed: u64) -> Slots {
     slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect()
 }
 
-pub(crate) fn write_all(disk: &mut HostileDisk, mut writer: SnapshotWriter, max_bytes: usize) -> usize {
+pub(crate) fn write_all(disk: &mut FaultyDisk, mut writer: SnapshotWriter, max_bytes: usize) -> usize {
     let mut jobs = 0;
     while let Some(ops) = writer.next(max_bytes) {
         let bytes: usize =
@@ -57,15 +57,15 @@ fn digests(slots: &[(Slot, Arc<SlotState>)]) -> Vec<(Slot, u128, usize)> {
 }
 
 #[test]
-fn a_snapshot_comes_back_as_it_was_written_even_after_a_power_cut() {
+fn snapshot_round_trips_across_power_loss() {
     for (keys, largest, tables) in [(0, 1, 0), (10, 100, 5), (3000, 3000, 700_000)] {
-        let mut disk = HostileDisk::default();
+        let mut disk = FaultyDisk::default();
         let slots = slots(keys, largest, 9);
         let tables = Bytes::from(vec![7; tables]);
         let writer = SnapshotWriter::new(GROUP, point(44), slots.clone(), tables.clone());
         let jobs = write_all(&mut disk, writer, 300_000);
         assert!(keys < 1000 || jobs > 10, "{jobs} jobs");
-        disk.cut_power(&mut Draw::new(1), Cut::Lost);
+        disk.cut_power(&mut Rng::new(1), PowerLoss::Lost);
         let found = read(&mut disk, GROUP, LogIndex(44)).expect("read");
         assert_eq!(found.point, point(44));
         assert_eq!(found.tables, tables);
@@ -75,8 +75,8 @@ fn a_snapshot_comes_back_as_it_was_written_even_after_a_power_cut() {
 }
 
 #[test]
-fn every_flipped_bit_and_every_cut_is_refused() {
-    let mut disk = HostileDisk::default();
+fn every_bit_flip_and_truncation_is_rejected() {
+    let mut disk = FaultyDisk::default();
     write_all(
         &mut disk,
         SnapshotWriter::new(GROUP, point(44), slots(6, 30, 1), Bytes::from_static(b"tables")),
@@ -94,7 +94,7 @@ fn every_flipped_bit_and_every_cut_is_refused() {
             );
             disk.flip(&file, at, bit);
         }
-        let mut cut = HostileDisk::default();
+        let mut cut = FaultyDisk::default();
         cut.create(&file, 0).expect("create");
         cut.write(&file, 0, &whole[..at as usize]).expect("write");
         assert!(
@@ -114,14 +114,14 @@ fn every_flipped_bit_and_every_cut_is_refused() {
 fn a_crash_leaves_a_whole_snapshot_or_none() {
     let (mut whole, mut none) = (0, 0);
     for seed in 0..300 {
-        let mut draw = Draw::new(seed);
-        let mut disk = HostileDisk::default();
+        let mut rng = Rng::new(seed);
+        let mut disk = FaultyDisk::default();
         let slots = slots(20, 5000, seed);
         let mut writer = SnapshotWriter::new(GROUP, point(44), slots.clone(), Bytes::new());
         let ops: Vec<DiskOp> = std::iter::from_fn(|| writer.next(1)).flatten().collect();
-        let run = draw.below(ops.len() as u64 + 1) as usize;
+        let run = rng.below(ops.len() as u64 + 1) as usize;
         disk::run(&mut disk, &ops[..run]).expect("a healthy disk");
-        disk.cut_power(&mut draw, Cut::Torn);
+        disk.cut_power(&mut rng, PowerLoss::Torn);
         match read(&mut disk, GROUP, LogIndex(44)) {
             Ok(found) => {
                 whole += 1;
@@ -137,13 +137,13 @@ fn a_crash_leaves_a_whole_snapshot_or_none() {
     assert!(whole > 5 && none > 100, "{whole} whole, {none} none");
 }
 
-fn file_exists(disk: &mut HostileDisk) -> bool {
+fn file_exists(disk: &mut FaultyDisk) -> bool {
     disk.len_bytes(&file_name(GROUP, LogIndex(44))).expect("len").is_some()
 }
 
 #[test]
-fn stale_files_go_and_others_stay() {
-    let mut disk = HostileDisk::default();
+fn only_stale_files_are_removed() {
+    let mut disk = FaultyDisk::default();
     let files = [
         "snapshot-5-44.qs",
         "snapshot-5-45.qs",
@@ -165,11 +165,11 @@ fn stale_files_go_and_others_stay() {
 }
 
 #[test]
-fn what_arrived_before_a_crash_is_kept_as_far_as_it_is_whole() {
+fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
     let (mut kept_some, mut kept_all) = (0, 0);
     for seed in 0..300 {
-        let mut draw = Draw::new(seed);
-        let mut disk = HostileDisk::default();
+        let mut rng = Rng::new(seed);
+        let mut disk = FaultyDisk::default();
         assert!(Partial::recover(&mut disk, GROUP).expect("read").is_none());
         let slots = slots(40, 4000, seed);
         let (mut partial, mut ops) = Partial::begin(GROUP);
@@ -177,12 +177,12 @@ fn what_arrived_before_a_crash_is_kept_as_far_as_it_is_whole() {
         for (slot, state) in &slots {
             SlotPieces::new(state.clone()).for_each(|piece| ops.extend(partial.append(*slot, piece)));
         }
-        let run = draw.below(ops.len() as u64 + 1) as usize;
+        let run = rng.below(ops.len() as u64 + 1) as usize;
         disk::run(&mut disk, &ops[..run]).expect("a healthy disk");
-        match draw.below(3) {
+        match rng.below(3) {
             0 => {}
-            1 => disk.cut_power(&mut draw, Cut::Torn),
-            _ => disk.cut_power(&mut draw, Cut::Kept),
+            1 => disk.cut_power(&mut rng, PowerLoss::Torn),
+            _ => disk.cut_power(&mut rng, PowerLoss::Kept),
         }
         let Some((mut partial, kept)) = Partial::recover(&mut disk, GROUP).expect("read") else { continue };
         kept_some += u64::from(!kept.is_empty());
@@ -191,7 +191,7 @@ fn what_arrived_before_a_crash_is_kept_as_far_as_it_is_whole() {
         }
         // It continues from there, and another crash loses nothing of either part.
         for (slot, state) in &slots[kept.len()..] {
-            // A slot that was cut short begins again, in the same place.
+            // An interrupted slot restarts at the same offset.
             let pieces: Vec<SlotPiece> = SlotPieces::new(state.clone()).collect();
             let begun = SlotPiece { last: false, ..pieces[0].clone() };
             for piece in std::iter::once(begun).chain(pieces) {

@@ -1,14 +1,13 @@
-//! Memory that the state no longer needs, freed a little at a time.
+//! Lazy freeing: memory that the state no longer needs is released incrementally.
 //!
-//! Freeing ten million elements takes about a second on any thread. So a large value that was
-//! deleted or replaced, a flushed slot, and a slot that a snapshot held come here first. The owner
-//! frees as much of them as it has time for ([`Remains::free`]).
+//! Freeing ten million elements takes about a second on any thread. Large deleted or replaced
+//! values, flushed slots, and slots that a snapshot held are therefore queued here. The owner frees
+//! as much as it has time for ([`LazyFree::free`]).
 //!
-//! If something else still holds a part, freeing it here costs one step. The last holder brings it
-//! here again.
+//! Dropping a part that is still shared costs one step. Its last holder queues it again.
 //!
-//! Nothing here is part of the state: no digest, snapshot or answer shows it. Its bytes count,
-//! roughly, until they are free.
+//! The queue is not part of the state and affects no digest, snapshot or reply. Its approximate
+//! size counts as used memory until it is freed.
 
 use super::expiries::Due;
 use super::item::Item;
@@ -23,12 +22,12 @@ use std::sync::Arc;
 const SMALL_ELEMENTS: usize = 1_024;
 
 /// Memory that can be freed in parts.
-pub(super) trait Piecemeal: Send {
+pub(super) trait IncrementalFree: Send {
     /// Frees parts until none is left or the steps are used up. Returns whether none is left.
     fn free(&mut self, steps: &mut usize) -> bool;
 }
 
-impl<T: Summed + Send + Sync + 'static> Piecemeal for Nodes<T>
+impl<T: Summed + Send + Sync + 'static> IncrementalFree for Nodes<T>
 where
     T::Sum: Send + Sync,
 {
@@ -41,61 +40,61 @@ enum Part {
     Slot(Box<SlotState>),
     Items(Box<dyn Iterator<Item = Item> + Send>),
     Value(Value),
-    Nodes(Box<dyn Piecemeal>),
+    Nodes(Box<dyn IncrementalFree>),
     Expiries(BTreeMap<Due, u32>),
 }
 
-struct Whole {
+struct QueueEntry {
     parts: Vec<Part>,
     bytes: u64,
     step_bytes: u64,
 }
 
-/// See the module's description.
+/// A queue of memory to free. See the module documentation.
 #[derive(Default)]
-pub struct Remains {
-    wholes: VecDeque<Whole>,
+pub struct LazyFree {
+    queue: VecDeque<QueueEntry>,
     bytes: u64,
 }
 
 /// A copy of a state has nothing to free yet.
-impl Clone for Remains {
-    fn clone(&self) -> Remains {
-        Remains::default()
+impl Clone for LazyFree {
+    fn clone(&self) -> LazyFree {
+        LazyFree::default()
     }
 }
 
-impl fmt::Debug for Remains {
+impl fmt::Debug for LazyFree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes to free", self.bytes)
     }
 }
 
-impl Remains {
+impl LazyFree {
     /// Whether everything is freed.
     pub fn is_empty(&self) -> bool {
-        self.wholes.is_empty()
+        self.queue.is_empty()
     }
 
-    /// About how many bytes are not yet freed.
+    /// The approximate size of the queued memory.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
     fn push(&mut self, part: Part, bytes: u64, steps: usize) {
         self.bytes += bytes;
-        self.wholes.push_back(Whole { parts: vec![part], bytes, step_bytes: bytes / steps.max(1) as u64 });
+        self.queue.push_back(QueueEntry { parts: vec![part], bytes, step_bytes: bytes / steps.max(1) as u64 });
     }
 
-    /// Takes a reference to a value that is about to be deleted or replaced, if freeing it would
-    /// take long.
+    /// Queues a reference to a value that is about to be deleted or replaced, if freeing it would
+    /// be slow.
     pub(super) fn take_value(&mut self, value: &Value) {
         if value.elements() >= SMALL_ELEMENTS {
             self.push(Part::Value(value.clone()), value.heap_bytes() as u64, value.elements());
         }
     }
 
-    /// Takes a slot that is no longer needed.
+    /// Queues a slot that is no longer needed.
     pub fn take_slot(&mut self, slot: Arc<SlotState>) {
         // A slot that is empty, or that something else still holds, takes no time to drop.
         if let Some(slot) = Arc::into_inner(slot).filter(|slot| !slot.is_empty()) {
@@ -111,35 +110,35 @@ impl Remains {
         }
     }
 
-    /// Takes over what another one has not freed yet.
-    pub fn absorb(&mut self, other: &mut Remains) {
+    /// Moves the contents of another queue into this one.
+    pub fn absorb(&mut self, other: &mut LazyFree) {
         self.bytes += std::mem::take(&mut other.bytes);
-        if !other.wholes.is_empty() {
-            self.wholes.append(&mut other.wholes);
+        if !other.queue.is_empty() {
+            self.queue.append(&mut other.queue);
         }
     }
 
-    /// Frees about so many elements.
+    /// Frees about `steps` elements.
     pub fn free(&mut self, mut steps: usize) {
         while steps > 0 {
-            let Some(whole) = self.wholes.front_mut() else { return };
+            let Some(entry) = self.queue.front_mut() else { return };
             let before = steps;
-            whole.free(&mut steps);
-            let freed = if whole.parts.is_empty() {
-                whole.bytes
+            entry.free(&mut steps);
+            let freed = if entry.parts.is_empty() {
+                entry.bytes
             } else {
-                (whole.step_bytes * (before - steps) as u64).min(whole.bytes)
+                (entry.step_bytes * (before - steps) as u64).min(entry.bytes)
             };
-            whole.bytes -= freed;
+            entry.bytes -= freed;
             self.bytes -= freed;
-            if whole.parts.is_empty() {
-                self.wholes.pop_front();
+            if entry.parts.is_empty() {
+                self.queue.pop_front();
             }
         }
     }
 }
 
-impl Whole {
+impl QueueEntry {
     fn free(&mut self, steps: &mut usize) {
         while *steps > 0 {
             let Some(part) = self.parts.pop() else { return };

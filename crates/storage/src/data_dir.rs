@@ -1,18 +1,17 @@
-//! The small file `folder`: which of the node's data folders this is, whether its log was begun,
-//! and whether it was emptied on purpose.
+//! The state file of a data directory: its generation number, whether its WAL was created, and
+//! whether it was cleared for a rebuild.
 //!
-//! A node that has lost part of what it promised must not go on as if it had promised nothing. So
-//! the file records that a log was begun; if the log is gone later, that is damage and not a first
-//! start. A folder that was emptied to be rebuilt from the peers has a nonce
-//! (`node::group::rebuild`). With each folder number the node is another origin of tentative
-//! writes. `docs/internals/formats/folder.md` has the bytes.
+//! A node that has lost votes or acknowledged writes must not start as if it were new. The file
+//! therefore records that a WAL was created: if the WAL is missing later, that is damage and not a
+//! first start. A directory that was cleared to be rebuilt from peers has a nonce
+//! (`node::group::rebuild`). Each generation is a separate origin of tentative writes.
+//! `docs/internals/formats/folder.md` describes the format.
 //!
-//! `quartet rebuild` empties a folder in three steps. It stores [`Folder::emptied`], whose phase is
-//! *clearing*; it moves away the files that [`to_set_aside`] names; it stores the phase *empty*. A
-//! crash in between leaves *clearing*, and no node starts on that.
+//! `quartet rebuild` clears a directory in three steps. It stores [`Folder::emptied`], whose phase
+//! is *clearing*; moves away the files that [`to_set_aside`] returns; and stores the phase *empty*.
+//! A crash in between leaves the phase *clearing*, in which a node does not start.
 //!
-//! Invariant: the file is always the old one or the new one, whole. Not here: who moves the files,
-//! and where to (`server::rebuild`).
+//! Invariant: the file is replaced atomically. `server::rebuild` moves the other files.
 
 use crate::disk::{Disk, DiskError};
 use crate::identity::IDENTITY_FILE;
@@ -26,53 +25,53 @@ const MAGIC: [u8; 8] = *b"QRTFOLDR";
 const VERSION: u16 = 1;
 const LEN_BYTES: usize = 28;
 
-/// Small files with the identity of the node, and where the others are. They stay when a folder is
-/// emptied.
+/// The files that hold the node's identity and its peers' addresses. Clearing a directory keeps
+/// them.
 const KEPT: [&str; 5] = [IDENTITY_FILE, FOLDER_FILE, METADATA_FILE, "founder", "founding"];
 
-/// The phase of a folder's life.
+/// The lifecycle phase of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// The folder is being emptied: no node may start on it.
+    /// The directory is being cleared, and no node may start on it.
     Clearing,
-    /// There may be no log yet.
+    /// The WAL may not exist yet.
     Empty,
-    /// A log was begun here. If it is missing, that is damage.
+    /// A WAL was created here. If it is missing, that is damage.
     Begun,
 }
 
 /// The content of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Folder {
-    /// Which of the node's data folders this is, from 1.
+    /// The generation of the node's data directory, starting at 1.
     pub number: u32,
-    /// The nonce, drawn when the folder was emptied to be rebuilt from the peers. 0 if that never
-    /// happened.
+    /// A random number generated when the directory was cleared for a rebuild, or 0 if it never
+    /// was.
     pub nonce: u64,
     /// The phase.
     pub phase: Phase,
 }
 
 impl Folder {
-    /// The first folder of a node.
+    /// The state of a node's first data directory.
     pub const FIRST: Folder = Folder { number: 1, nonce: 0, phase: Phase::Empty };
 
-    /// The content of the file while this folder is emptied. If a crash cut an earlier attempt
-    /// short, its nonce stays.
-    pub fn emptied(self, drawn: u64) -> Folder {
+    /// Returns the state to store while this directory is cleared. If a crash interrupted an
+    /// earlier attempt, its nonce is kept.
+    pub fn emptied(self, random: u64) -> Folder {
         match self.phase {
             Phase::Clearing => self,
-            _ => Folder { number: self.number + 1, nonce: drawn.max(1), phase: Phase::Clearing },
+            _ => Folder { number: self.number + 1, nonce: random.max(1), phase: Phase::Clearing },
         }
     }
 }
 
-/// Why the file cannot be used, and what to do.
+/// An error that makes the file unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FolderError {
-    /// The bytes are not those that were written.
+    /// The file is corrupt.
     Damaged,
-    /// A later Quartet wrote it.
+    /// A newer Quartet version wrote the file.
     TooNew(u16),
     /// The disk failed.
     Disk(DiskError),
@@ -83,14 +82,14 @@ impl fmt::Display for FolderError {
         match self {
             FolderError::Damaged => write!(
                 f,
-                "the file `{FOLDER_FILE}` in the data folder is damaged: it is not known any more what this node has promised. Restore this file (28 bytes) from a copy of the folder; without it the node cannot be rebuilt"
+                "the file `{FOLDER_FILE}` in the data directory is damaged, so the node cannot determine whether it has lost data; restore this file (28 bytes) from a copy of the directory, because the node cannot be rebuilt without it"
             ),
             FolderError::TooNew(version) => write!(
                 f,
-                "the file `{FOLDER_FILE}` in the data folder has format version {version}, and this Quartet reads up to {VERSION}; start a newer Quartet on it"
+                "the file `{FOLDER_FILE}` in the data directory has format version {version}, but this build supports up to {VERSION}; use a newer Quartet version"
             ),
             FolderError::Disk(error) => {
-                write!(f, "the file `{FOLDER_FILE}` cannot be read or written: {error}")
+                write!(f, "cannot read or write the file `{FOLDER_FILE}`: {error}")
             }
         }
     }
@@ -133,22 +132,22 @@ pub fn load(disk: &mut dyn Disk) -> Result<Option<Folder>, FolderError> {
     Ok(Some(Folder { number, nonce, phase }))
 }
 
-/// Writes the file. It is whole and durable when this returns.
+/// Replaces the file atomically and durably.
 ///
 /// # Errors
-/// Those of the disk.
-pub fn store(disk: &mut dyn Disk, folder: &Folder) -> Result<(), DiskError> {
+/// A disk operation failed.
+pub fn store(disk: &mut dyn Disk, state: &Folder) -> Result<(), DiskError> {
     let mut bytes = Vec::with_capacity(LEN_BYTES);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&VERSION.to_le_bytes());
-    let phase: u16 = match folder.phase {
+    let phase: u16 = match state.phase {
         Phase::Clearing => 0,
         Phase::Empty => 1,
         Phase::Begun => 2,
     };
     bytes.extend_from_slice(&phase.to_le_bytes());
-    bytes.extend_from_slice(&folder.number.to_le_bytes());
-    bytes.extend_from_slice(&folder.nonce.to_le_bytes());
+    bytes.extend_from_slice(&state.number.to_le_bytes());
+    bytes.extend_from_slice(&state.nonce.to_le_bytes());
     let checksum = crc32c::crc32c(&bytes);
     bytes.extend_from_slice(&checksum.to_le_bytes());
     disk.create(TEMPORARY_FILE, 0)?;
@@ -158,10 +157,10 @@ pub fn store(disk: &mut dyn Disk, folder: &Folder) -> Result<(), DiskError> {
     disk.sync_folder()
 }
 
-/// The files to move away when a folder is emptied: all but those with the identity of the node.
+/// Returns the files to move away when a directory is cleared: all except those in `KEPT`.
 ///
 /// # Errors
-/// Those of the disk.
+/// A disk operation failed.
 pub fn to_set_aside(disk: &mut dyn Disk) -> Result<Vec<String>, DiskError> {
     let mut files = disk.list()?;
     files.retain(|file| !KEPT.contains(&file.as_str()));

@@ -1,11 +1,11 @@
-//! Numbers drawn from a seed: splitmix64.
+//! A seeded random number generator (splitmix64).
 
-/// A stream of numbers.
-pub(crate) struct Draw(u64);
+/// The state of the generator.
+pub(crate) struct Rng(u64);
 
-impl Draw {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
-        Draw(seed)
+        Rng(seed)
     }
 
     pub(crate) fn number(&mut self) -> u64 {

@@ -1,30 +1,30 @@
-//! The folder file: round trip, damage of every bit, crashes while it is replaced, and an emptying
-//! that is cut short.
+//! The state file of a data directory: round trip, corruption of every bit, crashes during
+//! replacement, and an interrupted rebuild.
 
-use crate::draw::Draw;
-use crate::hostile::{Cut, HostileDisk};
+use crate::rng::Rng;
+use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use storage::disk::Disk;
 use storage::folder::{FOLDER_FILE, Folder, FolderError, Phase, load, store, to_set_aside};
 
 const BEGUN: Folder = Folder { number: 3, nonce: 77, phase: Phase::Begun };
 
 #[test]
-fn a_folder_comes_back_as_it_was_stored_or_as_it_was_before() {
+fn failed_replacement_keeps_the_old_state() {
     for seed in 0..40 {
-        let mut disk = HostileDisk::default();
+        let mut disk = FaultyDisk::default();
         assert_eq!(load(&mut disk), Ok(None));
         store(&mut disk, &BEGUN).expect("stored");
         disk.fail_sync = true;
         let next = BEGUN.emptied(5);
         assert!(store(&mut disk, &next).is_err());
-        disk.cut_power(&mut Draw::new(seed), Cut::Torn);
+        disk.cut_power(&mut Rng::new(seed), PowerLoss::Torn);
         assert_eq!(load(&mut disk), Ok(Some(BEGUN)));
     }
 }
 
 #[test]
 fn any_flipped_bit_is_damage() {
-    let mut disk = HostileDisk::default();
+    let mut disk = FaultyDisk::default();
     store(&mut disk, &BEGUN).expect("stored");
     let whole = disk.read(FOLDER_FILE, 0, 100).expect("read");
     for bit in 0..whole.len() * 8 {
@@ -38,12 +38,12 @@ fn any_flipped_bit_is_damage() {
 }
 
 #[test]
-fn emptying_counts_once_however_often_it_is_begun_and_leaves_the_small_files() {
+fn clearing_is_idempotent_and_keeps_identity_files() {
     let emptied = BEGUN.emptied(5);
     assert_eq!(emptied, Folder { number: 4, nonce: 5, phase: Phase::Clearing });
     assert_eq!(emptied.emptied(6), emptied);
-    assert_eq!(BEGUN.emptied(0).nonce, 1, "0 says that there was no rebuild");
-    let mut disk = HostileDisk::default();
+    assert_eq!(BEGUN.emptied(0).nonce, 1, "0 is reserved for a directory that was never rebuilt");
+    let mut disk = FaultyDisk::default();
     for file in ["founder", "founding", "identity", "log-0-00000000000000000001.seg", "snapshot-1-9.qs"] {
         disk.create(file, 0).expect("created");
     }

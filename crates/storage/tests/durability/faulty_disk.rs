@@ -1,10 +1,10 @@
-//! A disk in memory that keeps what was promised and nothing else.
+//! An in-memory disk that provides only the guarantees of the `Disk` contract.
 //!
-//! At a power cut, each sector that was not synced may be lost or kept, and a creation or removal
-//! without a sync of the folder may be undone. A sector is written whole or not at all. A failed
-//! sync marks sectors as clean that it did not write, as page caches do.
+//! On power loss, each sector that was not fsynced may be lost or kept, and a creation or removal
+//! without a directory fsync may be undone. Sector writes are atomic. A failed fsync marks
+//! unwritten sectors as clean, as page caches do.
 
-use crate::draw::Draw;
+use crate::rng::Rng;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::disk::{Disk, DiskError};
@@ -21,14 +21,14 @@ struct File {
     dirty: BTreeSet<usize>,
 }
 
-/// The folder. Killing the process changes nothing in it; for a power cut see
-/// [`HostileDisk::cut_power`].
+/// A simulated directory. Killing the process does not change it; for power loss, see
+/// [`FaultyDisk::cut_power`].
 #[derive(Clone, Default)]
-pub(crate) struct HostileDisk {
+pub(crate) struct FaultyDisk {
     files: Vec<File>,
     seen_names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
-    /// Changes of names since the last sync of the folder, in order.
+    /// Changes of names since the last sync of the directory, in order.
     pending: Vec<(String, Option<usize>)>,
     /// Whether the next sync fails.
     pub(crate) fail_sync: bool,
@@ -38,13 +38,13 @@ pub(crate) struct HostileDisk {
 
 /// The effect of a power cut on everything that was not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cut {
+pub(crate) enum PowerLoss {
     Lost,
     Kept,
     Torn,
 }
 
-impl HostileDisk {
+impl FaultyDisk {
     fn error(file: &str, message: &str) -> DiskError {
         DiskError {
             place: file.to_owned(),
@@ -64,14 +64,14 @@ impl HostileDisk {
     }
 
     /// Cuts the power: everything that was not synced is lost, kept, or torn.
-    pub(crate) fn cut_power(&mut self, draw: &mut Draw, cut: Cut) {
+    pub(crate) fn cut_power(&mut self, rng: &mut Rng, cut: PowerLoss) {
         // Changes of one name keep their order; those of different names need not.
         let mut lost: BTreeSet<String> = BTreeSet::new();
         for (name, to) in std::mem::take(&mut self.pending) {
             let kept = match cut {
-                Cut::Lost => false,
-                Cut::Kept => true,
-                Cut::Torn => !lost.contains(&name) && draw.once_in(2),
+                PowerLoss::Lost => false,
+                PowerLoss::Kept => true,
+                PowerLoss::Torn => !lost.contains(&name) && rng.once_in(2),
             };
             if kept {
                 set(&mut self.durable_names, &name, to);
@@ -83,9 +83,9 @@ impl HostileDisk {
         for file in &mut self.files {
             for sector in std::mem::take(&mut file.dirty) {
                 let kept = match cut {
-                    Cut::Lost => false,
-                    Cut::Kept => true,
-                    Cut::Torn => draw.once_in(2),
+                    PowerLoss::Lost => false,
+                    PowerLoss::Kept => true,
+                    PowerLoss::Torn => rng.once_in(2),
                 };
                 if kept {
                     file.write_back(sector);
@@ -132,7 +132,7 @@ impl File {
     }
 }
 
-impl Disk for HostileDisk {
+impl Disk for FaultyDisk {
     fn list(&mut self) -> Result<Vec<String>, DiskError> {
         Ok(self.seen_names.keys().cloned().collect())
     }
@@ -184,7 +184,7 @@ impl Disk for HostileDisk {
         let number = self.number(from)?;
         self.point(from, None);
         self.point(to, Some(number));
-        // A rename is one change of the journal.
+        // A rename is one atomic change in the file system's journal.
         self.sync_folder()
     }
 
@@ -203,6 +203,6 @@ impl Disk for HostileDisk {
 }
 
 #[test]
-fn the_hostile_disk_conforms() {
-    storage::disk_conformance::check(&mut HostileDisk::default());
+fn faulty_disk_conforms() {
+    storage::disk_conformance::check(&mut FaultyDisk::default());
 }
