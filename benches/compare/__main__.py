@@ -1,6 +1,8 @@
-"""Measures Quartet next to Redis and etcd, and prints tables of docs/reference/benchmarks.md.
+"""Measures Quartet against Redis and etcd, and prints the tables of docs/reference/benchmarks.md.
 
-The contestants take turns, each time with fresh data. A figure is the median of the runs, and a ratio the median of the ratios within a run.
+The stores alternate, each time with fresh data. A figure is the median of the runs, and a ratio is
+the median of the ratios within each run. BENCH_DIR sets the directory for the data (default
+/var/tmp), and BENCH_PORT the first of about 40 ports (default 17400).
 """
 
 import argparse
@@ -10,6 +12,7 @@ import os
 import platform
 import resource
 import shutil
+import signal
 import sys
 from collections import defaultdict
 from contextlib import ExitStack
@@ -18,21 +21,27 @@ from statistics import median
 
 import applications
 import stores
-from costs import background, failover, idle, size
+from bigset import bigset
+from costs import background, idle, size
+from failover import failover
+from levels import levels
 from measuring import bench, sync_us, table
+from overload import overload
+from partitions import SHAPES, partitions
 from profiling import profile
+from recovery import recovery
 
 # The name, the arguments of `quartet bench`, and for loads that only Quartet has, the one of the others that stands next to it.
 LOADS = [
     ("SET, 1", "put -c 1", None),
     ("SET, 64", "put", None),
     ("SET, 256", "put -c 256", None),
-    ("SET, 64, 16 ahead", "put --pipeline 16", None),
+    ("SET, 64, pipeline 16", "put --pipeline 16", None),
     ("GET, 64", "get", None),
     ("GET, 64, follows slots", "get --follow-slots", "GET, 64"),
     ("GET, 64, eventual", "get --consistency eventual", "GET, 64"),
-    ("GET, 64, 16 ahead", "get --pipeline 16", None),
-    ("GET, 64, 16 ahead, follows slots", "get --pipeline 16 --follow-slots", "GET, 64, 16 ahead"),
+    ("GET, 64, pipeline 16", "get --pipeline 16", None),
+    ("GET, 64, pipeline 16, follows slots", "get --pipeline 16 --follow-slots", "GET, 64, pipeline 16"),
     ("SET, 64, eventual", "put --consistency eventual", "SET, 64"),
 ]
 
@@ -72,7 +81,7 @@ def cores(options):
     loads = [(name, words) for name, words, like in LOADS if not like]
     for count in options.cores:
         with ExitStack() as stack:
-            one, more, *singles = (stack.enter_context(stores.alone(options.quartet, its, 17401 + at)) for at, its in enumerate([1, count, *[1] * count]))
+            one, more, *singles = (stack.enter_context(stores.alone(options.quartet, its, stores.node_port(at))) for at, its in enumerate([1, count, *[1] * count]))
             for store in (one, more, *singles):
                 bench(options, store, "--keys 100000 --load put --pipeline 16 --for 2s")
             apart = stores.Store("redis", [store.ports[0] for store in singles], [store.processes[0] for store in singles], None)
@@ -93,7 +102,8 @@ def transactions(options):
             with start() as store:
                 found = applications.latencies_ms(store) | {"1,000 workers in `BLPOP` at one queue, jobs/s": applications.jobs_a_second(store)}
                 victim = leader(store, "killed") if store.kind == "quartet" else 0
-                others = [store.ports[0] + node for node in range(3) if node != victim]
+                ports = store.ports if store.kind == "quartet" else range(store.ports[0], store.ports[0] + 3)
+                others = [port for node, port in enumerate(ports) if node != victim]
                 found["jobs lost or doubled by `kill -9` of the queue's leader"] = applications.after_a_kill(store, victim, others)
             for name, figure in found.items():
                 runs[name][who].append(figure)
@@ -108,23 +118,31 @@ def leader(store, key):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, cores, transactions, idle, size, background, failover, profile)}
+    questions = {question.__name__: question for question in (speed, cores, transactions, levels, idle, size, background, bigset, overload, failover, recovery)}
+    everyday = list(questions)
+    questions |= {"profile": profile, "partitions": partitions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
-    parser.add_argument("questions", nargs="+", choices=questions)
-    parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary")
+    parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` (needs root)")
+    parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
+    parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
     parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", default=[2], type=int, nargs="+", help="what `cores` compares with one")
     parser.add_argument("--runs", default=5, type=int)
     parser.add_argument("--span", default="1s", help="how long each load of `speed` and `cores` counts")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
+    parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
     options = parser.parse_args()
+    if options.quick:
+        options.runs, options.keys, options.span = 1, 1000, "200ms"
+    # Unwind on SIGTERM too, so that the stores are stopped.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     options.before = {"before" if len(options.before) == 1 else os.path.relpath(binary): binary for binary in options.before}
     for program in (options.quartet, "redis-server", "redis-cli", "curl"):
         if not shutil.which(program):
             parser.error(f"{program} is missing: see docs/reference/benchmarks.md")
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
-    print(f"{datetime.date.today()}, {os.cpu_count()} processors, {platform.platform()}, load average before: {os.getloadavg()[0]:.2f}\n")
-    for question in options.questions:
+    print(f"{datetime.date.today()}, {os.cpu_count()} CPUs, {platform.platform()}, load average before: {os.getloadavg()[0]:.2f}\n")
+    for question in dict.fromkeys(name for given in options.questions for name in (everyday if given == "all" else [given])):
         questions[question](options)
 
 

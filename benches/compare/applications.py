@@ -1,4 +1,4 @@
-"""What applications ask beside GET and SET: transactions, a lock's script, and a queue with workers that wait."""
+"""Application workloads: transactions, a lock script, and a queue with blocked workers."""
 
 import selectors
 import socket
@@ -27,7 +27,7 @@ class Client:
         return (self.file.readline() if line.startswith(b"$") else line[1:]).strip().decode()
 
     def do(self, *commands):
-        """Sends all, and returns the last answer."""
+        """Pipelines the commands and returns the last reply."""
         self.socket.sendall(b"".join(encoded(*command) for command in commands))
         return [self.reply() for _ in commands][-1]
 
@@ -69,7 +69,7 @@ def jobs_a_second(store, workers=1000, jobs=20_000, at_once=100):
         producer.do(["RPUSH", "queue", *range(first, first + at_once)])
         while len(taken) < first + at_once:
             ready = waiting.select(30)
-            assert ready, "a job wakes nobody"
+            assert ready, "no worker received the job"
             for key, _ in ready:
                 taken.append(int(key.data.reply()[1]))
                 key.fileobj.sendall(pop)

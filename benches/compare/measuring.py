@@ -1,7 +1,8 @@
-"""One run of the generator, one sync of the disk, and tables of figures."""
+"""Runs `quartet bench`, measures fsync latency, and prints Markdown tables."""
 
 import json
 import os
+import re
 import subprocess
 import tempfile
 import time
@@ -16,17 +17,38 @@ def table(head, rows):
     print(flush=True)
 
 
+def pick(options, full, quick):
+    return quick if options.quick else full
+
+
+def bench_command(options, store, words):
+    """The command line of `quartet bench`. `words` may start with a scenario."""
+    kind = [] if store.kind == "quartet" else ["--store", store.kind]
+    return [options.quartet, "bench", *words.split(), "--json", *kind, "--at", store.addresses, *store.flags]
+
+
+def report(command):
+    """Runs `quartet bench` and returns its JSON. Rejected and lost writes (exit 3 and 6) are results, not failures."""
+    done = subprocess.run(command, stdout=subprocess.PIPE, check=False)
+    if done.returncode not in (0, 3, 6) or not done.stdout:
+        raise SystemExit(f"exit code {done.returncode}: {' '.join(command)}")
+    return json.loads(done.stdout)
+
+
 def bench(options, store, words):
-    command = [options.quartet, "bench", "--json", "--store", store.kind, "--at", store.addresses, *store.flags, *words.split()]
-    begun, used_s = time.monotonic(), store.processor_s()
+    """One throughput run, which must have no errors. --quick limits it to 200 ms and 1,000 keys."""
+    if options.quick:
+        words = re.sub(r"--for \d+s", "--for 200ms", re.sub(r"--keys \d{4,}", "--keys 1000", words))
+    command = bench_command(options, store, words)
+    begun, used_s = time.monotonic(), store.cpu_s()
     found = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
-    processors = (store.processor_s() - used_s) / (time.monotonic() - begun)
-    return {**next(iter(found["latencies"].values()), {}), "rate": found["ops_per_s"], "cpu_us": 1e6 * processors / max(found["ops_per_s"], 1)}
+    cpus = (store.cpu_s() - used_s) / (time.monotonic() - begun)
+    return {**next(iter(found["latencies"].values()), {}), "rate": found["ops_per_s"], "cpu_us": 1e6 * cpus / max(found["ops_per_s"], 1)}
 
 
 def sync_us():
-    """The median time to write one block of a file that is there, and to sync it."""
-    with tempfile.TemporaryFile(dir=stores.FOLDER, buffering=0) as file:
+    """The median time to overwrite and fsync one block of a file."""
+    with tempfile.TemporaryFile(dir=stores.DATA_ROOT, buffering=0) as file:
         file.write(bytes(200 * 4096))
         os.fsync(file.fileno())
         took = []

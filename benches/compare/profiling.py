@@ -1,4 +1,4 @@
-"""Where the processor time of a write goes, by `perf`.
+"""Where the CPU time of a write goes, by `perf`.
 
 Link-time optimisation merges functions, so a sample counts for the innermost source file on its stack that belongs to a part.
 """
@@ -21,16 +21,16 @@ KERNEL_PARTS = {
 }
 # These in the paths of source files.
 OWN_PARTS = {
-    "consensus: the Raft library and the way to it": r"/raft-|node/src/consensus",
+    "consensus: the Raft library and its adapter": r"/raft-|node/src/consensus",
     "applying, on three nodes": r"storage/src/state|node/src/(state_machine|machine|apply|sessions|arbitration|types)",
     "encoding and decoding": r"/postcard-|/crc32c-|proto/src/(frame|peer|log_entry|encoding)",
-    "the log's records": r"storage/src/log",
-    "the Redis front": r"server/src/(front(end)?s/)?resp|proto/src/(resp|commands)",
+    "WAL records": r"storage/src/log",
+    "the Redis frontend": r"server/src/(front(end)?s/)?resp|proto/src/(resp|commands)",
     "coordinator, groups, outbox": r"node/src/",
-    "the loop and the links": r"server/src/",
+    "event loop and peer links": r"server/src/",
 }
 ALLOCATOR, UNKNOWN = "the allocator", "not attributed"
-LOAD = "--keys 100000 --no-fill --load put --for 2s"
+LOAD = "--keys 100000 --no-fill --load put --for 2000ms"
 
 
 def profile(options):
@@ -47,7 +47,7 @@ def profile(options):
 def parts_us(options, binary):
     with stores.quartet(binary) as store, ThreadPoolExecutor() as beside:
         bench(options, store, "--keys 100000 --for 10ms")
-        found, data = beside.submit(bench, options, store, LOAD), f"{store.folder}/perf.data"
+        found, data = beside.submit(bench, options, store, LOAD), f"{store.data_dir}/perf.data"
         nodes = ",".join(str(process.pid) for process in store.processes)
         subprocess.run([*f"perf record -q -e cpu-clock -F 1999 --call-graph dwarf,512 -p {nodes} -o".split(), data, "sleep", "2"], check=True)
         cpu_us = found.result()["cpu_us"]

@@ -1,14 +1,30 @@
-"""Starts the contestants on this machine, each with fresh data, and ends them. Only processes that were started here are signalled."""
+"""Starts and stops the stores on this machine, each with fresh data. It signals only processes that it started."""
 
 import json
 import os
+import shlex
 import subprocess
 import tempfile
 import time
 from contextlib import contextmanager
 from pathlib import Path
 
-FOLDER = os.environ.get("BENCH_DIR", "/var/tmp")
+DATA_ROOT = os.environ.get("BENCH_DIR", "/var/tmp")
+# Redis and etcd use the first 20 ports. Each Quartet node uses three: clients, HTTP and peers.
+FIRST_PORT = int(os.environ.get("BENCH_PORT", "17400"))
+
+
+def node_port(node):
+    return FIRST_PORT + 20 + 3 * node
+
+
+def http_get(address, path):
+    return says("curl", "-s", "--noproxy", "*", "-m", 2, f"http://{address}{path}")
+
+
+def etcd_leader(store):
+    """The index of the leader among the addresses."""
+    return next(node for node, address in enumerate(store.addresses.split(",")) if "\netcd_server_is_leader 1" in http_get(address, "/metrics"))
 
 
 def says(*command):
@@ -19,7 +35,7 @@ def until(what, is_true):
     end = time.monotonic() + 120
     while not is_true():
         if time.monotonic() > end:
-            raise SystemExit(f"{what} does not come; is one of the ports 17401 to 17603 taken?")
+            raise SystemExit(f"timed out waiting for {what}; if the ports from {FIRST_PORT} are in use, set BENCH_PORT")
         time.sleep(0.1)
 
 
@@ -28,31 +44,31 @@ def used_s(task):
     return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def spawn(words, folder):
+def spawn(words, data_dir):
     # Three nodes and the generator share the machine.
     environment = {"QUARTET_CORES": str(min(max(os.cpu_count() // 4, 1), 32)), **os.environ}
-    return subprocess.Popen(words, cwd=folder, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    return subprocess.Popen(words, cwd=data_dir, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
 class Store:
     """`kind` is its name for `quartet bench --store`, and `flags` are further arguments of that."""
 
-    def __init__(self, kind, ports, processes, folder):
-        self.kind, self.ports, self.processes, self.folder, self.flags = kind, ports, processes, folder, ()
+    def __init__(self, kind, ports, processes, data_dir):
+        self.kind, self.ports, self.processes, self.data_dir, self.flags = kind, ports, processes, data_dir, ()
         self.addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
 
-    def processor_s(self):
+    def cpu_s(self):
         return sum(used_s(Path(f"/proc/{process.pid}")) for process in self.processes)
 
     def cores_s(self):
-        """The processor time of each core of the first node."""
+        """The CPU time of each core of the first node."""
         pid = self.processes[0].pid
         return [used_s(task) for task in sorted(Path(f"/proc/{pid}/task").iterdir()) if task.name == str(pid) or "-core-" in (task / "comm").read_text()]
 
     def restart(self, node):
         self.processes[node].kill()
         self.processes[node].wait()
-        self.processes[node] = spawn(self.processes[node].args, self.folder)
+        self.processes[node] = spawn(self.processes[node].args, self.data_dir)
 
     def resident_bytes(self):
         return sum(int(Path(f"/proc/{process.pid}/statm").read_text().split()[1]) for process in self.processes) * os.sysconf("SC_PAGE_SIZE")
@@ -60,10 +76,10 @@ class Store:
 
 @contextmanager
 def running(kind, ports, commands):
-    with tempfile.TemporaryDirectory(dir=FOLDER) as folder:
-        processes = [spawn([program, *words.split()], folder) for program, words in commands]
+    with tempfile.TemporaryDirectory(dir=DATA_ROOT) as data_dir:
+        processes = [spawn([program, *shlex.split(words)], data_dir) for program, words in commands]
         try:
-            yield Store(kind, ports, processes, folder)
+            yield Store(kind, ports, processes, data_dir)
         finally:
             for process in processes:
                 process.kill()
@@ -71,7 +87,7 @@ def running(kind, ports, commands):
 
 
 def start(port, more):
-    return f"start --data {port} --resp-port {port} --http-port {port + 100} --peer-port {port + 200} {more}"
+    return f"start --data {port} --resp-port {port} --http-port {port + 1} --peer-port {port + 2} {more}"
 
 
 def status(binary, store):
@@ -87,15 +103,15 @@ def alone(binary, cores, port):
 
 
 @contextmanager
-def quartet(binary, shards=32):
-    """Three nodes, when each leads its share."""
-    ports = [17401, 17402, 17403]
-    founding = f"--shards {shards} --bootstrap-expect 3 --join " + ",".join(f"127.0.0.1:{port + 200}" for port in ports)
-    nodes = [(binary, start(port, founding)) for port in ports]
+def quartet(binary, shards=32, count=3, flags=""):
+    """A cluster whose shards all have a leader. With three nodes, it also waits until the leaders are balanced."""
+    ports = [node_port(node) for node in range(count)]
+    bootstrap = f"--shards {shards} {flags} --bootstrap-expect {count} --join " + ",".join(f"127.0.0.1:{port + 2}" for port in ports)
+    nodes = [(binary, start(port, bootstrap)) for port in ports]
 
     def is_even():
         leaders = [shard["leader"] for shard in status(binary, store).get("shards", [])]
-        return all(leaders) and all(leaders.count(node) >= shards // 3 for node in (1, 2, 3))
+        return leaders and all(leaders) and (count != 3 or all(leaders.count(node) >= shards // 3 for node in (1, 2, 3)))
 
     with running("quartet", ports, nodes) as store:
         until("Quartet", is_even)
@@ -104,8 +120,8 @@ def quartet(binary, shards=32):
 
 @contextmanager
 def redis(replicas=0, flags=()):
-    """One node that syncs before each answer, and perhaps replicas of it on the next ports."""
-    ports = range(17411, 17412 + replicas)
+    """One node that fsyncs before each reply, with optional replicas on the following ports."""
+    ports = range(FIRST_PORT, FIRST_PORT + 1 + replicas)
     durable = "--bind 127.0.0.1 --appendonly yes --appendfsync always --maxclients 11000 --repl-diskless-sync-delay 0"
     follows = f" --replicaof 127.0.0.1 {ports[0]}"
     nodes = [("redis-server", f"--port {port} --appenddirname {port} --dbfilename {port}.rdb {durable}" + follows * (port > ports[0])) for port in ports]
@@ -117,14 +133,14 @@ def redis(replicas=0, flags=()):
 
 @contextmanager
 def etcd():
-    ports, at = [17421, 17422, 17423], "http://127.0.0.1:"
+    ports, at = [FIRST_PORT + 5 + node for node in range(3)], "http://127.0.0.1:"
     cluster = ",".join(f"{port}={at}{port + 10}" for port in ports)
 
     def node(port):
         clients = f"--listen-client-urls {at}{port} --advertise-client-urls {at}{port}"
         peers = f"--listen-peer-urls {at}{port + 10} --initial-advertise-peer-urls {at}{port + 10}"
-        return "etcd", f"--name {port} {clients} {peers} --initial-cluster {cluster}"
+        return "etcd", f"--name {port} {clients} {peers} --initial-cluster {cluster} --quota-backend-bytes {8 << 30}"
 
     with running("etcd", ports, [node(port) for port in ports]) as store:
-        until("etcd", lambda: all("true" in says("curl", "-s", "--noproxy", "*", "-m", 2, f"{at}{port}/health") for port in ports))
+        until("etcd", lambda: all("true" in http_get(f"127.0.0.1:{port}", "/health") for port in ports))
         yield store
