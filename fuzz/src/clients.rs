@@ -2,7 +2,7 @@
 //! One target covers the replies that the Rust client reads.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use client::core::Core;
+use quartet_client::core::Core;
 use proto::commands::parse_request;
 use proto::ids::ClusterId;
 use proto::reply::Reply;

@@ -234,7 +234,7 @@ pub(crate) fn valid_identity() -> Vec<u8> {
         node: NodeId(1),
         incarnation: Incarnation(4),
         cores: 1,
-        founding: Bytes::from_static(b"the encoded bootstrap set"),
+        bootstrap_record: Bytes::from_static(b"the encoded bootstrap set"),
     };
     identity::store(&mut dir, &identity).expect("in-memory I/O cannot fail");
     files(&mut dir).pop().expect("the file").1

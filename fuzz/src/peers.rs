@@ -87,7 +87,7 @@ pub fn core_frames(bytes: &[u8]) {
         node: NodeId(1),
         incarnation: Incarnation(1),
         cores: 1,
-        founding: Bytes::new(),
+        bootstrap_record: Bytes::new(),
     };
     let mut member = MetadataState::genesis(&set).members[&NodeId(1)].clone();
     member.incarnation = identity.incarnation;

@@ -89,7 +89,7 @@ fn a_removed_replica_does_not_return_although_the_bootstrap_set_names_it() {
     assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
     cluster.kill(2);
     let (mut log, _) = third_log(&mut cluster);
-    write(&mut cluster, &mut log, vec![Record::Gone { group: SHARD, replica: replica(0, THIRD) }]);
+    write(&mut cluster, &mut log, vec![Record::ReplicaRemoved { group: SHARD, replica: replica(0, THIRD) }]);
     for _ in 0..2 {
         cluster.start(2);
         assert_eq!(third_has(&cluster), [GroupId::METADATA]);
@@ -109,7 +109,7 @@ fn a_replica_recreated_from_stale_metadata_is_caught() {
     cluster.ready();
     cluster.kill(2);
     let (mut log, _) = third_log(&mut cluster);
-    write(&mut cluster, &mut log, vec![Record::Gone { group: SHARD, replica: replica(0, THIRD) }]);
+    write(&mut cluster, &mut log, vec![Record::ReplicaRemoved { group: SHARD, replica: replica(0, THIRD) }]);
     cluster.start(2);
     cluster.pass(3_000);
 }
@@ -120,15 +120,15 @@ fn a_later_replica_without_a_state_does_not_start_from_the_bootstrap_state() {
     cluster.ready();
     cluster.kill(2);
     let (mut log, _) = third_log(&mut cluster);
-    let gone = Record::Gone { group: SHARD, replica: replica(0, THIRD) };
-    let born = Record::Born { group: SHARD, replica: replica(1, THIRD) };
+    let gone = Record::ReplicaRemoved { group: SHARD, replica: replica(0, THIRD) };
+    let born = Record::ReplicaCreated { group: SHARD, replica: replica(1, THIRD) };
     write(&mut cluster, &mut log, vec![gone, born]);
     let identity = Identity {
         cluster: cluster.set.cluster,
         node: THIRD,
         incarnation: Incarnation(9),
         cores: 1,
-        founding: Bytes::new(),
+        bootstrap_record: Bytes::new(),
     };
     let member = cluster.cores[0].as_ref().expect("the node is running").metadata().members[&THIRD].clone();
     let config = Config::new(identity, cluster.set.clone(), member, 42);

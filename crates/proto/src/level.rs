@@ -101,7 +101,7 @@ impl Ladder {
         &self.steps[..self.count]
     }
 
-    /// The released name of [`Ladder::steps`], which `client::Ladder` must keep.
+    /// The released name of [`Ladder::steps`], which `quartet_client::Ladder` must keep.
     pub fn rungs(&self) -> &[LadderStep] {
         self.steps()
     }
@@ -112,7 +112,7 @@ impl Ladder {
     }
 
     /// Whether some step lets a replica reply without its leader. This is public API through
-    /// `client::Ladder`.
+    /// `quartet_client::Ladder`.
     pub fn has_below_linearizable(&self) -> bool {
         self.steps().iter().any(|step| step.level < Level::Linearizable)
     }

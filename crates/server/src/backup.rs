@@ -489,7 +489,7 @@ impl Disk for ReadOnly<'_> {
         Err(self.rejected())
     }
 
-    fn sync_folder(&mut self) -> Result<(), DiskError> {
+    fn sync_dir(&mut self) -> Result<(), DiskError> {
         Err(self.rejected())
     }
 }

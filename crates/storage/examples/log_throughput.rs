@@ -86,7 +86,7 @@ impl Disk for DirDisk {
             self.open.insert(to.to_owned(), file);
         }
         std::fs::rename(self.path.join(from), self.path.join(to)).map_err(disk_error)?;
-        self.sync_folder()
+        self.sync_dir()
     }
 
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
@@ -95,7 +95,7 @@ impl Disk for DirDisk {
         Ok(())
     }
 
-    fn sync_folder(&mut self) -> Result<(), DiskError> {
+    fn sync_dir(&mut self) -> Result<(), DiskError> {
         File::open(&self.path).and_then(|dir| dir.sync_all()).map_err(disk_error)
     }
 }

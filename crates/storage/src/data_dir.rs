@@ -7,7 +7,7 @@
 //! (`node::group::rebuild`). Each generation is a separate origin of tentative writes.
 //! `docs/internals/formats/folder.md` describes the format.
 //!
-//! `quartet rebuild` clears a directory in three steps. It stores [`Folder::emptied`], whose phase
+//! `quartet rebuild` clears a directory in three steps. It stores [`DataDirState::emptied`], whose phase
 //! is *clearing*; moves away the files that [`to_set_aside`] returns; and stores the phase *empty*.
 //! A crash in between leaves the phase *clearing*, in which a node does not start.
 //!
@@ -19,7 +19,7 @@ use crate::metadata_copy::METADATA_FILE;
 use std::fmt;
 
 /// The name of the file.
-pub const FOLDER_FILE: &str = "folder";
+pub const DATA_DIR_FILE: &str = "folder";
 const TEMPORARY_FILE: &str = "folder.tmp";
 const MAGIC: [u8; 8] = *b"QRTFOLDR";
 const VERSION: u16 = 1;
@@ -27,7 +27,7 @@ const LEN_BYTES: usize = 28;
 
 /// The files that hold the node's identity and its peers' addresses. Clearing a directory keeps
 /// them.
-const KEPT: [&str; 5] = [IDENTITY_FILE, FOLDER_FILE, METADATA_FILE, "founder", "founding"];
+const KEPT: [&str; 5] = [IDENTITY_FILE, DATA_DIR_FILE, METADATA_FILE, "founder", "founding"];
 
 /// The lifecycle phase of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub enum Phase {
 
 /// The content of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Folder {
+pub struct DataDirState {
     /// The generation of the node's data directory, starting at 1.
     pub number: u32,
     /// A random number generated when the directory was cleared for a rebuild, or 0 if it never
@@ -52,23 +52,23 @@ pub struct Folder {
     pub phase: Phase,
 }
 
-impl Folder {
+impl DataDirState {
     /// The state of a node's first data directory.
-    pub const FIRST: Folder = Folder { number: 1, nonce: 0, phase: Phase::Empty };
+    pub const FIRST: DataDirState = DataDirState { number: 1, nonce: 0, phase: Phase::Empty };
 
     /// Returns the state to store while this directory is cleared. If a crash interrupted an
     /// earlier attempt, its nonce is kept.
-    pub fn emptied(self, random: u64) -> Folder {
+    pub fn emptied(self, random: u64) -> DataDirState {
         match self.phase {
             Phase::Clearing => self,
-            _ => Folder { number: self.number + 1, nonce: random.max(1), phase: Phase::Clearing },
+            _ => DataDirState { number: self.number + 1, nonce: random.max(1), phase: Phase::Clearing },
         }
     }
 }
 
 /// An error that makes the file unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FolderError {
+pub enum DataDirError {
     /// The file is corrupt.
     Damaged,
     /// A newer Quartet version wrote the file.
@@ -77,66 +77,66 @@ pub enum FolderError {
     Disk(DiskError),
 }
 
-impl fmt::Display for FolderError {
+impl fmt::Display for DataDirError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FolderError::Damaged => write!(
+            DataDirError::Damaged => write!(
                 f,
-                "the file `{FOLDER_FILE}` in the data directory is damaged, so the node cannot determine whether it has lost data; restore this file (28 bytes) from a copy of the directory, because the node cannot be rebuilt without it"
+                "the file `{DATA_DIR_FILE}` in the data directory is damaged, so the node cannot determine whether it has lost data; restore this file (28 bytes) from a copy of the directory, because the node cannot be rebuilt without it"
             ),
-            FolderError::TooNew(version) => write!(
+            DataDirError::TooNew(version) => write!(
                 f,
-                "the file `{FOLDER_FILE}` in the data directory has format version {version}, but this build supports up to {VERSION}; use a newer Quartet version"
+                "the file `{DATA_DIR_FILE}` in the data directory has format version {version}, but this build supports up to {VERSION}; use a newer Quartet version"
             ),
-            FolderError::Disk(error) => {
-                write!(f, "cannot read or write the file `{FOLDER_FILE}`: {error}")
+            DataDirError::Disk(error) => {
+                write!(f, "cannot read or write the file `{DATA_DIR_FILE}`: {error}")
             }
         }
     }
 }
 
-impl std::error::Error for FolderError {}
+impl std::error::Error for DataDirError {}
 
-impl From<DiskError> for FolderError {
+impl From<DiskError> for DataDirError {
     fn from(error: DiskError) -> Self {
-        FolderError::Disk(error)
+        DataDirError::Disk(error)
     }
 }
 
 /// Reads the file; `None` if there is none yet.
 ///
 /// # Errors
-/// [`FolderError`].
-pub fn load(disk: &mut dyn Disk) -> Result<Option<Folder>, FolderError> {
-    let Some(len_bytes) = disk.len_bytes(FOLDER_FILE)? else { return Ok(None) };
-    let bytes = disk.read(FOLDER_FILE, 0, len_bytes.min(LEN_BYTES as u64))?;
-    let Some((body, checksum)) = bytes.split_last_chunk::<4>() else { return Err(FolderError::Damaged) };
+/// [`DataDirError`].
+pub fn load(disk: &mut dyn Disk) -> Result<Option<DataDirState>, DataDirError> {
+    let Some(len_bytes) = disk.len_bytes(DATA_DIR_FILE)? else { return Ok(None) };
+    let bytes = disk.read(DATA_DIR_FILE, 0, len_bytes.min(LEN_BYTES as u64))?;
+    let Some((body, checksum)) = bytes.split_last_chunk::<4>() else { return Err(DataDirError::Damaged) };
     if bytes.len() != LEN_BYTES
         || len_bytes != LEN_BYTES as u64
         || body[..8] != MAGIC
         || crc32c::crc32c(body) != u32::from_le_bytes(*checksum)
     {
-        return Err(FolderError::Damaged);
+        return Err(DataDirError::Damaged);
     }
     let version = u16::from_le_bytes(array(body, 8));
     if version > VERSION {
-        return Err(FolderError::TooNew(version));
+        return Err(DataDirError::TooNew(version));
     }
     let phase = match u16::from_le_bytes(array(body, 10)) {
         0 => Phase::Clearing,
         1 => Phase::Empty,
         2 => Phase::Begun,
-        _ => return Err(FolderError::Damaged),
+        _ => return Err(DataDirError::Damaged),
     };
     let (number, nonce) = (u32::from_le_bytes(array(body, 12)), u64::from_le_bytes(array(body, 16)));
-    Ok(Some(Folder { number, nonce, phase }))
+    Ok(Some(DataDirState { number, nonce, phase }))
 }
 
 /// Replaces the file atomically and durably.
 ///
 /// # Errors
 /// A disk operation failed.
-pub fn store(disk: &mut dyn Disk, state: &Folder) -> Result<(), DiskError> {
+pub fn store(disk: &mut dyn Disk, state: &DataDirState) -> Result<(), DiskError> {
     let mut bytes = Vec::with_capacity(LEN_BYTES);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&VERSION.to_le_bytes());
@@ -153,8 +153,8 @@ pub fn store(disk: &mut dyn Disk, state: &Folder) -> Result<(), DiskError> {
     disk.create(TEMPORARY_FILE, 0)?;
     disk.write(TEMPORARY_FILE, 0, &bytes)?;
     disk.sync(TEMPORARY_FILE)?;
-    disk.rename(TEMPORARY_FILE, FOLDER_FILE)?;
-    disk.sync_folder()
+    disk.rename(TEMPORARY_FILE, DATA_DIR_FILE)?;
+    disk.sync_dir()
 }
 
 /// Returns the files to move away when a directory is cleared: all except those in `KEPT`.

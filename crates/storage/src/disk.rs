@@ -42,10 +42,10 @@ pub enum DiskOp {
     Sync { file: String },
     /// Renames a file within the directory, replacing the target, and makes the rename durable.
     Rename { from: String, to: String },
-    /// Removes a file; a missing file is not an error. The removal is not durable before `SyncFolder`.
+    /// Removes a file; a missing file is not an error. The removal is not durable before `SyncDir`.
     Remove { file: String },
     /// Makes creations, renames and removals durable.
-    SyncFolder,
+    SyncDir,
 }
 
 /// Operations that run in order and have one result.
@@ -83,7 +83,7 @@ impl std::error::Error for DiskError {}
 /// The result of a job: the bytes of its reads, in order.
 pub type JobResult = Result<Vec<Bytes>, DiskError>;
 
-/// One data directory. Every call blocks until it completes. `sync`, `rename` and `sync_folder`
+/// One data directory. Every call blocks until it completes. `sync`, `rename` and `sync_dir`
 /// block until the change is durable.
 pub trait Disk {
     /// The names of all files, sorted.
@@ -107,8 +107,8 @@ pub trait Disk {
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError>;
     /// See [`DiskOp::Remove`].
     fn remove(&mut self, file: &str) -> Result<(), DiskError>;
-    /// See [`DiskOp::SyncFolder`].
-    fn sync_folder(&mut self) -> Result<(), DiskError>;
+    /// See [`DiskOp::SyncDir`].
+    fn sync_dir(&mut self) -> Result<(), DiskError>;
 }
 
 /// Runs the operations of a job in order, up to the first that fails.
@@ -131,7 +131,7 @@ pub fn run(disk: &mut dyn Disk, ops: &[DiskOp]) -> JobResult {
             DiskOp::Sync { file } => disk.sync(file)?,
             DiskOp::Rename { from, to } => disk.rename(from, to)?,
             DiskOp::Remove { file } => disk.remove(file)?,
-            DiskOp::SyncFolder => disk.sync_folder()?,
+            DiskOp::SyncDir => disk.sync_dir()?,
         }
     }
     Ok(reads)

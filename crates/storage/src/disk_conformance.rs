@@ -48,7 +48,7 @@ fn files_are_created_written_grown_and_read(disk: &mut dyn Disk) {
     assert_eq!(disk.list().expect("list"), ["empty", "zeros"]);
     disk.remove("empty").expect("remove");
     disk.remove("zeros").expect("remove");
-    disk.sync_folder().expect("sync the directory");
+    disk.sync_dir().expect("sync the directory");
 }
 
 fn creating_replaces_an_existing_file(disk: &mut dyn Disk) {
@@ -99,5 +99,5 @@ fn jobs_run_in_order_and_stop_at_the_first_failure(disk: &mut dyn Disk) {
     assert!(error.sync && !error.full, "{error}");
     assert!(error.place.contains("missing"), "{error}");
     assert_eq!(disk.read("job", 0, 2).expect("read"), Bytes::from_static(b"1b"));
-    disk::run(disk, &[DiskOp::Remove { file: file() }, DiskOp::SyncFolder]).expect("remove");
+    disk::run(disk, &[DiskOp::Remove { file: file() }, DiskOp::SyncDir]).expect("remove");
 }

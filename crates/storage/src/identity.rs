@@ -129,7 +129,7 @@ pub fn store(disk: &mut dyn Disk, identity: &Identity) -> Result<(), IdentityErr
     disk.write(TEMPORARY_FILE, 0, &encode(identity))?;
     disk.sync(TEMPORARY_FILE)?;
     disk.rename(TEMPORARY_FILE, IDENTITY_FILE)?;
-    disk.sync_folder()?;
+    disk.sync_dir()?;
     Ok(())
 }
 

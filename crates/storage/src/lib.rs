@@ -15,7 +15,7 @@
 
 pub mod disk;
 pub mod disk_conformance;
-pub mod folder;
+pub mod data_dir;
 pub mod identity;
 pub mod log;
 pub mod metadata_copy;

@@ -11,7 +11,7 @@ use crate::connect::view::View;
 use crate::connect::{self, Member, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::Reply;
+use quartet_client::Reply;
 use server::doctor::{CATCH_UP, Report, Survey};
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ fn survey(access: &Access) -> Result<Survey, Failure> {
     });
     for (node, reply) in replies.into_iter().flatten() {
         match reply {
-            Ok(Reply::Error(why)) | Err(client::Error { message: why, .. }) => survey.add(node, Err(why)),
+            Ok(Reply::Error(why)) | Err(quartet_client::Error { message: why, .. }) => survey.add(node, Err(why)),
             Ok(reply) => survey.add(node, json_of(&reply).map(str::as_bytes)),
         }
     }

@@ -11,7 +11,7 @@ use crate::connect::view::{Cut, Delay};
 use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::Reply;
+use quartet_client::Reply;
 use serde::Deserialize;
 
 /// The reply to `QUARTET FAULT …`.

@@ -141,7 +141,7 @@ fn is_unreachable(member: &NodeView) -> bool {
 /// nodes need some time to detect that it has stopped.
 fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failure> {
     let Some(member) = member(view, node) else { return Ok(()) };
-    let failed = |cause: Option<&client::Error>| unreachable_member(node, cause, "Nothing was changed");
+    let failed = |cause: Option<&quartet_client::Error>| unreachable_member(node, cause, "Nothing was changed");
     if is_unreachable(member) {
         return Err(failed(None));
     }
@@ -164,12 +164,12 @@ fn check_still_reachable(view: &View, node: u64) -> Result<(), Failure> {
     }
 }
 
-fn unreachable_after_drain(node: u64, cause: Option<&client::Error>) -> Failure {
+fn unreachable_after_drain(node: u64, cause: Option<&quartet_client::Error>) -> Failure {
     let state = format!("The node stays drained; to keep it, run `quartet drain --undo {node}`");
     unreachable_member(node, cause, &state)
 }
 
-fn unreachable_member(node: u64, cause: Option<&client::Error>, state: &str) -> Failure {
+fn unreachable_member(node: u64, cause: Option<&quartet_client::Error>, state: &str) -> Failure {
     let cause = cause.map(|error| format!(" ({})", error.message)).unwrap_or_default();
     Failure::new(
         Exit::Unreachable,

@@ -14,7 +14,7 @@ use crate::connect::{self, Member};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use crate::terminal::time;
-use client::Reply;
+use quartet_client::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -433,7 +433,7 @@ fn repeat_until_done(
     ))
 }
 
-fn send(member: &mut Member, (name, numbers): &Request) -> Result<Reply, client::Error> {
+fn send(member: &mut Member, (name, numbers): &Request) -> Result<Reply, quartet_client::Error> {
     let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
     let words = ["QUARTET", "RECOVER", name].into_iter().chain(numbers.iter().map(String::as_str));
     match member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), ATTEMPT_TIMEOUT)? {

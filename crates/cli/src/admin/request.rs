@@ -9,7 +9,7 @@ use crate::connect::reply::json_of;
 use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::Reply;
+use quartet_client::Reply;
 use serde::Deserialize;
 use std::time::{Duration, Instant};
 

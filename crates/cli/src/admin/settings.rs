@@ -7,7 +7,7 @@ use crate::connect::access::Access;
 use crate::connect::reply::json_of;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::Reply;
+use quartet_client::Reply;
 use metadata::settings::{REPLACE_AFTER, REPLICAS};
 use serde::Deserialize;
 

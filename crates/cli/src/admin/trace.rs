@@ -49,10 +49,10 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
 
 fn call(access: &Access, node: &mut Member, words: &[&[u8]]) -> Result<String, Failure> {
     match node.call(words, access.deadline)? {
-        client::Reply::Error(text) => {
+        quartet_client::Reply::Error(text) => {
             Err(Failure::bad_input(text.strip_prefix("ERR ").unwrap_or(&text).to_owned()))
         }
-        client::Reply::Simple(_) => Ok(String::new()),
+        quartet_client::Reply::Simple(_) => Ok(String::new()),
         reply => json_of(&reply).map(str::to_owned).map_err(Failure::bad_input),
     }
 }

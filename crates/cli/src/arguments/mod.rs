@@ -7,7 +7,7 @@
 //! * `sources` adds options of `start` from the environment and from a `config_file`.
 
 pub(crate) mod admin;
-mod bench;
+pub(crate) mod bench;
 pub(crate) mod config_file;
 mod data;
 mod examples;

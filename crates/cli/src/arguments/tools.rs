@@ -3,7 +3,7 @@
 use crate::connect::access::{Access, DurabilityOptions};
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
-use client::Session;
+use quartet_client::Session;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]

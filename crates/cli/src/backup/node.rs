@@ -11,7 +11,7 @@ use crate::connect::access::Access;
 use crate::connect::reply::json_of;
 use crate::connect::view::View;
 use crate::terminal::exit::Failure;
-use client::Reply;
+use quartet_client::Reply;
 use proto::hlc::Timestamp;
 use proto::key_events;
 use proto::limits::BACKUP_LEASE_MS;

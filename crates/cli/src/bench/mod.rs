@@ -57,7 +57,7 @@ fn find_target(store: Store, access: &Access) -> Result<(Target, Option<View>), 
 }
 
 fn cluster_status(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&connect::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?).map_err(|_| {
+    View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(|_| {
         Failure::bad_input("the server is not Quartet; for another store, use --store redis or --store etcd")
     })
 }

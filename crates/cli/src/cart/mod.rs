@@ -19,8 +19,8 @@ pub use entry::{Entry, Stamp};
 
 use crate::connect::pinned_session::random_name;
 use crate::connect::reply::text_of;
-use client::blocking::PinnedSession;
-use client::{Error, ErrorKind, Level, Reply};
+use quartet_client::blocking::PinnedSession;
+use quartet_client::{Error, ErrorKind, Level, Reply};
 use proto::hlc::Timestamp;
 use std::time::SystemTime;
 

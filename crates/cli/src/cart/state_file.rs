@@ -4,7 +4,7 @@
 use super::Shape;
 use crate::terminal::exit::Failure;
 use crate::terminal::text;
-use client::blocking::Place;
+use quartet_client::blocking::Place;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 
 use crate::terminal::values::milliseconds;
 use clap::Args;
-use client::Session;
+use quartet_client::Session;
 use proto::level::Ladder;
 use proto::limits::MAX_REPLICAS;
 use std::path::PathBuf;

@@ -11,8 +11,8 @@ use super::ATTEMPT_TIMEOUT;
 use crate::connect::access::Access;
 use crate::connect::view::{NodeView, View};
 use crate::terminal::exit::Failure;
-use client::blocking::Connection;
-use client::{Error, ErrorKind, Reply};
+use quartet_client::blocking::Connection;
+use quartet_client::{Error, ErrorKind, Reply};
 use std::time::{Duration, Instant};
 
 /// One member of a cluster, and the routes to it.

@@ -24,8 +24,8 @@ use crate::connect::access::Access;
 use crate::connect::view::View;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::blocking::{Client, Connection};
-use client::{Error, ErrorKind, Options, Reply};
+use quartet_client::blocking::{Client, Connection};
+use quartet_client::{Error, ErrorKind, Options, Reply};
 use proto::printable::redact_url;
 use std::io::ErrorKind as IoErrorKind;
 use std::net::{TcpStream, ToSocketAddrs};
@@ -240,7 +240,7 @@ fn probe(address: &str) -> Probe {
         return Probe::Closed;
     }
     match Connection::open(address, None, ATTEMPT_TIMEOUT) {
-        Err(error) if error.message.contains(client::core::HTTP_ANSWERS) => Probe::Http,
+        Err(error) if error.message.contains(quartet_client::core::HTTP_ANSWERS) => Probe::Http,
         _ => Probe::Open,
     }
 }

@@ -2,13 +2,13 @@
 //!
 //! `run` spreads its clients over the nodes, `cart` starts at the first node that replies, and
 //! `demo` queries both sides of a partition. The session itself is the client crate's
-//! [`PinnedSession`](client::blocking::PinnedSession).
+//! [`PinnedSession`](quartet_client::blocking::PinnedSession).
 
 use crate::connect::access::Access;
 use crate::connect::view::View;
 use crate::connect::{self, Retry};
 use crate::terminal::exit::Failure;
-use client::blocking::Place;
+use quartet_client::blocking::Place;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// Returns all nodes in ID order, and the index of the node that replied.

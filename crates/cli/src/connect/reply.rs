@@ -1,6 +1,6 @@
 //! Extracts text and JSON from a node's replies.
 
-use client::Reply;
+use quartet_client::Reply;
 
 /// The text of a reply, if it has one. Invalid UTF-8 is replaced.
 pub(crate) fn text_of(reply: &Reply) -> Option<String> {

@@ -2,7 +2,7 @@
 //! nodes may add more.
 
 use crate::connect::reply::json_of;
-use client::Reply;
+use quartet_client::Reply;
 use serde::Deserialize;
 
 /// The cluster as one node sees it.

@@ -9,7 +9,7 @@ use crate::data::executor::Executor;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use crate::terminal::time::utc;
-use client::operations;
+use quartet_client::operations;
 use proto::printable::escape;
 use proto::superseded::{Superseded, SupersededBy};
 use std::os::unix::ffi::OsStrExt;

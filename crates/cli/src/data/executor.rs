@@ -6,9 +6,9 @@ use crate::connect;
 use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
 use crate::terminal::exit::Failure;
 use crate::terminal::output;
-use client::blocking::Client;
-use client::core::Command;
-use client::{Achieved, Answer, Bytes, Error, operations};
+use quartet_client::blocking::Client;
+use quartet_client::core::Command;
+use quartet_client::{Achieved, Answer, Bytes, Error, operations};
 use std::time::Duration;
 
 /// A client configured from the arguments. All its operations share one session.

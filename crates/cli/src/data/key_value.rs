@@ -8,7 +8,7 @@ use crate::data::executor::Executor;
 use crate::data::keys::{self, Format};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::{Bytes, SetOptions, operations};
+use quartet_client::{Bytes, SetOptions, operations};
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 use std::io::Read;

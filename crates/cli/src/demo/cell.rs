@@ -2,8 +2,8 @@
 //! latency.
 
 use crate::connect::reply::text_of;
-use client::blocking::PinnedAnswer;
-use client::{Error, Reply, State};
+use quartet_client::blocking::PinnedAnswer;
+use quartet_client::{Error, Reply, State};
 use std::time::Duration;
 
 /// The cell of a write.
@@ -65,7 +65,7 @@ fn span(took: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::{Achieved, ErrorKind};
+    use quartet_client::{Achieved, ErrorKind};
 
     const SHORT: Duration = Duration::from_micros(1_300);
 

@@ -13,8 +13,8 @@ use super::cluster::DemoCluster;
 use crate::data::conflicts;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::blocking::{PinnedAnswer, PinnedSession};
-use client::{Error, Level, Reply, Session, State};
+use quartet_client::blocking::{PinnedAnswer, PinnedSession};
+use quartet_client::{Error, Level, Reply, Session, State};
 use proto::superseded::Superseded;
 use std::time::{Duration, Instant};
 

@@ -8,7 +8,7 @@ use super::availability;
 use super::layout::{self, Layout};
 use super::plan::{NodePlan, Plan};
 use crate::connect::view::View;
-use client::blocking::Connection;
+use quartet_client::blocking::Connection;
 use proto::limits::MAX_CORES;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fmt;

@@ -4,7 +4,7 @@ use super::item::{ImportItem, Sink, Subject};
 use crate::terminal::exit::Failure;
 use crate::transfer::groups::{self, Group};
 use crate::transfer::{Content, Kind, Part};
-use client::Bytes;
+use quartet_client::Bytes;
 use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use rdb::{Counters, Elements, Text};

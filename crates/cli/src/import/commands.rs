@@ -6,7 +6,7 @@
 //! is one atomic step, so no reader sees a placeholder.
 
 use crate::transfer::{Content, groups};
-use client::Bytes;
+use quartet_client::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
 use rdb::{Counters, Pending};
 

@@ -6,7 +6,7 @@ use super::address::Address;
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::words;
 use bytes::BytesMut;
-use client::{Bytes, Reply};
+use quartet_client::{Bytes, Reply};
 use proto::resp::{DecodeError, ReplyDecoder, Version, encode};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -69,7 +69,7 @@ impl Connection {
         }
         for reply in self.try_all(&setup).map_err(|why| connection_error(&self.address, &why.message()))? {
             if let Reply::Error(text) = reply {
-                let text = client::core::without_arguments(&text);
+                let text = quartet_client::core::without_arguments(&text);
                 return Err(self.rejection(text));
             }
         }

@@ -5,7 +5,7 @@
 
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Part, quoted};
-use client::Bytes;
+use quartet_client::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
 
 /// One item from a source.

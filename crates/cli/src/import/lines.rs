@@ -12,7 +12,7 @@ use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::text;
 use crate::transfer::line::Line;
 use crate::transfer::{Kind, Part, line, quoted};
-use client::Bytes;
+use quartet_client::Bytes;
 use proto::limits::MAX_IMPORT_LINE_BYTES;
 use std::io::{self, BufRead, Read};
 

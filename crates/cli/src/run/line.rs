@@ -5,7 +5,7 @@
 //! The format comes from an older program with four consistency levels, whose files run unchanged.
 
 use crate::terminal::values::seconds;
-use client::Level;
+use quartet_client::Level;
 use std::time::Duration;
 
 /// A parsed line.

@@ -2,7 +2,7 @@
 
 use super::line::Request;
 use crate::terminal::time;
-use client::{Achieved, ErrorKind, Level, State};
+use quartet_client::{Achieved, ErrorKind, Level, State};
 use proto::hlc::Timestamp;
 use serde::Serialize;
 use std::time::Duration;

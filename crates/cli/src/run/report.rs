@@ -3,7 +3,7 @@
 use super::record::{Outcome, Record, ms};
 use crate::terminal::columns::columns;
 use crate::terminal::exit::Exit;
-use client::Level;
+use quartet_client::Level;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
     use crate::run::line::{Action, Request};
     use crate::run::record::SentRequest;
-    use client::{Achieved, ErrorKind};
+    use quartet_client::{Achieved, ErrorKind};
     use std::time::Duration;
 
     fn record(level: Level, took_ms: u64, end: Outcome) -> Record {

@@ -1,7 +1,7 @@
 //! Exit codes and failures. Scripts rely on the codes, which `docs/reference/cli.md` and `--help`
 //! document.
 
-use client::ErrorKind;
+use quartet_client::ErrorKind;
 use std::process::ExitCode;
 
 /// The table at the end of `--help`.

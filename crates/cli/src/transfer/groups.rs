@@ -7,7 +7,7 @@
 
 use super::{Content, ReadError, field, now_ms, words};
 use crate::terminal::exit::Failure;
-use client::{Bytes, Reply};
+use quartet_client::{Bytes, Reply};
 use proto::commands::number::parse_u64;
 use proto::stream_id::StreamId;
 use rdb::{Consumer, Counters, Pending};

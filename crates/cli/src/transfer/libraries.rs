@@ -1,7 +1,7 @@
 //! Function libraries. Each is transferred as its source code, and belongs to no database.
 
 use super::field;
-use client::{Bytes, Reply};
+use quartet_client::{Bytes, Reply};
 
 /// The command that lists all libraries.
 pub(crate) const LIST: &[&[u8]] = &[b"FUNCTION", b"LIST", b"WITHCODE"];

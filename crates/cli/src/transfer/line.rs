@@ -20,7 +20,7 @@
 use super::{Content, Kind, Part, groups};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use client::Bytes;
+use quartet_client::Bytes;
 use proto::commands::number::parse_u64;
 use proto::score::Score;
 use proto::stream_id::StreamId;

@@ -13,7 +13,7 @@ pub(crate) mod line;
 pub(crate) mod pages;
 
 use crate::terminal::exit::Failure;
-use client::{Bytes, Reply};
+use quartet_client::{Bytes, Reply};
 use proto::score::Score;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

@@ -8,7 +8,7 @@
 
 use super::{Content, Kind, ReadError, is_unknown_command};
 use crate::terminal::exit::Failure;
-use client::{Bytes, Reply};
+use quartet_client::{Bytes, Reply};
 use proto::stream_id::StreamId;
 
 /// Elements of the first part.

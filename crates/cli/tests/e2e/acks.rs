@@ -4,8 +4,8 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
 use crate::support::split::{heal, isolate};
-use client::Reply;
-use client::blocking::Connection;
+use quartet_client::Reply;
+use quartet_client::blocking::Connection;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 

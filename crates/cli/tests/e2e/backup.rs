@@ -4,8 +4,8 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
-use client::Reply;
-use client::blocking::{Client, Connection};
+use quartet_client::Reply;
+use quartet_client::blocking::{Client, Connection};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

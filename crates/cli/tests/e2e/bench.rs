@@ -47,7 +47,7 @@ fn throughput_counts_every_reply() {
         "{}",
         stdout(&output)
     );
-    assert_eq!(cluster.client().execute(&["DBSIZE"]), Ok(client::Reply::Int(300)));
+    assert_eq!(cluster.client().execute(&["DBSIZE"]), Ok(quartet_client::Reply::Int(300)));
 
     expect_exit(&bench(&["--load", "get", "--no-fill", "--follow-slots"]), 0);
     expect_exit(&bench(&["--load", "a", "--follow-slots"]), 2);

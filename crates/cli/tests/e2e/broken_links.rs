@@ -12,8 +12,8 @@ use crate::support::hosts::Hosts;
 use crate::support::split::fault;
 use crate::support::workload::Load;
 use cli::dev::Cluster;
-use client::Reply;
-use client::blocking::Connection;
+use quartet_client::Reply;
+use quartet_client::blocking::Connection;
 use std::time::{Duration, Instant};
 
 type Kept = fn(u64, u64) -> bool;

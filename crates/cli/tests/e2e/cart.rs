@@ -6,8 +6,8 @@ use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, st
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::split::{heal, isolate};
 use cli::cart::{Cart, Entry, Shape};
-use client::Options;
-use client::blocking::{PinnedSession, Place};
+use quartet_client::Options;
+use quartet_client::blocking::{PinnedSession, Place};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -296,7 +296,7 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
 /// Waits until no key is left.
 fn erased_everywhere(cluster: &TestCluster) {
     let end = Instant::now() + TIMEOUT;
-    while cluster.client().execute(&["DBSIZE"]).expect("asked") != client::Reply::Int(0) {
+    while cluster.client().execute(&["DBSIZE"]).expect("asked") != quartet_client::Reply::Int(0) {
         assert!(Instant::now() < end, "a finalized cart is erased everywhere");
     }
 }

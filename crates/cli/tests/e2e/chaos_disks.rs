@@ -6,7 +6,7 @@ use crate::support::TIMEOUT;
 use crate::support::disks::{LoopDisk, SmallDisk};
 use crate::support::harness::{QUARTET, TestCluster, run};
 use crate::support::hosts::Hosts;
-use client::SetOptions;
+use quartet_client::SetOptions;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;

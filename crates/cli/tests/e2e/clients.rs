@@ -3,8 +3,8 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use client::blocking::{Client, PinnedSession, Place};
-use client::{ErrorKind, Level, Options, Reply, SetOptions, Ttl};
+use quartet_client::blocking::{Client, PinnedSession, Place};
+use quartet_client::{ErrorKind, Level, Options, Reply, SetOptions, Ttl};
 use redis::cluster::ClusterClient;
 use redis::{Commands, RedisResult};
 use std::collections::BTreeSet;

@@ -3,8 +3,8 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stderr};
 use crate::support::ports::Ports;
-use client::blocking::Client;
-use client::{Options, SetOptions};
+use quartet_client::blocking::Client;
+use quartet_client::{Options, SetOptions};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;

@@ -5,7 +5,7 @@ use crate::support::harness::{expect_exit, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::socket::{Socket, until};
 use crate::support::web::request;
-use client::Reply;
+use quartet_client::Reply;
 use serde_json::Value;
 
 fn kinds(report: &Value) -> Vec<&str> {

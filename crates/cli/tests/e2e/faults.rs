@@ -6,8 +6,8 @@ use crate::support::ports::Ports;
 use crate::support::web::{get, request};
 use crate::support::workload::Load;
 use cli::dev::Cluster;
-use client::Reply;
-use client::blocking::Connection;
+use quartet_client::Reply;
+use quartet_client::blocking::Connection;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
@@ -261,7 +261,7 @@ fn quickest(cluster: &TestCluster, at: u64, words: &[&str]) -> Duration {
 fn linearizable_reads_succeed_over_links_with_high_latency() {
     let cluster = TestCluster::start(3);
     let client = cluster.client_with(TIMEOUT);
-    client.set("far", "v", &client::SetOptions::new()).expect("a write");
+    client.set("far", "v", &quartet_client::SetOptions::new()).expect("a write");
     expect_exit(&fault(&cluster, 1, &["delay", "100"]), 0);
     assert_eq!(client.get("far").expect("a read").as_deref(), Some(&b"v"[..]));
 }

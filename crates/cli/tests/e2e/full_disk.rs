@@ -6,7 +6,7 @@
 use crate::support::TIMEOUT;
 use crate::support::disks::SmallDisk;
 use crate::support::harness::{QUARTET, TestCluster, run};
-use client::SetOptions;
+use quartet_client::SetOptions;
 use std::process::Command;
 use std::time::{Duration, Instant};
 

@@ -3,7 +3,7 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use client::SetOptions;
+use quartet_client::SetOptions;
 use proto::frame::Frame;
 use proto::ids::NodeId;
 use proto::limits::MAX_NODE_REPLY_BYTES;

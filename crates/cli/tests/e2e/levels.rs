@@ -4,8 +4,8 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::web::{Response, get, request};
-use client::blocking::{Client, Connection};
-use client::{ErrorKind, Level, Options, Reply, Session, SetOptions};
+use quartet_client::blocking::{Client, Connection};
+use quartet_client::{ErrorKind, Level, Options, Reply, Session, SetOptions};
 use std::process::Command;
 use std::time::{Duration, Instant};
 

@@ -6,7 +6,7 @@ use crate::support::ports::Ports;
 use crate::support::single::Node;
 use crate::support::socket::until;
 use crate::support::web::get;
-use client::Reply;
+use quartet_client::Reply;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::TcpStream;

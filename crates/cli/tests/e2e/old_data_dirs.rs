@@ -8,8 +8,8 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::QUARTET;
-use client::Reply;
-use client::blocking::Connection;
+use quartet_client::Reply;
+use quartet_client::blocking::Connection;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};

@@ -7,7 +7,7 @@ use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::single::Node;
 use crate::support::socket::{Socket, until};
-use client::Reply;
+use quartet_client::Reply;
 use std::process::{Command, Output};
 
 /// The node of another cluster.

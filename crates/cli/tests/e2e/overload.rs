@@ -4,7 +4,7 @@
 use crate::support::frontends::{at, frontends};
 use crate::support::harness::TestCluster;
 use crate::support::split::{heal, isolate};
-use client::SetOptions;
+use quartet_client::SetOptions;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 
 use crate::support::harness::{expect_exit, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
-use client::Reply;
+use quartet_client::Reply;
 
 #[test]
 #[ignore = "ci: starts processes"]

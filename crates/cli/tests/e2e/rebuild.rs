@@ -100,7 +100,7 @@ fn a_node_with_a_corrupt_wal_reports_the_position_and_is_rebuilt() {
 fn a_missing_wal_is_not_treated_as_a_first_start() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
-    client.set("k", "v", &client::SetOptions::default()).expect("written");
+    client.set("k", "v", &quartet_client::SetOptions::default()).expect("written");
     cluster.kill(3);
     let data = cluster.node(3).data.clone();
     for entry in std::fs::read_dir(&data).expect("a directory").flatten() {

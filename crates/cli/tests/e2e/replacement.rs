@@ -7,7 +7,7 @@ use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::single::Node;
 use crate::support::socket::until;
 use crate::support::web::{get, request};
-use client::Reply;
+use quartet_client::Reply;
 use serde_json::{Value, json};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};

@@ -3,8 +3,8 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use client::blocking::Client;
-use client::{Options, Reply};
+use quartet_client::blocking::Client;
+use quartet_client::{Options, Reply};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 

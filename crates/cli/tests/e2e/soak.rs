@@ -4,8 +4,8 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::workload::Load;
-use client::blocking::{Client, Connection};
-use client::{Options, Reply, SetOptions};
+use quartet_client::blocking::{Client, Connection};
+use quartet_client::{Options, Reply, SetOptions};
 use proto::slots::slot_of;
 use std::io::Write;
 use std::net::TcpStream;

@@ -2,8 +2,8 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use client::blocking::Connection;
-use client::{Level, Reply};
+use quartet_client::blocking::Connection;
+use quartet_client::{Level, Reply};
 use proto::versions::Versions;
 use std::io::{Read, Write};
 use std::net::TcpStream;

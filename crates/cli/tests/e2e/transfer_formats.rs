@@ -5,8 +5,8 @@ use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use client::blocking::{Client, Connection};
-use client::{Options, Reply};
+use quartet_client::blocking::{Client, Connection};
+use quartet_client::{Options, Reply};
 use serde_json::Value;
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -131,7 +131,7 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
     }
     assert_eq!(
         client.in_database(16).get("k").expect_err("no such database").kind,
-        client::ErrorKind::Invalid
+        quartet_client::ErrorKind::Invalid
     );
 
     let nothing = cluster.quartet(&["import", &stored("rdb/redis-7.0.rdb"), "--db", "99"]);

@@ -4,7 +4,7 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
-use client::SetOptions;
+use quartet_client::SetOptions;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::TcpListener;

@@ -87,8 +87,8 @@ use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::disk::{JobId, Lane};
-use storage::folder::Folder;
-use storage::state::Remains;
+use storage::data_dir::DataDirState;
+use storage::state::LazyFree;
 
 /// The maximum time that a stopping node waits for leadership transfers and client requests to
 /// finish.
@@ -123,7 +123,7 @@ pub struct Core {
     lease: LeaseTerms,
     groups: GroupMap<Group>,
     /// The number and setup phase of this node's data directory.
-    data_dir: Folder,
+    data_dir: DataDirState,
     /// The replicas that have lost their state. Their groups are not among `groups`.
     rebuilding: RebuildingReplicas,
     digests: Digests,
@@ -173,7 +173,7 @@ pub struct Core {
     announce_soon: bool,
     memory: Memory,
     /// Deleted data of groups, snapshots and transfers that is not freed yet.
-    remains: Remains,
+    remains: LazyFree,
     disk_health: DiskHealth,
     stopping: Option<Mono>,
     leaderless_since: Option<Mono>,
@@ -405,7 +405,7 @@ impl Core {
         self.dirty.extend(self.memory.next_turn());
         let group = self.groups.get_mut(&id).expect("just pumped");
         if let StateMachine::Shard(shard) = &mut group.machine {
-            self.remains.absorb(shard.state.remains());
+            self.remains.absorb(shard.state.lazy_free());
         }
         let view = group.view();
         if std::mem::take(&mut group.postponed) {
@@ -464,8 +464,8 @@ impl Core {
 
     /// Frees a part of the deleted data.
     fn free_some(&mut self) {
-        self.remains.absorb(self.snapshots.remains());
-        self.remains.absorb(self.transfers.remains());
+        self.remains.absorb(self.snapshots.lazy_free());
+        self.remains.absorb(self.transfers.lazy_free());
         self.dirty.extend(self.memory.free_some(&mut self.remains));
     }
 

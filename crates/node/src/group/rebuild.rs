@@ -34,7 +34,7 @@ use proto::peer::{Message, SnapshotPoint, SnapshotStep};
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::folder::Folder;
+use storage::data_dir::DataDirState;
 use storage::log::{HardState, Record};
 
 /// A replica repeats its request after this long.
@@ -206,7 +206,7 @@ impl RebuildingReplicas {
         // have elected that leader, so the replica cannot vote twice.
         let hard_state = HardState { term, vote, commit: index };
         if ctx.log.replica(id).is_none() {
-            ctx.log.push(Record::Born { group: id, replica: rebuilding.replica });
+            ctx.log.push(Record::ReplicaCreated { group: id, replica: rebuilding.replica });
         }
         ctx.log.push(Record::SnapshotMark { group: id, index, term: point.term, reset: true });
         ctx.log.push(Record::HardState { group: id, state: hard_state });
@@ -252,7 +252,7 @@ impl RebuildingReplicas {
         (id, replica): (GroupId, ReplicaId),
         machine: StateMachine,
         config: &Config,
-        data_dir: &Folder,
+        data_dir: &DataDirState,
     ) {
         self.forgotten += 1;
         // This nonce is unique: the hash covers the incarnation, the group and a counter.

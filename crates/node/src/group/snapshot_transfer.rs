@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::disk::DiskOp;
 use storage::snapshot::{Partial, SlotAssembler, SlotPiece, SlotPieces, SnapshotWriter};
-use storage::state::{Remains, SlotState};
+use storage::state::{LazyFree, SlotState};
 
 /// The maximum number of concurrent outgoing snapshots.
 const MAX_OUTGOING: usize = 2;
@@ -179,7 +179,7 @@ pub struct SnapshotTransfers {
     pub(crate) received_bytes: u64,
     budget_bytes: usize,
     /// Slots that are no longer needed here, to be freed.
-    remains: Remains,
+    remains: LazyFree,
 }
 
 impl SnapshotTransfers {
@@ -198,7 +198,7 @@ impl SnapshotTransfers {
     }
 
     /// Memory that is no longer needed here, to be freed.
-    pub fn remains(&mut self) -> &mut Remains {
+    pub fn lazy_free(&mut self) -> &mut LazyFree {
         &mut self.remains
     }
 

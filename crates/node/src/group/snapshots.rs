@@ -26,7 +26,7 @@ use std::time::Duration;
 use storage::disk::DiskOp;
 use storage::log::Record;
 use storage::snapshot::{self, SnapshotWriter};
-use storage::state::Remains;
+use storage::state::LazyFree;
 
 /// Each file costs fsyncs, however small it is. So for this many ticks after a snapshot, the
 /// minimum log size for the next is multiplied by the number of ticks left.
@@ -69,7 +69,7 @@ pub struct Snapshots {
     /// Files to remove once the WAL batch that records their successors is durable.
     retiring: Vec<(GroupId, LogIndex)>,
     /// Slots that were held for a snapshot, to be freed.
-    remains: Remains,
+    remains: LazyFree,
 }
 
 impl Snapshots {
@@ -166,12 +166,12 @@ impl Snapshots {
     pub fn next_piece(&mut self) -> Option<Vec<DiskOp>> {
         let writer = &mut self.in_progress.as_mut()?.writer;
         let ops = writer.next(SNAPSHOT_CHUNK_BYTES);
-        self.remains.absorb(writer.remains());
+        self.remains.absorb(writer.lazy_free());
         ops
     }
 
     /// Memory that is no longer needed here, to be freed.
-    pub fn remains(&mut self) -> &mut Remains {
+    pub fn lazy_free(&mut self) -> &mut LazyFree {
         &mut self.remains
     }
 
@@ -180,7 +180,7 @@ impl Snapshots {
     pub fn abandon(&mut self) -> Vec<DiskOp> {
         let Some(mut in_progress) = self.in_progress.take() else { return Vec::new() };
         let ops = in_progress.writer.abandon();
-        self.remains.absorb(in_progress.writer.remains());
+        self.remains.absorb(in_progress.writer.lazy_free());
         ops
     }
 

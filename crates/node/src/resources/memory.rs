@@ -22,7 +22,7 @@ use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::MAX_MEMORY_MARGIN_BYTES;
 use proto::ops::Write;
 use std::collections::{BTreeMap, VecDeque};
-use storage::state::{Remains, ShardState};
+use storage::state::{LazyFree, ShardState};
 
 /// If there are more pairs of keys to compare than this, the write waits.
 const MAX_COMPARED: usize = 65_536;
@@ -118,7 +118,7 @@ impl Memory {
 
     /// Frees a part of the deleted data. Once all of it is free, returns the group whose turn it
     /// is.
-    pub fn free_some(&mut self, remains: &mut Remains) -> Option<GroupId> {
+    pub fn free_some(&mut self, remains: &mut LazyFree) -> Option<GroupId> {
         remains.free(FREED_PER_FLUSH);
         self.is_new |= remains.bytes() < self.remains_bytes;
         self.remains_bytes = remains.bytes();

@@ -81,8 +81,8 @@ impl SharedLog {
             return self.push_for(CoreId::FIRST, record);
         };
         match record {
-            Record::Born { group, replica } => groups.entry(group).or_default().replica = Some(replica),
-            Record::Gone { group, replica } => {
+            Record::ReplicaCreated { group, replica } => groups.entry(group).or_default().replica = Some(replica),
+            Record::ReplicaRemoved { group, replica } => {
                 groups.insert(group, GroupState { gone: Some(replica), ..GroupState::default() });
             }
             Record::SnapshotMark { group, index, .. } => groups.entry(group).or_default().mark = index,

@@ -136,7 +136,7 @@ impl StateMachine {
                 }
                 state.advance(decoded.last);
                 let old = std::mem::replace(&mut shard.state, state);
-                shard.state.remains().absorb(&mut old.into_remains());
+                shard.state.lazy_free().absorb(&mut old.into_lazy_free());
                 shard.dedup = decoded.dedup;
                 shard.rebuilds = decoded.rebuilds;
                 shard.origins = origins;

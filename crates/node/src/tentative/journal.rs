@@ -471,7 +471,7 @@ mod tests {
         fn remove(&mut self, _file: &str) -> Result<(), DiskError> {
             Ok(())
         }
-        fn sync_folder(&mut self) -> Result<(), DiskError> {
+        fn sync_dir(&mut self) -> Result<(), DiskError> {
             Ok(())
         }
     }

@@ -29,7 +29,7 @@ use proto::time::{Mono, Now};
 use proto::versions::Versions;
 use std::collections::{BTreeMap, VecDeque};
 use storage::disk::{Disk, DiskError, DiskOp, Lane};
-use storage::folder::{self, Folder as StoredFolder, Phase};
+use storage::data_dir::{self, DataDirState as StoredFolder, Phase};
 use storage::identity::Identity;
 
 /// An in-memory data directory, with an optional file size limit.
@@ -78,7 +78,7 @@ impl Disk for MemoryDisk {
         self.0.remove(file);
         Ok(())
     }
-    fn sync_folder(&mut self) -> Result<(), DiskError> {
+    fn sync_dir(&mut self) -> Result<(), DiskError> {
         Ok(())
     }
 }
@@ -216,7 +216,7 @@ impl Cluster {
             node,
             incarnation: Incarnation(self.starts[at]),
             cores: 1,
-            founding: Bytes::new(),
+            bootstrap_record: Bytes::new(),
         };
         let mut member = MetadataState::genesis(&self.set).members[&node].clone();
         member.incarnation = identity.incarnation;
@@ -245,11 +245,11 @@ impl Cluster {
     pub(crate) fn empty_data_dir(&mut self, at: usize) {
         assert!(self.cores[at].is_none());
         let disk = &mut self.data_dirs[at];
-        let stored = folder::load(disk).expect("it is intact").expect("the node has run").emptied(7);
-        for file in folder::to_set_aside(disk).expect("in-memory operations cannot fail") {
+        let stored = data_dir::load(disk).expect("it is intact").expect("the node has run").emptied(7);
+        for file in data_dir::to_set_aside(disk).expect("in-memory operations cannot fail") {
             disk.remove(&file).expect("in-memory operations cannot fail");
         }
-        folder::store(disk, &StoredFolder { phase: Phase::Empty, ..stored })
+        data_dir::store(disk, &StoredFolder { phase: Phase::Empty, ..stored })
             .expect("in-memory operations cannot fail");
     }
 

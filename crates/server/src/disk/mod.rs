@@ -289,7 +289,7 @@ impl Disk for DataDirDisk {
         std::fs::rename(self.path(from), self.path(to))
             .map_err(|error| failed(format!("{from} to {to}"), false, &error))?;
         name_changed();
-        self.sync_folder()
+        self.sync_dir()
     }
 
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
@@ -302,7 +302,7 @@ impl Disk for DataDirDisk {
         }
     }
 
-    fn sync_folder(&mut self) -> Result<(), DiskError> {
+    fn sync_dir(&mut self) -> Result<(), DiskError> {
         self.sync_itself().map_err(|error| failed(self.dir.display().to_string(), true, &error))
     }
 }
@@ -327,7 +327,7 @@ mod tests {
         assert_eq!(disk.len_bytes("b"), Ok(Some(0)));
         disk.remove("b").expect("removed");
         disk.remove("b").expect("a missing file is no error");
-        disk.sync_folder().expect("synced");
+        disk.sync_dir().expect("synced");
         assert_eq!(disk.len_bytes("b"), Ok(None));
         assert!(disk.read("b", 0, 1).is_err());
     }

@@ -13,7 +13,7 @@ use crate::error::ServerError;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use storage::disk::Disk;
-use storage::folder::{self, Folder, Phase};
+use storage::data_dir::{self, DataDirState, Phase};
 use storage::identity;
 
 /// The result of emptying a data directory.
@@ -50,21 +50,21 @@ pub fn empty(data: &Path) -> Result<Emptied, ServerError> {
 /// Marks the directory to be emptied. From then on no node starts on its current contents.
 pub(crate) fn mark(data: &Path) -> Result<(), ServerError> {
     let mut disk = DataDirDisk::new(data);
-    let known = folder::load(&mut disk).map_err(to_error)?.unwrap_or(Folder::FIRST);
-    folder::store(&mut disk, &known.emptied(crate::os::random::number())).map_err(to_error)
+    let known = data_dir::load(&mut disk).map_err(to_error)?.unwrap_or(DataDirState::FIRST);
+    data_dir::store(&mut disk, &known.emptied(crate::os::random::number())).map_err(to_error)
 }
 
 /// Empties a marked directory. Returns `None` if it is not marked.
 pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, ServerError> {
     let mut disk = DataDirDisk::new(data);
-    let Some(marked) = folder::load(&mut disk).map_err(to_error)? else { return Ok(None) };
+    let Some(marked) = data_dir::load(&mut disk).map_err(to_error)? else { return Ok(None) };
     if marked.phase != Phase::Clearing {
         return Ok(None);
     }
     let identity = identity::load(&mut disk).map_err(to_error)?.ok_or_else(|| {
         ServerError::new("the file `identity` is missing from the data directory; restore it")
     })?;
-    let files = folder::to_set_aside(&mut disk).map_err(to_error)?;
+    let files = data_dir::to_set_aside(&mut disk).map_err(to_error)?;
     let aside = make_aside(data)?;
     for file in &files {
         std::fs::rename(data.join(file), aside.join(file)).map_err(|error| {
@@ -74,9 +74,9 @@ pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, ServerError> {
             ))
         })?;
     }
-    DataDirDisk::new(&aside).sync_folder().map_err(to_error)?;
-    disk.sync_folder().map_err(to_error)?;
-    folder::store(&mut disk, &Folder { phase: Phase::Empty, ..marked }).map_err(to_error)?;
+    DataDirDisk::new(&aside).sync_dir().map_err(to_error)?;
+    disk.sync_dir().map_err(to_error)?;
+    data_dir::store(&mut disk, &DataDirState { phase: Phase::Empty, ..marked }).map_err(to_error)?;
     Ok(Some(Emptied { node: identity.node.0, files: files.len(), aside }))
 }
 
@@ -118,11 +118,11 @@ mod tests {
             node: NodeId(3),
             incarnation: Incarnation(9),
             cores: 1,
-            founding: bytes::Bytes::new(),
+            bootstrap_record: bytes::Bytes::new(),
         };
         let mut disk = DataDirDisk::new(data);
         identity::store(&mut disk, &identity).expect("stored");
-        folder::store(&mut disk, &Folder { phase: Phase::Begun, ..Folder::FIRST }).expect("stored");
+        data_dir::store(&mut disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST }).expect("stored");
         std::fs::write(data.join(ID_FILE), "f").expect("written");
         std::fs::write(data.join("log-0-00000000000000000001.seg"), "log").expect("written");
     }
@@ -136,13 +136,13 @@ mod tests {
         let kept = std::fs::read_to_string(done.aside.join("log-0-00000000000000000001.seg"));
         assert_eq!(kept.expect("it is there"), "log");
         let mut disk = DataDirDisk::new(dir.path());
-        let now = folder::load(&mut disk).expect("whole").expect("there");
+        let now = data_dir::load(&mut disk).expect("whole").expect("there");
         assert!(now.number == 2 && now.nonce != 0 && now.phase == Phase::Empty);
-        assert_eq!(disk.list().expect("listed"), [folder::FOLDER_FILE, ID_FILE, "identity"]);
+        assert_eq!(disk.list().expect("listed"), [folder::DATA_DIR_FILE, ID_FILE, "identity"]);
         // A second rebuild increments the number again, and does not collide with the first set of
         // files.
         assert_eq!(empty(dir.path()).expect("emptied").files, 0);
-        assert_eq!(folder::load(&mut disk).expect("whole").expect("there").number, 3);
+        assert_eq!(data_dir::load(&mut disk).expect("whole").expect("there").number, 3);
     }
 
     #[test]

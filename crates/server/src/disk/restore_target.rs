@@ -16,7 +16,7 @@ use crate::startup::bootstrap::ID_FILE;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
-use storage::folder::FOLDER_FILE;
+use storage::data_dir::DATA_DIR_FILE;
 use storage::identity::IDENTITY_FILE;
 
 /// Exists while a restore is in progress.
@@ -108,7 +108,7 @@ impl Drop for Target {
 /// Whether a restore writes a file of this name for the node.
 fn is_data(name: &str) -> bool {
     let stem = name.strip_suffix(".tmp").unwrap_or(name);
-    [IDENTITY_FILE, FOLDER_FILE, ID_FILE].contains(&stem)
+    [IDENTITY_FILE, DATA_DIR_FILE, ID_FILE].contains(&stem)
         || name.starts_with("snapshot-")
         || name.starts_with("log-")
 }

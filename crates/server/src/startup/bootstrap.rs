@@ -41,7 +41,7 @@ pub(crate) fn replace(disk: &mut DataDirDisk, file: &str, bytes: &[u8]) -> Resul
     disk.write(&temporary, 0, bytes)?;
     disk.sync(&temporary)?;
     disk.rename(&temporary, file)?;
-    disk.sync_folder()
+    disk.sync_dir()
 }
 
 fn whole(disk: &mut DataDirDisk, file: &str) -> Result<Option<bytes::Bytes>, ServerError> {

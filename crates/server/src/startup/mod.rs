@@ -149,7 +149,7 @@ fn store_first(disk: &mut DataDirDisk, set: &BootstrapSet, node: NodeId) -> Resu
         node,
         incarnation: Incarnation(1),
         cores: LOGS,
-        founding: stored.encode(),
+        bootstrap_record: stored.encode(),
     };
     identity::store(disk, &identity).map_err(|error| ServerError::new(error.to_string()))?;
     Ok(identity)
@@ -182,7 +182,7 @@ fn restart(
             identity.cores
         )));
     }
-    let mut stored = StoredBootstrap::decode(&identity.founding).map_err(|why| {
+    let mut stored = StoredBootstrap::decode(&identity.bootstrap_record).map_err(|why| {
         ServerError::new(format!("the file `identity` in the data directory is damaged: {why}"))
     })?;
     removal::check(runtime, config, disk, identity.node)?;
@@ -193,7 +193,7 @@ fn restart(
         // The directory was restored from a backup. The first start fills in the node's addresses,
         // before any peer can request them.
         stored.set.members = vec![bootstrap::local_node(config, id)];
-        identity.founding = stored.encode();
+        identity.bootstrap_record = stored.encode();
         preflight::restored(runtime, config, disk, &identity, &stored.set)?;
     } else {
         preflight::moved(runtime, config, &identity, &stored_settings::stored_metadata(disk, &stored.set))?;

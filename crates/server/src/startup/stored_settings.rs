@@ -30,7 +30,7 @@ impl Layout {
 /// identity.
 pub fn stored_layout(data: &Path) -> Option<Layout> {
     let mut disk = DataDirDisk::new(data);
-    let stored = StoredBootstrap::decode(&identity::load(&mut disk).ok()??.founding).ok()?;
+    let stored = StoredBootstrap::decode(&identity::load(&mut disk).ok()??.bootstrap_record).ok()?;
     Some(Layout::of(&stored_metadata(&mut disk, &stored.set)))
 }
 

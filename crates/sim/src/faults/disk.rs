@@ -17,7 +17,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Ending, Event, World};
 use storage::disk::Disk;
-use storage::folder::{self, Folder, Phase};
+use storage::data_dir::{self, DataDirState, Phase};
 
 impl World {
     /// Cuts a machine's power, and erases its data or flips some bits. Does nothing if too many
@@ -111,11 +111,11 @@ impl World {
 
 /// Empties a data directory as `quartet rebuild` does.
 pub(crate) fn empty(disk: &mut SimDisk, drawn: u64, is_cut_short: bool) -> Result<(), String> {
-    let known = folder::load(disk).map_err(|error| error.to_string())?.unwrap_or(Folder::FIRST);
+    let known = data_dir::load(disk).map_err(|error| error.to_string())?.unwrap_or(DataDirState::FIRST);
     let emptied = known.emptied(drawn);
     let mut steps = || {
-        folder::store(disk, &emptied)?;
-        let mut files = folder::to_set_aside(disk)?;
+        data_dir::store(disk, &emptied)?;
+        let mut files = data_dir::to_set_aside(disk)?;
         if is_cut_short {
             files.truncate(files.len() / 2);
         }
@@ -123,23 +123,23 @@ pub(crate) fn empty(disk: &mut SimDisk, drawn: u64, is_cut_short: bool) -> Resul
         if is_cut_short {
             return Ok(());
         }
-        disk.sync_folder()?;
-        folder::store(disk, &Folder { phase: Phase::Empty, ..emptied })
+        disk.sync_dir()?;
+        data_dir::store(disk, &DataDirState { phase: Phase::Empty, ..emptied })
     };
     steps().map_err(|error: storage::disk::DiskError| error.to_string())
 }
 
 /// Removes everything except the node's identity files.
 pub(crate) fn lose(disk: &mut SimDisk) -> Result<(), storage::disk::DiskError> {
-    for file in folder::to_set_aside(disk)? {
+    for file in data_dir::to_set_aside(disk)? {
         disk.remove(&file)?;
     }
-    disk.sync_folder()
+    disk.sync_dir()
 }
 
 /// Flips up to three bits. Returns their locations.
 fn flip(disk: &mut SimDisk, random: &mut Random) -> Vec<String> {
-    let mut files = folder::to_set_aside(disk).unwrap_or_default();
+    let mut files = data_dir::to_set_aside(disk).unwrap_or_default();
     files.retain(|file| !disk.pages(file).is_empty());
     let mut segments: Vec<String> =
         files.iter().filter(|file| file.starts_with("log-") && file.len() == 30).cloned().collect();
@@ -196,7 +196,7 @@ mod tests {
         disk.create("snapshot-1-9.qs", 0).unwrap();
         disk.write("snapshot-1-9.qs", 0, &[7; 4_096]).unwrap();
         disk.sync("snapshot-1-9.qs").unwrap();
-        disk.sync_folder().unwrap();
+        disk.sync_dir().unwrap();
         let mut random = Random::new(4);
         let flipped = flip(&mut disk, &mut random).len() as u32;
         disk.crash(&mut random);

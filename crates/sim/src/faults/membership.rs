@@ -99,7 +99,7 @@ pub(crate) fn store_welcome(
 ) {
     let cluster = set.cluster;
     let founding = StoredBootstrap { set, bootstrapped: true }.encode();
-    let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, founding };
+    let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, bootstrap_record: founding };
     let copy = storage::metadata_copy::store_ops(index, &metadata.encode());
     storage::identity::store(disk, &identity).expect("a new disk is writable");
     storage::disk::run(disk, &copy).expect("a new disk is writable");

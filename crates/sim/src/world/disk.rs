@@ -397,7 +397,7 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn sync_folder(&mut self) -> Result<(), DiskError> {
+    fn sync_dir(&mut self) -> Result<(), DiskError> {
         self.persist_names();
         Ok(())
     }
@@ -418,7 +418,7 @@ mod tests {
             disk.create("log", 8_192).unwrap();
             disk.write("log", 1_000, &[7; 3_000]).unwrap();
             disk.sync("log").unwrap();
-            disk.sync_folder().unwrap();
+            disk.sync_dir().unwrap();
             let durable = content(&mut disk, "log");
             disk.write("log", 5_120, &[9; 1_024]).unwrap();
             disk.crash(&mut Random::new(seed));
@@ -433,7 +433,7 @@ mod tests {
             let mut disk = SimDisk::default();
             disk.create("log", 1_024).unwrap();
             disk.sync("log").unwrap();
-            disk.sync_folder().unwrap();
+            disk.sync_dir().unwrap();
             disk.write("log", 0, &[1; 1_024]).unwrap();
             disk.crash(&mut Random::new(seed));
             let after = content(&mut disk, "log");
@@ -450,7 +450,7 @@ mod tests {
                 disk.create("a", 0).unwrap();
                 disk.sync("a").unwrap();
                 if synced {
-                    disk.sync_folder().unwrap();
+                    disk.sync_dir().unwrap();
                 }
                 disk.crash(&mut Random::new(*seed));
                 disk.len_bytes("a").unwrap().is_some()
@@ -483,7 +483,7 @@ mod tests {
             disk.create("a", 0).unwrap();
             disk.write("a", 0, b"old").unwrap();
             disk.sync("a").unwrap();
-            disk.sync_folder().unwrap();
+            disk.sync_dir().unwrap();
             disk.create("a", 0).unwrap();
             disk.write("a", 0, b"new").unwrap();
             disk.sync("a").unwrap();

@@ -481,5 +481,5 @@ impl World {
 
 fn is_sync(op: &storage::disk::DiskOp) -> bool {
     use storage::disk::DiskOp;
-    matches!(op, DiskOp::Sync { .. } | DiskOp::Rename { .. } | DiskOp::SyncFolder)
+    matches!(op, DiskOp::Sync { .. } | DiskOp::Rename { .. } | DiskOp::SyncDir)
 }

@@ -109,7 +109,7 @@ fn create(
     disk.create(&file, len_bytes)?;
     disk.write(&file, 0, &first.bytes)?;
     disk.sync(&file)?;
-    disk.sync_folder()?;
+    disk.sync_dir()?;
     ledger.segments.push_back(SegmentState::new(number, len_bytes));
     let offset = first.bytes.len() as u64;
     let tail = Tail { number, len_bytes, offset, next_sequence: 2, checksum: first.checksum };
@@ -269,7 +269,7 @@ fn repair_tail(disk: &mut dyn Disk, newest: &ScannedSegment) -> Result<Option<Tr
         disk.write(file, 0, &frame::encode_segment_header(&newest.header))?;
     }
     disk.sync(file)?;
-    disk.sync_folder()?;
+    disk.sync_dir()?;
     Ok(torn.map(|_| TruncatedTail { file: file.clone(), offset: cut }))
 }
 

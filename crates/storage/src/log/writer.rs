@@ -298,7 +298,7 @@ impl Log {
                 let len_bytes = needed_bytes.max(self.sizes.of(number));
                 ops.push(DiskOp::CreateZeroed { file: file.clone(), len_bytes });
                 ops.push(DiskOp::Sync { file: file.clone() });
-                ops.push(DiskOp::SyncFolder);
+                ops.push(DiskOp::SyncDir);
                 self.statistics.bytes += len_bytes;
                 self.statistics.syncs += 2;
                 len_bytes
@@ -360,7 +360,7 @@ impl Log {
                 let ops = vec![DiskOp::Rename { from: file, to: segments::spare_name(core) }];
                 (Maintenance::Recycle(oldest), ops)
             } else {
-                (Maintenance::Remove(oldest), vec![DiskOp::Remove { file }, DiskOp::SyncFolder])
+                (Maintenance::Remove(oldest), vec![DiskOp::Remove { file }, DiskOp::SyncDir])
             };
             self.maintenance = Some(maintenance);
             return Some(ops);

@@ -112,10 +112,10 @@ pub fn remove_stale(disk: &mut dyn Disk, keep: &BTreeMap<GroupId, LogIndex>) -> 
             disk.remove(&file)?;
         }
     }
-    disk.sync_folder()
+    disk.sync_dir()
 }
 
 /// The operations that remove one snapshot file, once the log has the mark of a newer one.
 pub fn remove_ops(group: GroupId, index: LogIndex) -> Vec<DiskOp> {
-    vec![DiskOp::Remove { file: file_name(group, index) }, DiskOp::SyncFolder]
+    vec![DiskOp::Remove { file: file_name(group, index) }, DiskOp::SyncDir]
 }

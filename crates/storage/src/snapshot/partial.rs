@@ -72,7 +72,7 @@ impl Partial {
 
     /// The operations that remove the file, once the snapshot is installed or abandoned.
     pub fn remove(group: GroupId) -> Vec<DiskOp> {
-        vec![DiskOp::Remove { file: file_name(group) }, DiskOp::SyncFolder]
+        vec![DiskOp::Remove { file: file_name(group) }, DiskOp::SyncDir]
     }
 
     /// Recovers the slots received before a restart, up to the first invalid block, and resumes the

@@ -4,9 +4,9 @@
 use crate::rng::Rng;
 use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use storage::disk::Disk;
-use storage::folder::{FOLDER_FILE, Folder, FolderError, Phase, load, store, to_set_aside};
+use storage::data_dir::{DATA_DIR_FILE, DataDirState, DataDirError, Phase, load, store, to_set_aside};
 
-const BEGUN: Folder = Folder { number: 3, nonce: 77, phase: Phase::Begun };
+const BEGUN: DataDirState = DataDirState { number: 3, nonce: 77, phase: Phase::Begun };
 
 #[test]
 fn failed_replacement_keeps_the_old_state() {
@@ -26,21 +26,21 @@ fn failed_replacement_keeps_the_old_state() {
 fn any_flipped_bit_is_damage() {
     let mut disk = FaultyDisk::default();
     store(&mut disk, &BEGUN).expect("stored");
-    let whole = disk.read(FOLDER_FILE, 0, 100).expect("read");
+    let whole = disk.read(DATA_DIR_FILE, 0, 100).expect("read");
     for bit in 0..whole.len() * 8 {
         let mut bytes = whole.to_vec();
         bytes[bit / 8] ^= 1 << (bit % 8);
-        disk.write(FOLDER_FILE, 0, &bytes).expect("written");
-        assert_eq!(load(&mut disk), Err(FolderError::Damaged), "bit {bit}");
+        disk.write(DATA_DIR_FILE, 0, &bytes).expect("written");
+        assert_eq!(load(&mut disk), Err(DataDirError::Damaged), "bit {bit}");
     }
-    disk.write(FOLDER_FILE, 0, &[&whole[..], b"x"].concat()).expect("written");
-    assert_eq!(load(&mut disk), Err(FolderError::Damaged), "a longer file");
+    disk.write(DATA_DIR_FILE, 0, &[&whole[..], b"x"].concat()).expect("written");
+    assert_eq!(load(&mut disk), Err(DataDirError::Damaged), "a longer file");
 }
 
 #[test]
 fn clearing_is_idempotent_and_keeps_identity_files() {
     let emptied = BEGUN.emptied(5);
-    assert_eq!(emptied, Folder { number: 4, nonce: 5, phase: Phase::Clearing });
+    assert_eq!(emptied, DataDirState { number: 4, nonce: 5, phase: Phase::Clearing });
     assert_eq!(emptied.emptied(6), emptied);
     assert_eq!(BEGUN.emptied(0).nonce, 1, "0 is reserved for a directory that was never rebuilt");
     let mut disk = FaultyDisk::default();

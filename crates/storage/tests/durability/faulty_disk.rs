@@ -185,7 +185,7 @@ impl Disk for FaultyDisk {
         self.point(from, None);
         self.point(to, Some(number));
         // A rename is one atomic change in the file system's journal.
-        self.sync_folder()
+        self.sync_dir()
     }
 
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
@@ -195,7 +195,7 @@ impl Disk for FaultyDisk {
         Ok(())
     }
 
-    fn sync_folder(&mut self) -> Result<(), DiskError> {
+    fn sync_dir(&mut self) -> Result<(), DiskError> {
         self.pending.clear();
         self.durable_names = self.seen_names.clone();
         Ok(())

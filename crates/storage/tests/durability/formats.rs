@@ -111,7 +111,7 @@ fn log_version_1_is_readable_and_upgrades_to_version_2() {
     let versions = LOG_1.iter().take(2).map(|(file, _)| disk.content(file)[8]);
     assert_eq!(versions.collect::<Vec<_>>(), [1, 2], "an older build must reject the newest segment");
     let replica = ReplicaId::of(ReplicaNumber::INITIAL, NodeId(2));
-    append(&mut disk, &mut log, &[Record::Born { group: GROUP, replica }]);
+    append(&mut disk, &mut log, &[Record::ReplicaCreated { group: GROUP, replica }]);
     let (_, recovered) = Log::open_sized(&mut disk, &owner(3), SIZES).expect("opened");
     assert_eq!(recovered.groups[&GROUP], RecoveredGroup { replica: Some(replica), ..content() });
 }
@@ -119,12 +119,12 @@ fn log_version_1_is_readable_and_upgrades_to_version_2() {
 #[test]
 fn log_version_2_matches_its_fixture() {
     let replica = |number| ReplicaId::of(ReplicaNumber(number), NodeId(2));
-    let born = |group, number| Record::Born { group, replica: replica(number) };
+    let born = |group, number| Record::ReplicaCreated { group, replica: replica(number) };
     let (metadata, state) = (GroupId::METADATA, Record::HardState { group: GROUP, state: STATE });
     let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     append(&mut disk, &mut log, &[born(GROUP, 0), born(metadata, 0), entries(1, 1, 3, 5, 2), state]);
-    let gone = Record::Gone { group: metadata, replica: replica(0) };
+    let gone = Record::ReplicaRemoved { group: metadata, replica: replica(0) };
     append(&mut disk, &mut log, &[entries(1, 3, 2, 6, 3), entries(0, 1, 1, 0, 1), gone]);
     let mark = Record::SnapshotMark { group: GROUP, index: LogIndex(2), term: Term(2), reset: false };
     append(&mut disk, &mut log, &[mark, born(metadata, 3)]);

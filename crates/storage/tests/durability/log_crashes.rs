@@ -38,10 +38,10 @@ impl Model {
                 kept.mark = Some((*index, *term));
                 kept.entries.retain(|entry| !reset && entry.index > *index);
             }
-            Record::Born { group, replica } => {
+            Record::ReplicaCreated { group, replica } => {
                 self.0.entry(*group).or_default().replica = Some(*replica);
             }
-            Record::Gone { group, replica } => {
+            Record::ReplicaRemoved { group, replica } => {
                 self.0.insert(*group, RecoveredGroup { gone: Some(*replica), ..RecoveredGroup::default() });
             }
         }
@@ -86,11 +86,11 @@ pub(crate) fn random_record(rng: &mut Rng, model: &Model, term: &mut u64) -> Rec
             reset: true,
         },
         5 if rng.once_in(4) => match model.0.get(&group).and_then(|kept| kept.replica) {
-            Some(replica) => Record::Gone { group, replica },
+            Some(replica) => Record::ReplicaRemoved { group, replica },
             None => {
                 let gone = model.0.get(&group).and_then(|kept| kept.gone);
                 let next = gone.map_or(0, |gone| gone.number().0 + 1 + rng.below(3));
-                Record::Born { group, replica: ReplicaId::of(ReplicaNumber(next), NodeId(2)) }
+                Record::ReplicaCreated { group, replica: ReplicaId::of(ReplicaNumber(next), NodeId(2)) }
             }
         },
         _ => {
@@ -385,8 +385,8 @@ fn removed_replica_is_remembered_after_its_segments_are_released() {
     let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     let (group, replica) = (GroupId(7), |number| ReplicaId::of(ReplicaNumber(number), NodeId(2)));
-    let born = |number| Record::Born { group, replica: replica(number) };
-    let gone = |number| Record::Gone { group, replica: replica(number) };
+    let born = |number| Record::ReplicaCreated { group, replica: replica(number) };
+    let gone = |number| Record::ReplicaRemoved { group, replica: replica(number) };
     append(&mut disk, &mut log, &[born(0), entries(7, 1, 3, 2000, 1), gone(0)]);
     append(&mut disk, &mut log, &[born(4), entries(7, 9, 1, 10, 1), gone(4)]);
     for round in 0..100u64 {

@@ -173,7 +173,7 @@ fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
         assert!(Partial::recover(&mut disk, GROUP).expect("read").is_none());
         let slots = slots(40, 4000, seed);
         let (mut partial, mut ops) = Partial::begin(GROUP);
-        ops.push(DiskOp::SyncFolder);
+        ops.push(DiskOp::SyncDir);
         for (slot, state) in &slots {
             SlotPieces::new(state.clone()).for_each(|piece| ops.extend(partial.append(*slot, piece)));
         }

@@ -14,7 +14,7 @@ use crate::connect::view::View;
 use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use client::Reply;
+use quartet_client::Reply;
 use std::time::Duration;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);

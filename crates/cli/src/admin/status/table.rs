@@ -280,7 +280,7 @@ fn size(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::Reply;
+    use quartet_client::Reply;
 
     #[test]
     fn faults_are_listed_by_node_pair() {

@@ -11,7 +11,7 @@ use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Part, libraries, now_ms, words};
-use client::{Bytes, Reply};
+use quartet_client::{Bytes, Reply};
 use node::state_machine::apply::apply;
 use proto::commands::number::parse_u64;
 use proto::hlc::Timestamp;
@@ -137,7 +137,7 @@ impl Replay {
     /// Applies a command that Quartet supports.
     fn write(&mut self, database: u64, command: &[Bytes]) -> Result<(), String> {
         let text = |reply| match reply {
-            Reply::Error(text) => client::core::without_arguments(&text).to_owned(),
+            Reply::Error(text) => quartet_client::core::without_arguments(&text).to_owned(),
             other => format!("{other:?}"),
         };
         let mut write = match proto::commands::parse(command).map_err(text)?.into_step() {
@@ -148,7 +148,7 @@ impl Replay {
         rewrite::count_from(now_ms(), &mut write);
         let state = self.state(database)?;
         let reply = apply(state, FROZEN, &write).reply;
-        state.remains().free(usize::MAX);
+        state.lazy_free().free(usize::MAX);
         if reply.is_error() {
             return Err(text(reply));
         }
@@ -183,9 +183,9 @@ fn correct_delivery_time(state: &mut ShardState, write: &StreamWrite) {
     };
     let correct = |group: &mut Group| {
         for id in ids {
-            let claimed = group.given_at(*id).filter(|given| given.consumer.as_slice() == &consumer[..]);
+            let claimed = group.pending_entry(*id).filter(|given| given.consumer.as_slice() == &consumer[..]);
             if let Some(times) = claimed.map(|given| given.times) {
-                group.give(*id, consumer, at_ms, times);
+                group.deliver(*id, consumer, at_ms, times);
             }
         }
     };

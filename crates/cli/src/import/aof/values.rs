@@ -4,7 +4,7 @@ use crate::import::collector::{Collector, KeyInfo};
 use crate::import::item::Sink;
 use crate::terminal::exit::Failure;
 use crate::transfer::{Content, Kind};
-use client::Bytes;
+use quartet_client::Bytes;
 use rdb::{Consumer, Counters, Elements, Pending, Text};
 use storage::state::{Blob, Element, Group, Item, Value};
 
@@ -59,7 +59,7 @@ pub(super) fn emit(database: u64, key: &[u8], item: &Item, sink: &mut Sink<'_>) 
 
 fn of_group(group: &Group) -> rdb::Group {
     let consumers = group.consumers().map(|(name, consumer)| {
-        let given = consumer.held().iter().filter_map(|id| group.given_at(*id));
+        let given = consumer.pending_ids().iter().filter_map(|id| group.pending_entry(*id));
         let pending =
             given.map(|given| Pending { id: given.id, delivered_ms: given.at_ms, deliveries: given.times });
         Consumer { name: name.to_bytes(), pending: pending.collect(), ..Consumer::default() }

@@ -6,7 +6,7 @@
 
 use super::*;
 use crate::transfer::{Content, Part, libraries, line};
-use client::Bytes;
+use quartet_client::Bytes;
 use serde_json::json;
 use std::collections::BTreeMap;
 

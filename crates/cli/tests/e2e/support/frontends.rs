@@ -4,8 +4,8 @@
 use super::TIMEOUT;
 use super::harness::TestCluster;
 use super::web::request;
-use client::Reply;
-use client::blocking::Connection;
+use quartet_client::Reply;
+use quartet_client::blocking::Connection;
 
 /// A frontend of one node.
 #[derive(Clone, Debug)]

@@ -8,8 +8,8 @@
 //! are less strict with them than in the simulator (`docs/reference/history-format.md`).
 
 use checker::{Class, Commitment, Dot, History, OpName, Record, Scope, SearchLimits, Status, check_history};
-use client::Reply;
-use client::blocking::Connection;
+use quartet_client::Reply;
+use quartet_client::blocking::Connection;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

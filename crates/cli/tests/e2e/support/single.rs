@@ -2,8 +2,8 @@
 
 use super::TIMEOUT;
 use super::harness::QUARTET;
-use client::Options;
-use client::blocking::Client;
+use quartet_client::Options;
+use quartet_client::blocking::Client;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 

@@ -7,8 +7,8 @@
 //! Acknowledged writes to write-once keys are recorded separately, and verified after a crash.
 
 use checker::{Class, Level, OpName, Record, Status, check_records};
-use client::blocking::Client;
-use client::{Answer, Bytes, Error, ErrorKind, Reply};
+use quartet_client::blocking::Client;
+use quartet_client::{Answer, Bytes, Error, ErrorKind, Reply};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;

@@ -57,11 +57,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use storage::disk::{Disk, DiskError};
-use storage::folder::{self, Folder, FolderError, Phase};
+use storage::data_dir::{self, DataDirState, DataDirError, Phase};
 use storage::identity::Identity;
 use storage::log::{Log, LogError, LogOwner, Record, Recovered, RecoveredGroup};
 use storage::snapshot::{self, Partial, SnapshotError};
-use storage::state::{Remains, SlotState};
+use storage::state::{LazyFree, SlotState};
 
 /// Why a core cannot start. Each message includes the remedy.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ pub enum StartError {
     /// The disk cannot be read or written.
     Disk(DiskError),
     /// The file with the data directory's number and phase cannot be used.
-    DataDir(FolderError),
+    DataDir(DataDirError),
     /// The data directory once had a log, and it is gone.
     LogMissing,
     /// `quartet rebuild` has not finished emptying the data directory.
@@ -117,8 +117,8 @@ impl From<SnapshotError> for StartError {
     }
 }
 
-impl From<FolderError> for StartError {
-    fn from(error: FolderError) -> StartError {
+impl From<DataDirError> for StartError {
+    fn from(error: DataDirError) -> StartError {
         StartError::DataDir(error)
     }
 }
@@ -131,7 +131,7 @@ impl From<DiskError> for StartError {
 
 /// Everything that startup reads from the data directory for one worker.
 struct RecoveredCore {
-    data_dir: Folder,
+    data_dir: DataDirState,
     layout: Layout,
     log: SharedLog,
     /// The newest copy of the cluster metadata, or the bootstrap state.
@@ -234,7 +234,7 @@ impl Core {
             postponed: GroupSet::default(),
             effort: 0,
             memory: Memory::new(config.memory_limit_bytes),
-            remains: Remains::default(),
+            remains: LazyFree::default(),
             disk_health: DiskHealth::default(),
             stopping: None,
             leaderless_since: None,
@@ -307,7 +307,7 @@ impl RecoveredCore {
                     rebuilding.add(id, replica, machine, data_dir.nonce);
                     continue;
                 }
-                log.push(Record::Born { group: id, replica });
+                log.push(Record::ReplicaCreated { group: id, replica });
             }
             let point = newest_point(disk, id, initial_members, &mut machine, found.mark)?;
             if let (Some(_), Some((index, copy))) = (recovers, &copy) {
@@ -355,8 +355,8 @@ impl RecoveredCore {
 }
 
 /// The data directory's number and phase, if a node may start on it.
-fn load_data_dir(disk: &mut dyn Disk) -> Result<Folder, StartError> {
-    let data_dir = folder::load(disk)?.unwrap_or(Folder::FIRST);
+fn load_data_dir(disk: &mut dyn Disk) -> Result<DataDirState, StartError> {
+    let data_dir = data_dir::load(disk)?.unwrap_or(DataDirState::FIRST);
     match data_dir.phase {
         Phase::Clearing => Err(StartError::RebuildInterrupted),
         Phase::Begun if !storage::log::exists(disk, 0)? => Err(StartError::LogMissing),
@@ -365,13 +365,13 @@ fn load_data_dir(disk: &mut dyn Disk) -> Result<Folder, StartError> {
 }
 
 /// Opens the log. From then on the data directory records that it has one.
-fn open_log(config: &Config, disk: &mut dyn Disk, data_dir: Folder) -> Result<(Log, Recovered), StartError> {
+fn open_log(config: &Config, disk: &mut dyn Disk, data_dir: DataDirState) -> Result<(Log, Recovered), StartError> {
     let Identity { cluster, node, incarnation, .. } = config.identity;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
     let opened = Log::open_sized(disk, &owner, config.segment_sizes)?;
     if data_dir.phase != Phase::Begun {
         // The node has acknowledged nothing before this point.
-        folder::store(disk, &Folder { phase: Phase::Begun, ..data_dir })?;
+        data_dir::store(disk, &DataDirState { phase: Phase::Begun, ..data_dir })?;
     }
     Ok(opened)
 }
@@ -425,7 +425,7 @@ pub(in crate::core) fn empty_machine(id: GroupId, genesis: &MetadataState, plant
 /// The tentative writes of this node's shards, and the newest of their times.
 fn recover_tentative(
     me: NodeId,
-    data_dir: Folder,
+    data_dir: DataDirState,
     journal: RecoveredGroup,
     groups: &GroupMap<Group>,
 ) -> Result<(Tentative, Timestamp), StartError> {

@@ -19,7 +19,7 @@ use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumbe
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
 use storage::disk::{Disk, DiskError};
-use storage::folder::{self, Folder, Phase};
+use storage::data_dir::{self, DataDirState, Phase};
 use storage::identity::{self, Identity};
 use storage::log::{HardState, Log, LogOwner, Record, SegmentSizes};
 use storage::snapshot::SnapshotWriter;
@@ -65,7 +65,7 @@ pub fn restore<E>(
 ) -> Result<(), RestoreError<E>> {
     let (cluster, node, incarnation) = (set.cluster, NODE, Incarnation(0));
     let map = ShardMap::even(&[NODE], 1, set.shards);
-    folder::store(disk, &Folder { phase: Phase::Begun, ..Folder::FIRST }).map_err(RestoreError::data_dir)?;
+    data_dir::store(disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST }).map_err(RestoreError::data_dir)?;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
     let (mut log, _) = Log::open_sized(disk, &owner, segment_sizes).map_err(RestoreError::data_dir)?;
     for place in &map.shards {
@@ -73,7 +73,7 @@ pub fn restore<E>(
         let group = place.shard.group();
         let point = write(disk, group, &machine).map_err(RestoreError::data_dir)?;
         let replica = ReplicaId::of(ReplicaNumber::INITIAL, NODE);
-        log.push(Record::Born { group, replica });
+        log.push(Record::ReplicaCreated { group, replica });
         log.push(Record::SnapshotMark { group, index: point.index, term: point.term, reset: true });
         let state = HardState { term: point.term, vote: ReplicaId(0), commit: point.index };
         log.push(Record::HardState { group, state });
@@ -84,7 +84,7 @@ pub fn restore<E>(
         log.completed(batch);
     }
     let founding = StoredBootstrap { set, bootstrapped: true }.encode();
-    let identity = Identity { cluster, node, incarnation, cores: 1, founding };
+    let identity = Identity { cluster, node, incarnation, cores: 1, bootstrap_record: founding };
     identity::store(disk, &identity).map_err(RestoreError::data_dir)
 }
 
@@ -100,7 +100,7 @@ fn push_changes(log: &mut Log, changes: &[Change]) {
     };
     let entries: Vec<ConsensusEntry> = changes.iter().zip(initial_point.0 + 1..).map(entry).collect();
     let Some(commit) = entries.last().map(|entry| entry.index) else { return };
-    log.push(Record::Born { group, replica });
+    log.push(Record::ReplicaCreated { group, replica });
     log.push(Record::Entries { group, entries });
     log.push(Record::HardState { group, state: HardState { term, vote: ReplicaId(0), commit } });
 }

@@ -18,7 +18,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
-use storage::folder::Folder;
+use storage::data_dir::DataDirState;
 use storage::log::{HardState, Log, Record, RecoveredGroup};
 
 /// How far the new replica's term is above the newest that this node has seen.
@@ -44,7 +44,7 @@ pub(in crate::core) fn force_recover(
     (id, replica): (GroupId, ReplicaId),
     found: &mut RecoveredGroup,
     point: &SnapshotPoint,
-    data_dir: Folder,
+    data_dir: DataDirState,
     (copied_at, metadata): (LogIndex, &MetadataState),
 ) -> Event {
     let known = found.hard_state.unwrap_or_default();
@@ -79,9 +79,9 @@ pub(in crate::core) fn force_recover(
     let state = HardState { term, vote: replica, commit };
     found.hard_state = Some(state);
     if let Some(old) = found.replica.replace(replica) {
-        log.push(Record::Gone { group: id, replica: old });
+        log.push(Record::ReplicaRemoved { group: id, replica: old });
     }
-    log.push(Record::Born { group: id, replica });
+    log.push(Record::ReplicaCreated { group: id, replica });
     if let Some((index, term)) = found.mark {
         log.push(Record::SnapshotMark { group: id, index, term, reset: true });
     }

@@ -225,10 +225,10 @@ impl Core {
         reached(Mark::ReplicaGone);
         self.digests.forget(id);
         if let StateMachine::Shard(shard) = group.machine {
-            self.remains.absorb(&mut shard.state.into_remains());
+            self.remains.absorb(&mut shard.state.into_lazy_free());
         }
         self.forget_group(id);
-        self.log.push(Record::Gone { group: id, replica });
+        self.log.push(Record::ReplicaRemoved { group: id, replica });
         self.snapshots.forget(id);
         self.with_tentative(|tentative, ctx| tentative.replica_gone(ctx, id));
         self.events.push(Event::ReplicaGone { group: id });

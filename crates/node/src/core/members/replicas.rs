@@ -75,7 +75,7 @@ impl Core {
             self.earlier_expired_keys += group.expired_keys;
             let replica = group.replica_ref().id();
             if let StateMachine::Shard(shard) = group.machine {
-                self.remains.absorb(&mut shard.state.into_remains());
+                self.remains.absorb(&mut shard.state.into_lazy_free());
             }
             self.forget_group(id);
             self.events.push(Event::Quarantined { group: id, index });

@@ -9,7 +9,7 @@ use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{ClaimOptions, Delivered, StreamCursor, StreamWrite};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use storage::state::{Blob, Entry, Given, Group, ShardState, Stream};
+use storage::state::{Blob, Entry, PendingEntry, Group, ShardState, Stream};
 
 pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) -> Result<Reply, Reply> {
     let now_ms = ts.wall_ms();
@@ -34,7 +34,7 @@ pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) 
         StreamWrite::CreateConsumer { key, group, consumer } => {
             let is_there = of_group(state, key, group)?.1.consumer(consumer).is_some();
             if !is_there {
-                edit_group(state, ts, key, group, |group| group.note(consumer, now_ms, false));
+                edit_group(state, ts, key, group, |group| group.touch_consumer(consumer, now_ms, false));
             }
             Ok(Reply::Int((!is_there).into()))
         }
@@ -55,7 +55,7 @@ pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) 
             }
             let done = edit(state, ts, key, |stream: &mut Stream| {
                 let take_back =
-                    |group: &mut Group| ids.iter().filter(|id| group.take_back(**id).is_some()).count();
+                    |group: &mut Group| ids.iter().filter(|id| group.remove_pending(**id).is_some()).count();
                 let done = stream.edit_group(group, take_back).unwrap_or(0);
                 (done, done > 0)
             });
@@ -245,9 +245,9 @@ fn read_new(
     let ids: Vec<StreamId> = entries.iter().map(|entry| entry.id).collect();
     let shown: Vec<Reply> = entries.into_iter().map(shown).collect();
     edit_group(state, ts, key, reader.group, |group| {
-        group.note(reader.consumer, ts.wall_ms(), true);
+        group.touch_consumer(reader.consumer, ts.wall_ms(), true);
         if !reader.no_ack {
-            ids.iter().for_each(|id| group.give(*id, reader.consumer, ts.wall_ms(), 1));
+            ids.iter().for_each(|id| group.deliver(*id, reader.consumer, ts.wall_ms(), 1));
         }
         (group.last, group.read) = (last, read);
     });
@@ -264,7 +264,7 @@ fn read_held(
     left_bytes: usize,
 ) -> Result<Option<Vec<Reply>>, Reply> {
     let (stream, group) = of_both(state, key, reader.group, "")?;
-    let held = group.consumer(reader.consumer).map(|consumer| consumer.held());
+    let held = group.consumer(reader.consumer).map(|consumer| consumer.pending_ids());
     let first = held.map_or(0, |held| held.partition_point(|id| *id <= after));
     let ids = held.into_iter().flat_map(|held| held.range(first..usize::MAX)).take(reader.most);
     let (mut shown_entries, mut again, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -276,11 +276,11 @@ fn read_held(
             break;
         }
         shown_entries.push(reply);
-        again.extend(entry.and(group.given_at(*id)).map(|given| (*id, given.times + 1)));
+        again.extend(entry.and(group.pending_entry(*id)).map(|given| (*id, given.times + 1)));
     }
     edit_group(state, ts, key, reader.group, |group| {
-        group.note(reader.consumer, ts.wall_ms(), false);
-        again.into_iter().for_each(|(id, times)| group.give(id, reader.consumer, ts.wall_ms(), times));
+        group.touch_consumer(reader.consumer, ts.wall_ms(), false);
+        again.into_iter().for_each(|(id, times)| group.deliver(id, reader.consumer, ts.wall_ms(), times));
     });
     Ok(Some(shown_entries))
 }
@@ -289,7 +289,7 @@ fn claimed(entry: &Entry, only_ids: bool) -> Reply {
     if only_ids { id_reply(entry.id) } else { shown(entry) }
 }
 
-fn idle_ms(given: &Given, now_ms: u64) -> u64 {
+fn idle_ms(given: &PendingEntry, now_ms: u64) -> u64 {
     now_ms.saturating_sub(given.at_ms)
 }
 
@@ -312,7 +312,7 @@ fn claim(
     let at_ms = at_ms.and_then(|at| u64::try_from(at).ok()).filter(|at| *at <= now_ms).unwrap_or(now_ms);
     let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
     for id in ids {
-        let given = group.given_at(*id);
+        let given = group.pending_entry(*id);
         let Some(entry) = stream.get(*id) else {
             gone.extend(given.map(|given| given.id));
             continue;
@@ -333,11 +333,11 @@ fn claim(
     if !gone.is_empty() || !taken.is_empty() || last != group.last {
         edit_group(state, ts, key, name, |group| {
             group.last = last;
-            gone.iter().for_each(|id| drop(group.take_back(*id)));
+            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
             if !taken.is_empty() {
-                group.note(consumer, now_ms, true);
+                group.touch_consumer(consumer, now_ms, true);
             }
-            taken.iter().for_each(|(id, times)| group.give(*id, consumer, at_ms, *times));
+            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, at_ms, *times));
         });
     }
     Ok(Reply::Array(replies))
@@ -358,7 +358,7 @@ fn auto_claim(
     let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
     let mut next = StreamId::ZERO;
     let looked_at = usize::try_from(most.saturating_mul(SCAN_FACTOR)).unwrap_or(usize::MAX);
-    for (nth, given) in group.given().range(group.place(from)..usize::MAX).enumerate() {
+    for (nth, given) in group.pending().range(group.place(from)..usize::MAX).enumerate() {
         let is_full = (gone.len() + taken.len()) as u64 >= most || bytes > MAX_POPPED_BYTES / 2;
         if nth >= looked_at || is_full {
             next = given.id;
@@ -377,11 +377,11 @@ fn auto_claim(
     }
     if !gone.is_empty() || !taken.is_empty() {
         edit_group(state, ts, key, name, |group| {
-            gone.iter().for_each(|id| drop(group.take_back(*id)));
+            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
             if !taken.is_empty() {
-                group.note(consumer, now_ms, true);
+                group.touch_consumer(consumer, now_ms, true);
             }
-            taken.iter().for_each(|(id, times)| group.give(*id, consumer, now_ms, *times));
+            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, now_ms, *times));
         });
     }
     let gone = gone.into_iter().map(id_reply).collect();

@@ -6,7 +6,7 @@ use super::streams::{NODE_ENTRIES, at_most, id_reply, shown};
 use proto::ops::StreamRead;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use storage::state::{Blob, Consumer, Given, Group, ShardState, Stream};
+use storage::state::{Blob, Consumer, PendingEntry, Group, ShardState, Stream};
 
 pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result<Reply, Reply> {
     let stream = |key: &[u8]| look::<Stream>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"));
@@ -35,7 +35,7 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
                 Reply::Map(vec![
                     (word("name"), name(group.name())),
                     (word("consumers"), count(group.consumers().len())),
-                    (word("pending"), count(group.given().len())),
+                    (word("pending"), count(group.pending().len())),
                     (word("last-delivered-id"), id_reply(group.last)),
                     (word("entries-read"), number_or_nil(group.read)),
                     (word("lag"), number_or_nil(lag(stream, group))),
@@ -50,7 +50,7 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
                 let ago = |ms: u64| number(now_ms.saturating_sub(ms));
                 Reply::Map(vec![
                     (word("name"), name(own)),
-                    (word("pending"), count(consumer.held().len())),
+                    (word("pending"), count(consumer.pending_ids().len())),
                     (word("idle"), ago(consumer.seen_ms)),
                     (word("inactive"), consumer.active_ms.map_or(Reply::Int(-1), ago)),
                 ])
@@ -61,21 +61,21 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
         StreamRead::Pending { key, group, consumer, min_idle_ms, first, last, count } => {
             let (_, group) = of_both(state, key, group, "")?;
             let is_wanted =
-                |given: &&Given| given.id <= *last && now_ms.saturating_sub(given.at_ms) >= *min_idle_ms;
+                |given: &&PendingEntry| given.id <= *last && now_ms.saturating_sub(given.at_ms) >= *min_idle_ms;
             let most = usize::try_from(*count).unwrap_or(usize::MAX);
-            let row = |given: &Given| {
+            let row = |given: &PendingEntry| {
                 let idle = number(now_ms.saturating_sub(given.at_ms));
                 Reply::Array(vec![id_reply(given.id), name(&given.consumer), idle, number(given.times)])
             };
             let Some(consumer) = consumer else {
-                let given = group.given().range(group.place(*first)..usize::MAX);
+                let given = group.pending().range(group.place(*first)..usize::MAX);
                 let given = given.take_while(|given| given.id <= *last).filter(is_wanted);
                 return bounded(given.take(most).map(row)).map(Reply::Array);
             };
-            let held = group.consumer(consumer).map(Consumer::held);
+            let held = group.consumer(consumer).map(Consumer::pending_ids);
             let from = held.map_or(0, |held| held.partition_point(|id| id < first));
             let ids = held.into_iter().flat_map(|held| held.range(from..usize::MAX));
-            let given = ids.take_while(|id| *id <= last).filter_map(|id| group.given_at(*id));
+            let given = ids.take_while(|id| *id <= last).filter_map(|id| group.pending_entry(*id));
             bounded(given.filter(is_wanted).take(most).map(row)).map(Reply::Array)
         }
         _ => unreachable!("`streams` handles the other reads"),
@@ -116,19 +116,19 @@ fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
 
 /// A group with its consumers, and the first `most` pending entries of each.
 fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
-    let given = group.given().iter().take(most).map(|given| {
-        let Given { id, consumer, at_ms, times } = given;
+    let given = group.pending().iter().take(most).map(|given| {
+        let PendingEntry { id, consumer, at_ms, times } = given;
         Reply::Array(vec![id_reply(*id), name(consumer), number(*at_ms), number(*times)])
     });
     let consumer = |(own, consumer): (&Blob, &Consumer)| {
-        let held = consumer.held().iter().take(most).filter_map(|id| group.given_at(*id));
+        let held = consumer.pending_ids().iter().take(most).filter_map(|id| group.pending_entry(*id));
         let held = held
             .map(|given| Reply::Array(vec![id_reply(given.id), number(given.at_ms), number(given.times)]));
         Reply::Map(vec![
             (word("name"), name(own)),
             (word("seen-time"), number(consumer.seen_ms)),
             (word("active-time"), consumer.active_ms.map_or(Reply::Int(-1), number)),
-            (word("pel-count"), count(consumer.held().len())),
+            (word("pel-count"), count(consumer.pending_ids().len())),
             (word("pending"), Reply::Array(held.collect())),
         ])
     };
@@ -137,7 +137,7 @@ fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
         (word("last-delivered-id"), id_reply(group.last)),
         (word("entries-read"), number_or_nil(group.read)),
         (word("lag"), number_or_nil(lag(stream, group))),
-        (word("pel-count"), count(group.given().len())),
+        (word("pel-count"), count(group.pending().len())),
         (word("pending"), Reply::Array(given.collect())),
         (word("consumers"), Reply::Array(group.consumers().map(consumer).collect())),
     ])
@@ -145,13 +145,13 @@ fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
 
 /// `[how many, first id, last id, [[consumer, how many]…]]`
 fn summary(group: &Group) -> Result<Reply, Reply> {
-    let given = group.given();
+    let given = group.pending();
     let (Some(first), Some(last)) = (given.get(0), given.get(given.len().saturating_sub(1))) else {
         return Ok(Reply::Array(vec![Reply::Int(0), Reply::Nil, Reply::Nil, Reply::NilArray]));
     };
-    let holders = group.consumers().filter(|(_, consumer)| !consumer.held().is_empty());
+    let holders = group.consumers().filter(|(_, consumer)| !consumer.pending_ids().is_empty());
     let rows = holders
-        .map(|(own, consumer)| Reply::Array(vec![name(own), Reply::bulk(consumer.held().len().to_string())]));
+        .map(|(own, consumer)| Reply::Array(vec![name(own), Reply::bulk(consumer.pending_ids().len().to_string())]));
     let rows = Reply::Array(bounded(rows)?);
     Ok(Reply::Array(vec![count(given.len()), id_reply(first.id), id_reply(last.id), rows]))
 }

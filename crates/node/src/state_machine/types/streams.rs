@@ -119,7 +119,7 @@ fn add(
     edit(state, ts, key, |stream: &mut Stream| {
         stream.add(Entry::new(id, fields.iter().map(|(name, value)| (&name[..], &value[..]))));
         if let Some(trim) = trim {
-            stream.cut(excess(stream, trim));
+            stream.trim(excess(stream, trim));
         }
         ((), true)
     });
@@ -150,7 +150,7 @@ fn cut(state: &mut ShardState, ts: Timestamp, key: &[u8], trim: Trim) -> Result<
         state.keep_until_freed(key);
     }
     if excess > 0 {
-        edit(state, ts, key, |stream: &mut Stream| (stream.cut(excess), true));
+        edit(state, ts, key, |stream: &mut Stream| (stream.trim(excess), true));
     }
     Ok(count(excess))
 }
@@ -261,7 +261,7 @@ mod tests {
         assert_eq!((excess(&stream, trim(0, 250)), excess(&stream, trim(0, 0))), (200, 500));
         let from = |ms| Trim { kept: TrimStrategy::From(id(ms, 0)), roughly: false, limit: 0 };
         assert_eq!(excess(&stream, from(10)), 9);
-        stream.cut(55);
+        stream.trim(55);
         assert_eq!((excess(&stream, trim(456, 0)), excess(&stream, trim(455, 0))), (0, 45));
     }
 }

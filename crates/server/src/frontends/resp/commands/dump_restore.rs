@@ -151,8 +151,8 @@ fn of_stream(stream: &Stream) -> Payload {
         for (name, consumer) in group.consumers() {
             payload.text(name.as_slice());
             payload.raw(&consumer.seen_ms.to_le_bytes());
-            payload.number(consumer.held().len() as u64);
-            consumer.held().iter().for_each(|id| payload.raw(&id_bytes(*id)));
+            payload.number(consumer.pending_ids().len() as u64);
+            consumer.pending_ids().iter().for_each(|id| payload.raw(&id_bytes(*id)));
         }
     }
     payload

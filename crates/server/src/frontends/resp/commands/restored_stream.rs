@@ -58,12 +58,12 @@ impl RestoredStream {
             require(group.consumer(&name).is_none(), "two consumers have the same name")?;
             self.count(read.name.len() + name.len())?;
             if let Some(active_ms) = active_ms {
-                group.note(&name, active_ms, true);
+                group.touch_consumer(&name, active_ms, true);
             }
-            group.note(&name, seen_ms, false);
+            group.touch_consumer(&name, seen_ms, false);
             for entry in pending {
                 self.count(read.name.len() + name.len())?;
-                group.give(entry.id, &name, entry.delivered_ms, entry.deliveries.min(MAX_COUNTER));
+                group.deliver(entry.id, &name, entry.delivered_ms, entry.deliveries.min(MAX_COUNTER));
             }
         }
         self.stream.add_group(group);
