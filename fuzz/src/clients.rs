@@ -2,7 +2,6 @@
 //! One target covers the replies that the Rust client reads.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use quartet_client::core::Core;
 use proto::commands::parse_request;
 use proto::ids::ClusterId;
 use proto::reply::Reply;
@@ -11,6 +10,7 @@ use proto::resp::{
 };
 use proto::session::{Session, TokenKey};
 use proto::superseded::Superseded;
+use quartet_client::core::Core;
 
 /// All requests that come out of the decoder, and its error if there is one.
 fn requests(mut decoder: RequestDecoder, pieces: &[&[u8]]) -> (Vec<Vec<Bytes>>, Option<String>) {

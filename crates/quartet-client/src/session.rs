@@ -70,7 +70,8 @@ impl TokenSet {
         // A token that this version cannot parse covers nothing. It is replaced only by the reply
         // to an operation that was sent with it.
         let claim = Claim::claimed(token.as_bytes());
-        let was_sent = |kept: &str| after.is_some_and(|after| after.split(SEPARATOR).any(|sent| sent == kept));
+        let was_sent =
+            |kept: &str| after.is_some_and(|after| after.split(SEPARATOR).any(|sent| sent == kept));
         self.tokens.retain(|(kept, seen)| {
             &**kept != token
                 && !was_sent(kept)

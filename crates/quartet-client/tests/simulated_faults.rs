@@ -9,9 +9,9 @@
 //! * a call that fails with an error other than `Unknown` was never applied;
 //! * no write is applied twice.
 
+use proto::time::Mono;
 use quartet_client::core::{Attempt, Call, Command, Core, Failed, Step};
 use quartet_client::{Bytes, Error, ErrorKind, Reply, Terms};
-use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -38,7 +38,8 @@ fn disk_error(error: std::io::Error) -> DiskError {
 impl DirDisk {
     fn file(&mut self, name: &str) -> Result<&File, DiskError> {
         if !self.open.contains_key(name) {
-            let file = File::options().read(true).write(true).open(self.path.join(name)).map_err(disk_error)?;
+            let file =
+                File::options().read(true).write(true).open(self.path.join(name)).map_err(disk_error)?;
             self.open.insert(name.to_owned(), file);
         }
         Ok(&self.open[name])

@@ -13,9 +13,9 @@
 //! Invariants: this crate is deterministic, and all disk I/O goes through `disk::Disk`. `node`
 //! implements the commands that change values.
 
+pub mod data_dir;
 pub mod disk;
 pub mod disk_conformance;
-pub mod data_dir;
 pub mod identity;
 pub mod log;
 pub mod metadata_copy;

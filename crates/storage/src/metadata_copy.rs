@@ -69,7 +69,10 @@ mod tests {
         let ops = store_ops(LogIndex(300), b"state");
         let DiskOp::Write { data, .. } = &ops[1] else { panic!("{ops:?}") };
         let hex: String = data.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, "515254444952435001002c010000000000007374617465e7d2e16d", "the version 1 encoding changed");
+        assert_eq!(
+            hex, "515254444952435001002c010000000000007374617465e7d2e16d",
+            "the version 1 encoding changed"
+        );
         assert_eq!(decode(data), Some((LogIndex(300), Bytes::from_static(b"state"))));
         for cut in 0..data.len() {
             assert_eq!(decode(&data.slice(..cut)), None);

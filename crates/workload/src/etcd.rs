@@ -9,7 +9,7 @@
 //! TLS, compression and the server's flow control are not implemented. Only a few small requests
 //! are in flight, and the server extends its window as it reads.
 
-use crate::session::{ParsedReply, Outcome};
+use crate::session::{Outcome, ParsedReply};
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -227,8 +227,7 @@ fn field(mut message: &[u8], number: u64) -> Result<Option<&[u8]>, String> {
             0 => drop(varint(&mut message)?),
             2 => {
                 let length = varint(&mut message)? as usize;
-                let (bytes, rest) =
-                    message.split_at_checked(length).ok_or("truncated protobuf field")?;
+                let (bytes, rest) = message.split_at_checked(length).ok_or("truncated protobuf field")?;
                 if tag >> 3 == number {
                     return Ok(Some(bytes));
                 }

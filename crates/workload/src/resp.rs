@@ -4,7 +4,7 @@
 //! Nested arrays, RESP3 and redirects are not implemented: every Quartet node serves every key, and
 //! Redis is measured without cluster mode.
 
-use crate::session::{ParsedReply, Outcome};
+use crate::session::{Outcome, ParsedReply};
 use std::collections::VecDeque;
 use std::io::Write;
 
@@ -123,7 +123,9 @@ impl Session {
                         *written = Some(outcome);
                         continue;
                     }
-                    Some(Outcome::Written) => outcome = check_wait_reply(bytes, self.replicas).unwrap_or(outcome),
+                    Some(Outcome::Written) => {
+                        outcome = check_wait_reply(bytes, self.replicas).unwrap_or(outcome)
+                    }
                     Some(rejected) => outcome = rejected,
                 }
                 self.waits.pop_front();

@@ -70,7 +70,9 @@ fn survey(access: &Access) -> Result<Survey, Failure> {
     });
     for (node, reply) in replies.into_iter().flatten() {
         match reply {
-            Ok(Reply::Error(why)) | Err(quartet_client::Error { message: why, .. }) => survey.add(node, Err(why)),
+            Ok(Reply::Error(why)) | Err(quartet_client::Error { message: why, .. }) => {
+                survey.add(node, Err(why))
+            }
             Ok(reply) => survey.add(node, json_of(&reply).map(str::as_bytes)),
         }
     }

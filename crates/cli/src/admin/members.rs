@@ -141,7 +141,8 @@ fn is_unreachable(member: &NodeView) -> bool {
 /// nodes need some time to detect that it has stopped.
 fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failure> {
     let Some(member) = member(view, node) else { return Ok(()) };
-    let failed = |cause: Option<&quartet_client::Error>| unreachable_member(node, cause, "Nothing was changed");
+    let failed =
+        |cause: Option<&quartet_client::Error>| unreachable_member(node, cause, "Nothing was changed");
     if is_unreachable(member) {
         return Err(failed(None));
     }

@@ -7,8 +7,8 @@ use crate::connect::access::Access;
 use crate::connect::reply::json_of;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use quartet_client::Reply;
 use metadata::settings::{REPLACE_AFTER, REPLICAS};
+use quartet_client::Reply;
 use serde::Deserialize;
 
 /// The reply to `QUARTET SETTINGS`.

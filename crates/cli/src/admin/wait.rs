@@ -71,7 +71,9 @@ enum Problem {
 /// Queries every member. Returns the IDs of those that are unreachable.
 fn poll(addresses: &[String], password: Option<&str>, settled: bool) -> Result<Vec<u64>, Problem> {
     let view = |address: &str| match connect::view(address, password, ATTEMPT_TIMEOUT) {
-        Err(error) if error.kind == quartet_client::ErrorKind::Invalid => Err(Problem::Permanent(error.into())),
+        Err(error) if error.kind == quartet_client::ErrorKind::Invalid => {
+            Err(Problem::Permanent(error.into()))
+        }
         view => Ok(view),
     };
     let mut first = None;

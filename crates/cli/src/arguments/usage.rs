@@ -70,12 +70,14 @@ fn redacted_word(word: &OsString) -> OsString {
 /// The first address or path that contains credentials, redacted.
 fn url_with_credentials(matches: &ArgMatches) -> Option<String> {
     let nested = matches.subcommand().and_then(|(_, matches)| url_with_credentials(matches));
-    nested.or_else(|| matches.ids().find_map(|id| {
-        let values = matches.try_get_raw(id.as_str()).ok()??.map(|value| value.to_string_lossy());
-        let value = values.collect::<Vec<_>>().join(",");
-        let is_path = matches.try_get_one::<PathBuf>(id.as_str()).is_ok();
-        let is_checked = ADDRESSES.contains(&id.as_str()) || is_path && value.contains("://");
-        let shown = redact_url(&value);
-        (is_checked && shown != value).then(|| shown.into_owned())
-    }))
+    nested.or_else(|| {
+        matches.ids().find_map(|id| {
+            let values = matches.try_get_raw(id.as_str()).ok()??.map(|value| value.to_string_lossy());
+            let value = values.collect::<Vec<_>>().join(",");
+            let is_path = matches.try_get_one::<PathBuf>(id.as_str()).is_ok();
+            let is_checked = ADDRESSES.contains(&id.as_str()) || is_path && value.contains("://");
+            let shown = redact_url(&value);
+            (is_checked && shown != value).then(|| shown.into_owned())
+        })
+    })
 }

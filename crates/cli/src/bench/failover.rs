@@ -77,7 +77,9 @@ fn print(arguments: &Failover, results: &Results) -> Result<(), Failure> {
         report["longest_gap_ms_by_address"] = Value::Object(by_address);
         lines.extend(gaps().map(|(address, gap)| format!("  at {address}: {:.0} ms", ms(gap))));
     }
-    lines.push(format!("{acknowledged} writes acknowledged: {verified} verified, {lost} lost, {wrong} wrong"));
-    lines.push(format!("{rejected} rejected, {timeouts} timed out, {broken_connections} connection failures"));
+    lines
+        .push(format!("{acknowledged} writes acknowledged: {verified} verified, {lost} lost, {wrong} wrong"));
+    lines
+        .push(format!("{rejected} rejected, {timeouts} timed out, {broken_connections} connection failures"));
     print_results(&arguments.shared, &report, &lines.join("\n"))
 }

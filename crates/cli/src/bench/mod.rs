@@ -10,12 +10,12 @@ mod page;
 mod report;
 mod throughput;
 
-use crate::connect::access::Access;
 use crate::arguments::bench::{Bench, Scenario, Shared, Store};
+use crate::connect::access::Access;
+use crate::connect::view::{NodeView, View};
+use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use crate::connect::{self, Retry};
-use crate::connect::view::{NodeView, View};
 use serde_json::Value;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;

@@ -53,7 +53,9 @@ fn print(arguments: &Overload, results: &Results) -> Result<(), Failure> {
     });
     let mut lines = vec![
         format!("capacity: {capacity:.0} requests/s"),
-        format!("per second: {offered} offered, {completed} completed, {rejected} rejected, {skipped} not sent"),
+        format!(
+            "per second: {offered} offered, {completed} completed, {rejected} rejected, {skipped} not sent"
+        ),
         latency_table(&[("probe, idle", &idle), ("probe, overloaded", &loaded)]),
     ];
     if let Some(first) = &probe_loaded.first_error {

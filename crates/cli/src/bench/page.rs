@@ -30,8 +30,7 @@ pub(super) fn page(report: &Report<'_>) -> String {
             (name, (1..=STEPS).map(point).collect())
         })
         .collect();
-    let latency =
-        chart(&latencies, "Latency in ms, by the fraction of slower requests", "", true);
+    let latency = chart(&latencies, "Latency in ms, by the fraction of slower requests", "", true);
     format!(
         "<!doctype html>\n<meta charset=\"utf-8\">\n<title>quartet bench</title>\n<style>body{{font:15px sans-serif;margin:2em;color:#222}}pre{{font-size:14px}}</style>\n<h1>quartet bench</h1>\n<pre>{}</pre>\n{rate}\n{latency}\n",
         escape_html(&report.to_string())
@@ -67,8 +66,11 @@ fn chart(lines: &[(&str, Vec<(f64, f64)>)], title: &str, unit: &str, is_logarith
     }
     let marks = if is_logarithmic { vec![1.0, 2.0, 3.0, 4.0] } else { vec![first, last] };
     for mark in marks {
-        let text =
-            if is_logarithmic { format!("1 in {}", 10_u32.pow(mark as u32)) } else { format!("{mark:.0} {unit}") };
+        let text = if is_logarithmic {
+            format!("1 in {}", 10_u32.pow(mark as u32))
+        } else {
+            format!("{mark:.0} {unit}")
+        };
         let _infallible = write!(
             svg,
             "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\">{text}</text>",

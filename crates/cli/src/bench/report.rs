@@ -21,7 +21,8 @@ pub(super) struct Report<'a> {
 
 /// Returns the count and the quantiles of a histogram, in microseconds.
 pub(super) fn latencies_json(histogram: &Histogram) -> Value {
-    let field = |(name, quantile): (&str, f64)| (format!("{name}_us"), json!(histogram.quantile_us(quantile)));
+    let field =
+        |(name, quantile): (&str, f64)| (format!("{name}_us"), json!(histogram.quantile_us(quantile)));
     let mut fields: serde_json::Map<String, Value> = QUANTILES.into_iter().map(field).collect();
     fields.insert("count".to_owned(), json!(histogram.count()));
     Value::Object(fields)
@@ -68,11 +69,13 @@ impl<'a> Report<'a> {
 
     /// A one-line description of the benchmark.
     fn title(&self) -> String {
-        let Bench { load, keys, shared, connections, pipeline, rate, consistency, store, .. } = self.arguments;
+        let Bench { load, keys, shared, connections, pipeline, rate, consistency, store, .. } =
+            self.arguments;
         let name = |value: Option<clap::builder::PossibleValue>| {
             value.map_or_else(String::new, |value| value.get_name().to_owned())
         };
-        let level = if *store == Store::Quartet { format!(" at {}", consistency.name()) } else { String::new() };
+        let level =
+            if *store == Store::Quartet { format!(" at {}", consistency.name()) } else { String::new() };
         let pipelined = if *pipeline > 1 { format!(" with {pipeline} requests each") } else { String::new() };
         let paced = rate.map_or_else(String::new, |rate| format!(", {rate} a second"));
         format!(
@@ -122,7 +125,10 @@ impl fmt::Display for Report<'_> {
         }
         if !self.arguments.pids.is_empty() {
             let cpu_us = self.server_cpu_us_per_op();
-            writeln!(f, "the servers used {cpu_us:.1} µs of CPU per request and {server_resident_mib:.0} MiB")?;
+            writeln!(
+                f,
+                "the servers used {cpu_us:.1} µs of CPU per request and {server_resident_mib:.0} MiB"
+            )?;
         }
         write!(f, "the load generator used {:.2} CPUs", self.per_second(*generator_cpu_s))
     }

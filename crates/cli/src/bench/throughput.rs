@@ -1,11 +1,13 @@
 //! `bench` without a subcommand: measures throughput and latency.
 
 use super::report::Report;
-use super::{WARMUP, check_errors, check_pids, find_target, live_nodes, page, print_results, scenario_failed};
+use super::{
+    WARMUP, check_errors, check_pids, find_target, live_nodes, page, print_results, scenario_failed,
+};
 use crate::arguments::bench::{Bench, KeyDistribution, Load, Store};
+use crate::connect::view::View;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::progress::Progress;
-use crate::connect::view::View;
 use proto::level::Level;
 use std::time::Duration;
 use workload::scenarios::throughput::{self, Distribution, Operations, Options, Results};
@@ -17,7 +19,8 @@ pub(super) fn run(arguments: &Bench) -> Result<Exit, Failure> {
     let (mut target, view) = find_target(arguments.store, &arguments.shared.access)?;
     match &mut target.protocol {
         Protocol::Resp { level, wait, .. } => {
-            *level = Some(arguments.consistency).filter(|level| view.is_some() && *level != Level::Linearizable);
+            *level =
+                Some(arguments.consistency).filter(|level| view.is_some() && *level != Level::Linearizable);
             *wait = arguments.wait;
         }
         Protocol::Etcd { serializable } => *serializable = arguments.serializable,

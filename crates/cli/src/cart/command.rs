@@ -12,9 +12,9 @@ use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use crate::terminal::text;
 use crate::terminal::time::utc;
+use proto::hlc::Timestamp;
 use quartet_client::Session;
 use quartet_client::blocking::PinnedSession;
-use proto::hlc::Timestamp;
 use std::collections::VecDeque;
 use std::io::{BufRead, IsTerminal};
 

@@ -19,9 +19,9 @@ pub use entry::{Entry, Stamp};
 
 use crate::connect::pinned_session::random_name;
 use crate::connect::reply::text_of;
+use proto::hlc::Timestamp;
 use quartet_client::blocking::PinnedSession;
 use quartet_client::{Error, ErrorKind, Level, Reply};
-use proto::hlc::Timestamp;
 use std::time::SystemTime;
 
 /// The type of value that holds a cart.

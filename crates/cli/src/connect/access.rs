@@ -3,9 +3,9 @@
 
 use crate::terminal::values::milliseconds;
 use clap::Args;
-use quartet_client::Session;
 use proto::level::Ladder;
 use proto::limits::MAX_REPLICAS;
+use quartet_client::Session;
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -9,9 +9,9 @@ use crate::data::executor::Executor;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use crate::terminal::time::utc;
-use quartet_client::operations;
 use proto::printable::escape;
 use proto::superseded::{Superseded, SupersededBy};
+use quartet_client::operations;
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {

@@ -8,9 +8,9 @@ use crate::arguments::Keys;
 use crate::connect;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use proto::printable::{escape, is_control};
 use quartet_client::Bytes;
 use quartet_client::blocking::Client;
-use proto::printable::{escape, is_control};
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 

@@ -13,9 +13,9 @@ use super::cluster::DemoCluster;
 use crate::data::conflicts;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use proto::superseded::Superseded;
 use quartet_client::blocking::{PinnedAnswer, PinnedSession};
 use quartet_client::{Error, Level, Reply, Session, State};
-use proto::superseded::Superseded;
 use std::time::{Duration, Instant};
 
 const LEFT: u64 = 1;

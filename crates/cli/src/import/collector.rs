@@ -4,9 +4,9 @@ use super::item::{ImportItem, Sink, Subject};
 use crate::terminal::exit::Failure;
 use crate::transfer::groups::{self, Group};
 use crate::transfer::{Content, Kind, Part};
-use quartet_client::Bytes;
 use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
+use quartet_client::Bytes;
 use rdb::{Counters, Elements, Text};
 
 /// A part ends with the element that reaches one of these limits.

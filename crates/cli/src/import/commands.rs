@@ -6,8 +6,8 @@
 //! is one atomic step, so no reader sees a placeholder.
 
 use crate::transfer::{Content, groups};
-use quartet_client::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
+use quartet_client::Bytes;
 use rdb::{Counters, Pending};
 
 /// The approximate maximum size of one command, in bytes and in arguments.

@@ -5,8 +5,8 @@
 
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Part, quoted};
-use quartet_client::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
+use quartet_client::Bytes;
 
 /// One item from a source.
 #[derive(Clone, Debug, PartialEq)]

@@ -12,8 +12,8 @@ use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::text;
 use crate::transfer::line::Line;
 use crate::transfer::{Kind, Part, line, quoted};
-use quartet_client::Bytes;
 use proto::limits::MAX_IMPORT_LINE_BYTES;
+use quartet_client::Bytes;
 use std::io::{self, BufRead, Read};
 
 /// Reads all lines.

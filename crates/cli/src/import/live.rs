@@ -13,8 +13,8 @@ use crate::connect::view::View;
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::pages::{Pages, expiries};
 use crate::transfer::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
-use quartet_client::{Bytes, Reply};
 use proto::limits::{MAX_IMPORT_DATABASES, MAX_VALUE_BYTES};
+use quartet_client::{Bytes, Reply};
 use std::time::Duration;
 
 /// The COUNT of each SCAN.

@@ -2,8 +2,8 @@
 
 use super::line::Request;
 use crate::terminal::time;
-use quartet_client::{Achieved, ErrorKind, Level, State};
 use proto::hlc::Timestamp;
+use quartet_client::{Achieved, ErrorKind, Level, State};
 use serde::Serialize;
 use std::time::Duration;
 

@@ -7,9 +7,9 @@
 
 use super::{Content, ReadError, field, now_ms, words};
 use crate::terminal::exit::Failure;
-use quartet_client::{Bytes, Reply};
 use proto::commands::number::parse_u64;
 use proto::stream_id::StreamId;
+use quartet_client::{Bytes, Reply};
 use rdb::{Consumer, Counters, Pending};
 use std::collections::BTreeMap;
 

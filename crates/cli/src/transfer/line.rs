@@ -20,10 +20,10 @@
 use super::{Content, Kind, Part, groups};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quartet_client::Bytes;
 use proto::commands::number::parse_u64;
 use proto::score::Score;
 use proto::stream_id::StreamId;
+use quartet_client::Bytes;
 use rdb::Counters;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{SerializeMap, Serializer};

@@ -13,8 +13,8 @@ pub(crate) mod line;
 pub(crate) mod pages;
 
 use crate::terminal::exit::Failure;
-use quartet_client::{Bytes, Reply};
 use proto::score::Score;
+use quartet_client::{Bytes, Reply};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::SystemTime;

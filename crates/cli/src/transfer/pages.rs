@@ -8,8 +8,8 @@
 
 use super::{Content, Kind, ReadError, is_unknown_command};
 use crate::terminal::exit::Failure;
-use quartet_client::{Bytes, Reply};
 use proto::stream_id::StreamId;
+use quartet_client::{Bytes, Reply};
 
 /// Elements of the first part.
 const FIRST_ELEMENTS: usize = 256;

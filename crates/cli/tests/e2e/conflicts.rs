@@ -5,9 +5,9 @@ use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
 use crate::support::split::{heal, isolate};
 use crate::support::web::{Response, get, request};
+use proto::superseded::Superseded;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
-use proto::superseded::Superseded;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 

@@ -3,11 +3,11 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use quartet_client::SetOptions;
 use proto::frame::Frame;
 use proto::ids::NodeId;
 use proto::limits::MAX_NODE_REPLY_BYTES;
 use proto::versions::Versions;
+use quartet_client::SetOptions;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};

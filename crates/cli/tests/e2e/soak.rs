@@ -4,9 +4,9 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::workload::Load;
+use proto::slots::slot_of;
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{Options, Reply, SetOptions};
-use proto::slots::slot_of;
 use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};

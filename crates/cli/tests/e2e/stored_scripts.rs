@@ -2,9 +2,9 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
+use proto::versions::Versions;
 use quartet_client::blocking::Connection;
 use quartet_client::{Level, Reply};
-use proto::versions::Versions;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 

@@ -86,8 +86,8 @@ use proto::subscribers::ToSubscribers;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::disk::{JobId, Lane};
 use storage::data_dir::DataDirState;
+use storage::disk::{JobId, Lane};
 use storage::state::LazyFree;
 
 /// The maximum time that a stopping node waits for leadership transfers and client requests to

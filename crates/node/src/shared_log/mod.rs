@@ -81,7 +81,9 @@ impl SharedLog {
             return self.push_for(CoreId::FIRST, record);
         };
         match record {
-            Record::ReplicaCreated { group, replica } => groups.entry(group).or_default().replica = Some(replica),
+            Record::ReplicaCreated { group, replica } => {
+                groups.entry(group).or_default().replica = Some(replica)
+            }
             Record::ReplicaRemoved { group, replica } => {
                 groups.insert(group, GroupState { gone: Some(replica), ..GroupState::default() });
             }

@@ -28,8 +28,8 @@ use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
 use std::collections::{BTreeMap, VecDeque};
+use storage::data_dir::{self, DataDirState, Phase};
 use storage::disk::{Disk, DiskError, DiskOp, Lane};
-use storage::data_dir::{self, DataDirState as StoredFolder, Phase};
 use storage::identity::Identity;
 
 /// An in-memory data directory, with an optional file size limit.
@@ -249,7 +249,7 @@ impl Cluster {
         for file in data_dir::to_set_aside(disk).expect("in-memory operations cannot fail") {
             disk.remove(&file).expect("in-memory operations cannot fail");
         }
-        data_dir::store(disk, &StoredFolder { phase: Phase::Empty, ..stored })
+        data_dir::store(disk, &DataDirState { phase: Phase::Empty, ..stored })
             .expect("in-memory operations cannot fail");
     }
 

@@ -138,7 +138,9 @@ impl Connection {
 
 fn failure(error: &std::io::Error) -> (Failed, String) {
     match error.kind() {
-        IoErrorKind::WouldBlock | IoErrorKind::TimedOut => (Failed::TimedOut, "timed out waiting for a reply".to_owned()),
+        IoErrorKind::WouldBlock | IoErrorKind::TimedOut => {
+            (Failed::TimedOut, "timed out waiting for a reply".to_owned())
+        }
         _ => (Failed::Broken, error.to_string()),
     }
 }

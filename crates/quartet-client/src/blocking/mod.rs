@@ -279,7 +279,9 @@ impl Client {
     /// Any [`ErrorKind`](crate::ErrorKind). The error applies to the slot that failed: earlier
     /// slots have been written, and later ones have not.
     pub fn mset<K: AsRef<[u8]>, V: AsRef<[u8]>>(&self, pairs: &[(K, V)]) -> Result<(), Error> {
-        operations::mset(pairs)?.into_iter().try_for_each(|command| self.run(command)?.took_effect().map(drop))
+        operations::mset(pairs)?
+            .into_iter()
+            .try_for_each(|command| self.run(command)?.took_effect().map(drop))
     }
 
     /// Runs one iteration of `SCAN` and returns the next cursor and a batch of keys. Start with

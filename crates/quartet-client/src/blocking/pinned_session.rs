@@ -4,7 +4,7 @@
 
 use super::Connection;
 use crate::answer;
-use crate::core::{Access, Command, PinnedAnswer, PinnedCall, AttemptError};
+use crate::core::{Access, AttemptError, Command, PinnedAnswer, PinnedCall};
 use crate::error::Error;
 use crate::options::Options;
 use crate::session::Session;

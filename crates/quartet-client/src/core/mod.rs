@@ -29,7 +29,7 @@ pub use command::{Access, Command};
 pub(crate) use handshake::is_http;
 pub use handshake::{HTTP_ANSWERS, greeted, greeting, without_arguments};
 pub use pinned::PinnedAnswer;
-pub(crate) use pinned::{PinnedCall, AttemptError};
+pub(crate) use pinned::{AttemptError, PinnedCall};
 pub use routing::Routing;
 
 use crate::error::Error;

@@ -12,8 +12,8 @@ use crate::disk::lock::DataDirLock;
 use crate::error::ServerError;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
-use storage::disk::Disk;
 use storage::data_dir::{self, DataDirState, Phase};
+use storage::disk::Disk;
 use storage::identity;
 
 /// The result of emptying a data directory.
@@ -122,7 +122,8 @@ mod tests {
         };
         let mut disk = DataDirDisk::new(data);
         identity::store(&mut disk, &identity).expect("stored");
-        data_dir::store(&mut disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST }).expect("stored");
+        data_dir::store(&mut disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST })
+            .expect("stored");
         std::fs::write(data.join(ID_FILE), "f").expect("written");
         std::fs::write(data.join("log-0-00000000000000000001.seg"), "log").expect("written");
     }
@@ -138,7 +139,7 @@ mod tests {
         let mut disk = DataDirDisk::new(dir.path());
         let now = data_dir::load(&mut disk).expect("whole").expect("there");
         assert!(now.number == 2 && now.nonce != 0 && now.phase == Phase::Empty);
-        assert_eq!(disk.list().expect("listed"), [folder::DATA_DIR_FILE, ID_FILE, "identity"]);
+        assert_eq!(disk.list().expect("listed"), [data_dir::DATA_DIR_FILE, ID_FILE, "identity"]);
         // A second rebuild increments the number again, and does not collide with the first set of
         // files.
         assert_eq!(empty(dir.path()).expect("emptied").files, 0);

@@ -16,8 +16,8 @@ use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Ending, Event, World};
-use storage::disk::Disk;
 use storage::data_dir::{self, DataDirState, Phase};
+use storage::disk::Disk;
 
 impl World {
     /// Cuts a machine's power, and erases its data or flips some bits. Does nothing if too many

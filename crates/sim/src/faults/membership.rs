@@ -98,8 +98,8 @@ pub(crate) fn store_welcome(
     metadata: &MetadataState,
 ) {
     let cluster = set.cluster;
-    let founding = StoredBootstrap { set, bootstrapped: true }.encode();
-    let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, bootstrap_record: founding };
+    let bootstrap_record = StoredBootstrap { set, bootstrapped: true }.encode();
+    let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, bootstrap_record };
     let copy = storage::metadata_copy::store_ops(index, &metadata.encode());
     storage::identity::store(disk, &identity).expect("a new disk is writable");
     storage::disk::run(disk, &copy).expect("a new disk is writable");

@@ -102,16 +102,22 @@ pub fn next_start(
     let found = storage::identity::load(disk).map_err(|error| error.to_string())?;
     let (mut identity, set) = match (found, ready) {
         (Some(identity), _) => {
-            let stored = StoredBootstrap::decode(&identity.bootstrap_record).map_err(|error| error.to_string())?;
+            let stored =
+                StoredBootstrap::decode(&identity.bootstrap_record).map_err(|error| error.to_string())?;
             (identity, stored.set)
         }
         (None, Some(set)) => {
             let node = set
                 .node_id_of(initial_member(node).id)
                 .ok_or("an initial member is missing from its bootstrap set")?;
-            let founding = StoredBootstrap { set: set.clone(), bootstrapped: true }.encode();
-            let fresh =
-                Identity { cluster: set.cluster, node, incarnation: Incarnation(0), cores: 1, bootstrap_record: founding };
+            let bootstrap_record = StoredBootstrap { set: set.clone(), bootstrapped: true }.encode();
+            let fresh = Identity {
+                cluster: set.cluster,
+                node,
+                incarnation: Incarnation(0),
+                cores: 1,
+                bootstrap_record,
+            };
             (fresh, set.clone())
         }
         (None, None) => return Ok(None),

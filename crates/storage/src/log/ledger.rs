@@ -115,7 +115,8 @@ impl Ledger {
         let entry = self.groups.get_mut(&group).expect("inserted above");
         entry.last = last;
         entry.written += bytes;
-        if entry.written - entry.samples.back().map_or(entry.covered, |(_, written)| *written) >= SAMPLE_BYTES {
+        if entry.written - entry.samples.back().map_or(entry.covered, |(_, written)| *written) >= SAMPLE_BYTES
+        {
             entry.samples.push_back((last, entry.written));
         }
         self.segments.back_mut().expect("a segment to write to").highest.insert(group, last);

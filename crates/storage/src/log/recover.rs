@@ -313,13 +313,23 @@ impl Replay {
         for item in items {
             match (item, groups.last_mut()) {
                 (Item::Group(group), _) => groups.push(group),
-                (Item::Record(Record::ReplicaRemoved { group, replica }), Some(last)) if last.group == group => {
+                (Item::Record(Record::ReplicaRemoved { group, replica }), Some(last))
+                    if last.group == group =>
+                {
                     last.gone = Some(replica);
                 }
-                (Item::Record(Record::ReplicaCreated { group, replica }), Some(last)) if last.group == group => {
+                (Item::Record(Record::ReplicaCreated { group, replica }), Some(last))
+                    if last.group == group =>
+                {
                     last.replica = Some(replica);
                 }
-                _ => return Err(damage(file, BLOCK_BYTES, "the checkpoint contains an unexpected record".to_owned())),
+                _ => {
+                    return Err(damage(
+                        file,
+                        BLOCK_BYTES,
+                        "the checkpoint contains an unexpected record".to_owned(),
+                    ));
+                }
             }
         }
         if !oldest {
@@ -386,14 +396,18 @@ impl Replay {
             Item::Record(Record::ReplicaCreated { group, replica }) => {
                 let (here, gone) = self.replicas(group);
                 if here.is_some() || gone.is_some_and(|gone| gone.number() >= replica.number()) {
-                    return wrong(format!("replica {replica} of group {group} conflicts with an earlier replica"));
+                    return wrong(format!(
+                        "replica {replica} of group {group} conflicts with an earlier replica"
+                    ));
                 }
                 self.ledger.apply(Effect::ReplicaCreated { group, replica });
                 self.held.entry(group).or_default();
             }
             Item::Record(Record::ReplicaRemoved { group, replica }) => {
                 if self.replicas(group).0 != Some(replica) {
-                    return wrong(format!("replica {replica} of group {group} is removed but does not exist"));
+                    return wrong(format!(
+                        "replica {replica} of group {group} is removed but does not exist"
+                    ));
                 }
                 self.ledger.apply(Effect::ReplicaRemoved { group, replica });
                 self.held.insert(group, ReplayedGroup::default());

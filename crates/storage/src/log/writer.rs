@@ -162,7 +162,11 @@ impl Log {
             }
             Record::ReplicaRemoved { group, replica } => {
                 let head = self.heads.entry(group).or_default();
-                assert_eq!(head.replica, Some(replica), "group {group}: cannot remove a replica that does not exist");
+                assert_eq!(
+                    head.replica,
+                    Some(replica),
+                    "group {group}: cannot remove a replica that does not exist"
+                );
                 *head = GroupHead { gone: Some(replica), ..GroupHead::default() };
                 record::encode_replica_removed(self.queue(), group, replica);
                 self.queued_effects.push(Effect::ReplicaRemoved { group, replica });

@@ -49,7 +49,9 @@ impl ShardState {
         let mut changed = Vec::new();
         for key in keys.iter().map(Blob::as_slice) {
             // A hash that has expired as a whole leaves the index with its item.
-            let Some(version) = self.get(key).map(|item| item.version).filter(|_| limit > 0) else { continue };
+            let Some(version) = self.get(key).map(|item| item.version).filter(|_| limit > 0) else {
+                continue;
+            };
             self.edit(key, at, |value| {
                 let hash = Hash::of_mut(value).expect("the index has only hashes");
                 limit -= std::iter::from_fn(|| hash.remove_due(at.wall_ms())).take(limit).count();

@@ -83,7 +83,11 @@ impl LazyFree {
 
     fn push(&mut self, part: Part, bytes: u64, steps: usize) {
         self.bytes += bytes;
-        self.queue.push_back(QueueEntry { parts: vec![part], bytes, step_bytes: bytes / steps.max(1) as u64 });
+        self.queue.push_back(QueueEntry {
+            parts: vec![part],
+            bytes,
+            step_bytes: bytes / steps.max(1) as u64,
+        });
     }
 
     /// Queues a reference to a value that is about to be deleted or replaced, if freeing it would

@@ -292,8 +292,9 @@ fn join_if_small<T: Summed>(branches: &mut Vec<Branch<T>>, at: usize) {
     if width >= capacity / 4 {
         return;
     }
-    let fits =
-        |other: usize| branches.get(other).is_some_and(|b| b.node.width().0 + width <= capacity - capacity / 4);
+    let fits = |other: usize| {
+        branches.get(other).is_some_and(|b| b.node.width().0 + width <= capacity - capacity / 4)
+    };
     let left = if fits(at + 1) {
         at
     } else if at > 0 && fits(at - 1) {

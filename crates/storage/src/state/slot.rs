@@ -297,7 +297,9 @@ impl SlotState {
                 let start = entries.partition_point(|entry| entry.place.position < position);
                 (&entries[start..], None)
             }
-            Items::Large(map) => (&[][..], Some(map.range(SortKey { position, key: Blob::from(&b""[..]) }..))),
+            Items::Large(map) => {
+                (&[][..], Some(map.range(SortKey { position, key: Blob::from(&b""[..]) }..)))
+            }
         };
         let small = small.iter().map(|entry| (&entry.place, &entry.item));
         small

@@ -8,7 +8,7 @@
 //! Invariant: both indexes have the same members with the same scores.
 
 use super::blob::Blob;
-use super::elements::{Element, Elements, ELEMENT_OVERHEAD_BYTES, Scored};
+use super::elements::{ELEMENT_OVERHEAD_BYTES, Element, Elements, Scored};
 use super::lazy_free::IncrementalFree;
 use super::sequence::{Iter, Sequence, Summed};
 use proto::score::Score;

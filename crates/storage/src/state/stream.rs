@@ -22,7 +22,7 @@ use super::elements::{ELEMENT_OVERHEAD_BYTES, put_piece};
 use super::item::{ItemError, number, piece};
 use super::lazy_free::IncrementalFree;
 use super::sequence::{Sequence, Summed};
-use super::stream_group::{Consumer, PendingEntry, Group};
+use super::stream_group::{Consumer, Group, PendingEntry};
 use bytes::{BufMut, BytesMut};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;

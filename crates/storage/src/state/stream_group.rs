@@ -159,7 +159,8 @@ impl Group {
     fn insert(&mut self, place: usize, pending: PendingEntry) {
         self.sum = self.sum.wrapping_add(self.digest_of_pending(&pending));
         self.bytes += bytes_of(&pending);
-        let pending_ids = &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
+        let pending_ids =
+            &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
         pending_ids.insert(pending_ids.partition_point(|id| *id < pending.id), pending.id);
         self.pending.insert(place, pending);
     }
@@ -171,7 +172,8 @@ impl Group {
         let pending = self.pending.remove(place);
         self.sum = self.sum.wrapping_sub(self.digest_of_pending(&pending));
         self.bytes -= bytes_of(&pending);
-        let pending_ids = &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
+        let pending_ids =
+            &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
         pending_ids.remove(pending_ids.partition_point(|other| *other < id));
         Some(pending)
     }
@@ -218,7 +220,8 @@ impl Group {
     }
 
     pub(super) fn push_consumer(&mut self, name: Blob, consumer: Consumer) -> bool {
-        if !self.pending.is_empty() || self.consumers.last_key_value().is_some_and(|(last, _)| *last >= name) {
+        if !self.pending.is_empty() || self.consumers.last_key_value().is_some_and(|(last, _)| *last >= name)
+        {
             return false;
         }
         self.bytes += (HEAD_BYTES + name.heap_bytes()) as u64;
@@ -239,11 +242,16 @@ impl Group {
 
     pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
         let mut nodes: Vec<Box<dyn IncrementalFree>> = vec![Box::new(self.pending.into_nodes())];
-        nodes.extend(self.consumers.into_values().map(|consumer| Box::new(consumer.pending_ids.into_nodes()) as _));
+        nodes.extend(
+            self.consumers.into_values().map(|consumer| Box::new(consumer.pending_ids.into_nodes()) as _),
+        );
         nodes
     }
 }
 
 fn bytes_of(pending: &PendingEntry) -> u64 {
-    (size_of::<PendingEntry>() + size_of::<StreamId>() + 2 * ELEMENT_OVERHEAD_BYTES + pending.consumer.heap_bytes()) as u64
+    (size_of::<PendingEntry>()
+        + size_of::<StreamId>()
+        + 2 * ELEMENT_OVERHEAD_BYTES
+        + pending.consumer.heap_bytes()) as u64
 }

@@ -300,7 +300,11 @@ fn overdue_items_are_indistinguishable_from_removed_ones() {
         assert_eq!(observe(&lazy, &names), observe(&eager, &names), "at {now}");
         // An overlay has no next expiry.
         assert_eq!(lazy.overlay().len(), eager.len());
-        assert_eq!(observe(&lazy.overlay(), &names)[1..], observe(&eager, &names)[1..], "at {now}, in an overlay");
+        assert_eq!(
+            observe(&lazy.overlay(), &names)[1..],
+            observe(&eager, &names)[1..],
+            "at {now}, in an overlay"
+        );
         assert!(lazy.sweep(50).len() >= 50);
         assert_eq!(observe(&lazy, &names), observe(&eager, &names), "at {now}, after some were swept");
         // A write to an overdue key finds it absent.

@@ -8,8 +8,8 @@
 use super::blob::Blob;
 use super::elements::{Elements, Member};
 use super::hash::Hash;
-use super::list::List;
 use super::lazy_free::IncrementalFree;
+use super::list::List;
 use super::sorted_set::SortedSet;
 use super::stream::Stream;
 use std::sync::Arc;

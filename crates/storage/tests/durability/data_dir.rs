@@ -1,10 +1,10 @@
 //! The state file of a data directory: round trip, corruption of every bit, crashes during
 //! replacement, and an interrupted rebuild.
 
+use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use crate::rng::Rng;
-use crate::faulty_disk::{PowerLoss, FaultyDisk};
+use storage::data_dir::{DATA_DIR_FILE, DataDirError, DataDirState, Phase, load, store, to_set_aside};
 use storage::disk::Disk;
-use storage::data_dir::{DATA_DIR_FILE, DataDirState, DataDirError, Phase, load, store, to_set_aside};
 
 const BEGUN: DataDirState = DataDirState { number: 3, nonce: 77, phase: Phase::Begun };
 

@@ -1,7 +1,7 @@
 //! The identity file: round trip, damage of every bit, crashes while it is replaced.
 
+use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use crate::rng::Rng;
-use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use bytes::Bytes;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::Disk;

@@ -4,8 +4,8 @@
 //! After every crash the log must hold all completed batches, and either all or nothing of the one
 //! in flight.
 
+use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use crate::rng::Rng;
-use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
@@ -282,7 +282,8 @@ impl World {
     fn reopen(&mut self, coverage: &mut Coverage) -> Model {
         self.incarnation += 1;
         let opened = Log::open_sized(&mut self.disk, &owner(self.incarnation), SIZES);
-        let (log, recovered) = opened.unwrap_or_else(|error| panic!("a crash was reported as damage: {error}"));
+        let (log, recovered) =
+            opened.unwrap_or_else(|error| panic!("a crash was reported as damage: {error}"));
         self.log = log;
         coverage.tails_cut += u64::from(recovered.truncated_tail.is_some());
         Model(recovered.groups)

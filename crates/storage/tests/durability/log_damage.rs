@@ -4,9 +4,9 @@
 //! One exception is unavoidable: damage in the very last batch is indistinguishable from a torn
 //! write, and is truncated. An idle log therefore appends an empty batch after its last one.
 
-use crate::rng::Rng;
 use crate::faulty_disk::FaultyDisk;
-use crate::log_crashes::{Model, SIZES, append, random_record, entries, owner};
+use crate::log_crashes::{Model, SIZES, append, entries, owner, random_record};
+use crate::rng::Rng;
 use std::collections::BTreeMap;
 use storage::disk::{Disk, DiskOp};
 use storage::log::{Log, LogError};

@@ -3,11 +3,11 @@
 //!
 //! All randomness comes from a seed, which a failure prints.
 
-mod rng;
 mod data_dir;
-mod formats;
 mod faulty_disk;
+mod formats;
 mod identity;
 mod log_crashes;
 mod log_damage;
+mod rng;
 mod snapshots;

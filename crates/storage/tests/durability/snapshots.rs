@@ -1,7 +1,7 @@
 //! Complete and partially received snapshot files on a faulty disk.
 
+use crate::faulty_disk::{FaultyDisk, PowerLoss};
 use crate::rng::Rng;
-use crate::faulty_disk::{PowerLoss, FaultyDisk};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ReplicaId, Slot, Term};

@@ -198,7 +198,12 @@ pub fn run(
 }
 
 /// Reads back the keys with the numbers in `unread`, and counts the outcomes in `results`.
-fn verify(target: &Target, options: &Options, mut unread: Vec<u64>, results: &mut Results) -> Result<(), String> {
+fn verify(
+    target: &Target,
+    options: &Options,
+    mut unread: Vec<u64>,
+    results: &mut Results,
+) -> Result<(), String> {
     let mut last_error = String::new();
     // Each address is tried twice, because a node that has just recovered may still reject reads.
     for index in 0..2 * target.addresses.len() {

@@ -81,7 +81,8 @@ pub fn run(options: &Options) -> Result<Results, String> {
     let leaders = || [true, false].into_iter().filter(|is_local| !options.tags(*is_local).is_empty());
     for is_local in leaders() {
         let tags = options.tags(is_local).to_vec();
-        let fill = throughput::Options { tags, ..throughput::Options::new(options.keys, options.value_bytes) };
+        let fill =
+            throughput::Options { tags, ..throughput::Options::new(options.keys, options.value_bytes) };
         throughput::fill(&options.target(Level::Linearizable), &fill, |_| {})?;
     }
     let mut rng = Rng::default();

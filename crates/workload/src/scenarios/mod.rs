@@ -65,9 +65,9 @@ impl Target {
     fn connect(&self, poll: &Poll, token: Token, index: usize) -> Result<Connection, String> {
         let address = self.address(index);
         let session = match &self.protocol {
-            Protocol::Resp { level, password, wait } => Session::Resp(
-                resp::Session::new(level.map(Level::name), password.clone()).waiting_for(*wait),
-            ),
+            Protocol::Resp { level, password, wait } => {
+                Session::Resp(resp::Session::new(level.map(Level::name), password.clone()).waiting_for(*wait))
+            }
             Protocol::Etcd { serializable } => {
                 Session::Etcd(etcd::Session::new(address.to_string(), *serializable))
             }

@@ -250,7 +250,8 @@ impl<'a> Pool<'a> {
     fn recovery(self, capacity: f64) -> Result<Option<Duration>, String> {
         let (start, mut recovery) = (Instant::now(), None);
         self.closed_loop(|rate| {
-            recovery = (rate >= RECOVERED_FRACTION * capacity).then(|| start.elapsed().saturating_sub(WINDOW));
+            recovery =
+                (rate >= RECOVERED_FRACTION * capacity).then(|| start.elapsed().saturating_sub(WINDOW));
             recovery.is_some() || start.elapsed() >= RECOVERY_TIMEOUT
         })?;
         Ok(recovery)

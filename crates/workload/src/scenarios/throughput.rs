@@ -238,7 +238,11 @@ impl<'a> Generator<'a> {
 
     fn write(&mut self, connection: usize, number: u64, due: Instant) {
         let (options, tag) = (self.options, self.tag(Request { due, number, then_writes: false }));
-        self.connections[connection].set(&key(&options.tags, number), &value(number, options.value_bytes), tag);
+        self.connections[connection].set(
+            &key(&options.tags, number),
+            &value(number, options.value_bytes),
+            tag,
+        );
     }
 
     /// Removes a member from the set, or adds the last removed one again. Each connection uses its
@@ -246,7 +250,8 @@ impl<'a> Generator<'a> {
     fn toggle(&mut self, connection: usize, due: Instant) {
         let stride = self.connections.len() as u64;
         let removed = self.removed_members[connection].take();
-        let number = removed.unwrap_or_else(|| self.rng.below(self.keys) / stride * stride + connection as u64);
+        let number =
+            removed.unwrap_or_else(|| self.rng.below(self.keys) / stride * stride + connection as u64);
         self.removed_members[connection] = removed.is_none().then_some(number);
         let (set, tag) = (set_key(&self.options.tags), self.tag(Request { due, number, then_writes: false }));
         self.connections[connection].toggle(&set, &member(number), removed.is_some(), tag);

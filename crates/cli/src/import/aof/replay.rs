@@ -11,13 +11,13 @@ use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
 use crate::terminal::exit::{Exit, Failure};
 use crate::transfer::{Part, libraries, now_ms, words};
-use quartet_client::{Bytes, Reply};
 use node::state_machine::apply::apply;
 use proto::commands::number::parse_u64;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{MAX_IMPORT_DATABASES, SLOT_COUNT};
 use proto::ops::{ClaimOptions, Delivered, Step, StreamWrite, Write};
+use quartet_client::{Bytes, Reply};
 use std::collections::BTreeMap;
 use storage::state::{Collection, Group, ShardState, Stream};
 

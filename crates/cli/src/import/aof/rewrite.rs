@@ -3,9 +3,9 @@
 //! An AOF has only commands that took effect, so their conditions (NX, FXX) are dropped.
 
 use crate::transfer::words;
-use quartet_client::Bytes;
 use proto::commands::number::parse_u64;
 use proto::ops::{HashWrite, KeyWrite, NewId, SetExpiry, StreamWrite, StringWrite, Write};
+use quartet_client::Bytes;
 use storage::state::{Collection, Hash, ShardState};
 
 fn is(word: &Bytes, name: &str) -> bool {

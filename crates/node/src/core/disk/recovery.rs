@@ -56,8 +56,8 @@ use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use storage::data_dir::{self, DataDirError, DataDirState, Phase};
 use storage::disk::{Disk, DiskError};
-use storage::data_dir::{self, DataDirState, DataDirError, Phase};
 use storage::identity::Identity;
 use storage::log::{Log, LogError, LogOwner, Record, Recovered, RecoveredGroup};
 use storage::snapshot::{self, Partial, SnapshotError};
@@ -365,7 +365,11 @@ fn load_data_dir(disk: &mut dyn Disk) -> Result<DataDirState, StartError> {
 }
 
 /// Opens the log. From then on the data directory records that it has one.
-fn open_log(config: &Config, disk: &mut dyn Disk, data_dir: DataDirState) -> Result<(Log, Recovered), StartError> {
+fn open_log(
+    config: &Config,
+    disk: &mut dyn Disk,
+    data_dir: DataDirState,
+) -> Result<(Log, Recovered), StartError> {
     let Identity { cluster, node, incarnation, .. } = config.identity;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
     let opened = Log::open_sized(disk, &owner, config.segment_sizes)?;

@@ -18,8 +18,8 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
-use storage::disk::{Disk, DiskError};
 use storage::data_dir::{self, DataDirState, Phase};
+use storage::disk::{Disk, DiskError};
 use storage::identity::{self, Identity};
 use storage::log::{HardState, Log, LogOwner, Record, SegmentSizes};
 use storage::snapshot::SnapshotWriter;
@@ -65,7 +65,8 @@ pub fn restore<E>(
 ) -> Result<(), RestoreError<E>> {
     let (cluster, node, incarnation) = (set.cluster, NODE, Incarnation(0));
     let map = ShardMap::even(&[NODE], 1, set.shards);
-    data_dir::store(disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST }).map_err(RestoreError::data_dir)?;
+    data_dir::store(disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST })
+        .map_err(RestoreError::data_dir)?;
     let owner = LogOwner { cluster, node, incarnation, core: 0 };
     let (mut log, _) = Log::open_sized(disk, &owner, segment_sizes).map_err(RestoreError::data_dir)?;
     for place in &map.shards {
@@ -83,8 +84,8 @@ pub fn restore<E>(
         storage::disk::run(disk, &ops).map_err(RestoreError::data_dir)?;
         log.completed(batch);
     }
-    let founding = StoredBootstrap { set, bootstrapped: true }.encode();
-    let identity = Identity { cluster, node, incarnation, cores: 1, bootstrap_record: founding };
+    let bootstrap_record = StoredBootstrap { set, bootstrapped: true }.encode();
+    let identity = Identity { cluster, node, incarnation, cores: 1, bootstrap_record };
     identity::store(disk, &identity).map_err(RestoreError::data_dir)
 }
 

@@ -9,7 +9,7 @@ use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{ClaimOptions, Delivered, StreamCursor, StreamWrite};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use storage::state::{Blob, Entry, PendingEntry, Group, ShardState, Stream};
+use storage::state::{Blob, Entry, Group, PendingEntry, ShardState, Stream};
 
 pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) -> Result<Reply, Reply> {
     let now_ms = ts.wall_ms();

@@ -6,7 +6,7 @@ use super::streams::{NODE_ENTRIES, at_most, id_reply, shown};
 use proto::ops::StreamRead;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use storage::state::{Blob, Consumer, PendingEntry, Group, ShardState, Stream};
+use storage::state::{Blob, Consumer, Group, PendingEntry, ShardState, Stream};
 
 pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result<Reply, Reply> {
     let stream = |key: &[u8]| look::<Stream>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"));
@@ -60,8 +60,9 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
         StreamRead::PendingSummary { key, group } => summary(of_both(state, key, group, "")?.1),
         StreamRead::Pending { key, group, consumer, min_idle_ms, first, last, count } => {
             let (_, group) = of_both(state, key, group, "")?;
-            let is_wanted =
-                |given: &&PendingEntry| given.id <= *last && now_ms.saturating_sub(given.at_ms) >= *min_idle_ms;
+            let is_wanted = |given: &&PendingEntry| {
+                given.id <= *last && now_ms.saturating_sub(given.at_ms) >= *min_idle_ms
+            };
             let most = usize::try_from(*count).unwrap_or(usize::MAX);
             let row = |given: &PendingEntry| {
                 let idle = number(now_ms.saturating_sub(given.at_ms));
@@ -150,8 +151,9 @@ fn summary(group: &Group) -> Result<Reply, Reply> {
         return Ok(Reply::Array(vec![Reply::Int(0), Reply::Nil, Reply::Nil, Reply::NilArray]));
     };
     let holders = group.consumers().filter(|(_, consumer)| !consumer.pending_ids().is_empty());
-    let rows = holders
-        .map(|(own, consumer)| Reply::Array(vec![name(own), Reply::bulk(consumer.pending_ids().len().to_string())]));
+    let rows = holders.map(|(own, consumer)| {
+        Reply::Array(vec![name(own), Reply::bulk(consumer.pending_ids().len().to_string())])
+    });
     let rows = Reply::Array(bounded(rows)?);
     Ok(Reply::Array(vec![count(given.len()), id_reply(first.id), id_reply(last.id), rows]))
 }

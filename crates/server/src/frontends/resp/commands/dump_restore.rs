@@ -141,8 +141,8 @@ fn of_stream(stream: &Stream) -> Payload {
         payload.text(group.name().as_slice());
         id(&mut payload, group.last);
         payload.number(group.read.unwrap_or(u64::MAX));
-        payload.number(group.given().len() as u64);
-        for given in group.given().iter() {
+        payload.number(group.pending().len() as u64);
+        for given in group.pending().iter() {
             payload.raw(&id_bytes(given.id));
             payload.raw(&given.at_ms.to_le_bytes());
             payload.number(given.times);
