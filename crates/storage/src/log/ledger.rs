@@ -99,11 +99,11 @@ impl Ledger {
     }
 
     fn entries(&mut self, group: GroupId, first: LogIndex, last: LogIndex, bytes: u64) {
-        let entry = self.groups.entry(group).or_default();
-        if first <= entry.last {
+        let state = self.groups.entry(group).or_default();
+        if first <= state.last {
             let keep = LogIndex(first.0 - 1);
-            while entry.samples.back().is_some_and(|(index, _)| *index > keep) {
-                entry.samples.pop_back();
+            while state.samples.back().is_some_and(|(index, _)| *index > keep) {
+                state.samples.pop_back();
             }
             for segment in &mut self.segments {
                 if let Some(highest) = segment.highest.get_mut(&group) {
@@ -112,31 +112,31 @@ impl Ledger {
             }
             self.drop_covered(group);
         }
-        let entry = self.groups.get_mut(&group).expect("inserted above");
-        entry.last = last;
-        entry.written += bytes;
-        if entry.written - entry.samples.back().map_or(entry.covered, |(_, written)| *written) >= SAMPLE_BYTES
+        let state = self.groups.get_mut(&group).expect("inserted above");
+        state.last = last;
+        state.written += bytes;
+        if state.written - state.samples.back().map_or(state.covered, |(_, written)| *written) >= SAMPLE_BYTES
         {
-            entry.samples.push_back((last, entry.written));
+            state.samples.push_back((last, state.written));
         }
         self.segments.back_mut().expect("a segment to write to").highest.insert(group, last);
     }
 
     fn mark(&mut self, group: GroupId, index: LogIndex, term: Term, reset: bool) {
-        let entry = self.groups.entry(group).or_default();
-        entry.mark = Some((index, term));
-        if reset || index >= entry.last {
-            entry.last = index;
-            entry.covered = entry.written;
-            entry.samples.clear();
+        let state = self.groups.entry(group).or_default();
+        state.mark = Some((index, term));
+        if reset || index >= state.last {
+            state.last = index;
+            state.covered = state.written;
+            state.samples.clear();
             for segment in &mut self.segments {
                 segment.highest.remove(&group);
             }
             return;
         }
-        while let Some((_, written)) = entry.samples.front().filter(|(at, _)| *at <= index) {
-            entry.covered = *written;
-            entry.samples.pop_front();
+        while let Some((_, written)) = state.samples.front().filter(|(at, _)| *at <= index) {
+            state.covered = *written;
+            state.samples.pop_front();
         }
         self.drop_covered(group);
     }
@@ -153,23 +153,23 @@ impl Ledger {
 
     /// Applies one group of the oldest segment's checkpoint.
     pub(super) fn begin_with(&mut self, checkpoint: &GroupCheckpoint) {
-        let entry = self.groups.entry(checkpoint.group).or_default();
-        entry.hard_state = checkpoint.hard_state;
-        entry.mark = checkpoint.mark;
-        entry.last = checkpoint.last;
-        entry.replica = checkpoint.replica;
-        entry.gone = checkpoint.gone;
+        let state = self.groups.entry(checkpoint.group).or_default();
+        state.hard_state = checkpoint.hard_state;
+        state.mark = checkpoint.mark;
+        state.last = checkpoint.last;
+        state.replica = checkpoint.replica;
+        state.gone = checkpoint.gone;
     }
 
     /// The checkpoint of a new segment.
     pub(super) fn checkpoints(&self) -> impl Iterator<Item = GroupCheckpoint> {
-        self.groups.iter().map(|(group, entry)| GroupCheckpoint {
+        self.groups.iter().map(|(group, state)| GroupCheckpoint {
             group: *group,
-            hard_state: entry.hard_state,
-            mark: entry.mark,
-            last: entry.last,
-            replica: entry.replica,
-            gone: entry.gone,
+            hard_state: state.hard_state,
+            mark: state.mark,
+            last: state.last,
+            replica: state.replica,
+            gone: state.gone,
         })
     }
 
