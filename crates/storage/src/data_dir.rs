@@ -5,7 +5,7 @@
 //! therefore records that a WAL was created: if the WAL is missing later, that is damage and not a
 //! first start. A directory that was cleared to be rebuilt from peers has a nonce
 //! (`node::group::rebuild`). Each generation is a separate origin of tentative writes.
-//! `docs/internals/formats/folder.md` describes the format.
+//! `docs/internals/formats/data-dir-state.md` describes the format.
 //!
 //! `quartet rebuild` clears a directory in three steps. It stores [`DataDirState::emptied`], whose phase
 //! is *clearing*; moves away the files that [`to_set_aside`] returns; and stores the phase *empty*.

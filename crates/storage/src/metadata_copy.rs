@@ -2,7 +2,7 @@
 //! uses it to find the other members.
 //!
 //! The core replaces the file atomically (write, fsync, rename) whenever the metadata changes.
-//! `docs/internals/formats/directory.md` describes the file format. The state inside it is opaque
+//! `docs/internals/formats/metadata.md` describes the file format. The state inside it is opaque
 //! here.
 //!
 //! The file is only a cache. A damaged file is treated as missing, and the other nodes supply a
