@@ -158,8 +158,8 @@ mod tests {
         assert_eq!(Score::new(f64::NAN), None);
         let sorted = [f64::NEG_INFINITY, -2.0, -1e-300, 0.0, 1e-300, 2.0, f64::INFINITY];
         assert!(sorted.windows(2).all(|pair| Score::new(pair[0]) < Score::new(pair[1])));
-        for good in ["+inf", "-Infinity", "1.", ".5", "1E3", "-0", "+7", "0e999"] {
-            assert!(Score::parse(good.as_bytes()).is_some(), "{good}");
+        for valid in ["+inf", "-Infinity", "1.", ".5", "1E3", "-0", "+7", "0e999"] {
+            assert!(Score::parse(valid.as_bytes()).is_some(), "{valid}");
         }
         for bad in ["", "nan", "1e999", "-1e999", "1e-999", " 1", "1 ", "0x10", "str"] {
             assert!(Score::parse(bad.as_bytes()).is_none(), "{bad}");

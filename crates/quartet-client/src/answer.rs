@@ -1,4 +1,4 @@
-//! Replies and their metadata.
+//! The replies that the client returns, and their metadata.
 
 use crate::error::{Error, ErrorKind};
 use bytes::Bytes;

@@ -7,9 +7,9 @@
 //! (`node::group::rebuild`). Each generation is a separate origin of tentative writes.
 //! `docs/internals/formats/data-dir-state.md` describes the format.
 //!
-//! `quartet rebuild` clears a directory in three steps. It stores [`DataDirState::emptied`], whose phase
-//! is *clearing*; moves away the files that [`to_set_aside`] returns; and stores the phase *empty*.
-//! A crash in between leaves the phase *clearing*, in which a node does not start.
+//! `quartet rebuild` clears a directory in three steps. It stores [`DataDirState::emptied`], whose
+//! phase is *clearing*; moves away the files that [`to_set_aside`] returns; and stores the phase
+//! *empty*. A crash in between leaves the phase *clearing*, in which a node does not start.
 //!
 //! Invariant: the file is replaced atomically. `server::rebuild` moves the other files.
 

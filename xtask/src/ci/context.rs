@@ -96,8 +96,8 @@ impl Context {
     }
 }
 
-/// The usual extension of a script's language. A file without an extension is classified by its first
-/// line.
+/// The usual extension of a script's language. A file without an extension is classified by its
+/// first line.
 fn language(path: &str, text: &str) -> Option<&'static str> {
     let interpreter = || text.lines().next()?.strip_prefix("#!")?.rsplit(['/', ' ']).next();
     match Path::new(path).extension().and_then(OsStr::to_str).or_else(interpreter)? {

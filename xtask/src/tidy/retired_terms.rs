@@ -50,7 +50,27 @@ static BY_FIRST_WORD: LazyLock<BTreeMap<&str, Vec<(&str, &str)>>> = LazyLock::ne
 });
 
 /// Released and serialized names, which cannot change. They are matched exactly.
-const RELEASED: &[&str] = &[];
+const RELEASED: &[&str] = &[
+    // Files in a data directory.
+    "\"folder\"",
+    "\"folder.tmp\"",
+    "\"founder\"",
+    "\"founding\"",
+    "\"founding.tmp\"",
+    "`folder`",
+    "`founder`",
+    "`founding`",
+    // A key in fixtures, and a trace event that the fingerprints of simulations cover.
+    "\"founded\"",
+    // JSON fields.
+    "requests_under_way",
+    "generator_processors",
+    // The client API.
+    "patience_ms",
+    "fn rungs(",
+    // An error that coordinators of earlier releases compare.
+    "a numbered write must stay within one",
+];
 
 /// This file must name what it rejects.
 const THIS: &str = "xtask/src/tidy/retired_terms.rs";

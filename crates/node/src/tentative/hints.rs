@@ -1,8 +1,8 @@
 //! Hints: eventual writes that this node stores for a shard that it does not replicate, while no
 //! replica is reachable.
 //!
-//! A hint is an ordinary tentative write with a separate origin (`Origin::hints_of_data_dir`). It has
-//! no dependencies and has seen nothing, so its holder needs none of the shard's state. Nothing
+//! A hint is an ordinary tentative write with a separate origin (`Origin::hints_of_data_dir`). It
+//! has no dependencies and has seen nothing, so its holder needs none of the shard's state. Nothing
 //! depends on it either: it is in no overlay, no session or key has its dot, and no gc floor or
 //! watermark waits for it.
 //!

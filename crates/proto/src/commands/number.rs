@@ -90,8 +90,8 @@ mod tests {
 
     #[test]
     fn floats_are_read_as_the_c_library_reads_them() {
-        for good in ["1", "-1.5", "+.5", "5.", "1e5", "1E-5", "1.5e+3", "inf", "-Infinity"] {
-            assert!(is_float(good.as_bytes()), "{good}");
+        for valid in ["1", "-1.5", "+.5", "5.", "1e5", "1E-5", "1.5e+3", "inf", "-Infinity"] {
+            assert!(is_float(valid.as_bytes()), "{valid}");
         }
         for bad in
             ["", ".", "-", "1e", "1e+", " 1", "1 ", "nan", "1.2.3", "abc", "1a", "0x10", "--1", "1e5.5"]

@@ -70,8 +70,8 @@ fn classify_error(text: String) -> Verdict {
         // The leader rejects the write before proposing it, so an earlier attempt may still take
         // effect.
         "OOM" | "DISKFULL" => Verdict::Error(ErrorKind::Refused, text),
-        // The node did not find the script, and so did not look the request ID up. An earlier attempt
-        // may have run at a node that had the script.
+        // The node did not find the script, and so did not look the request ID up. An earlier
+        // attempt may have run at a node that had the script.
         "NOSCRIPT" => Verdict::Error(ErrorKind::Refused, text),
         "ERR" if rest == "Function not found" => Verdict::Error(ErrorKind::Refused, text),
         _ => Verdict::Refused(text),

@@ -48,7 +48,8 @@ fn undump(text: &str) -> Vec<u8> {
 /// The names of a directory's files, and their dumps.
 type Fixtures<'a> = &'a [(&'a str, &'a str)];
 
-/// Compares all files of a directory with their fixtures, and returns a directory made of the fixtures.
+/// Compares all files of a directory with their fixtures, and returns a directory made of the
+/// fixtures.
 fn compared(disk: &mut FaultyDisk, fixtures: Fixtures<'_>) -> FaultyDisk {
     let names: Vec<&str> = fixtures.iter().map(|(file, _)| *file).collect();
     assert_eq!(disk.list().expect("list"), names);
