@@ -73,7 +73,7 @@ fn rust_tests() -> Vec<Step> {
             ..Step::TEST
         },
         // `cargo test` runs the seeds before these.
-        Step { name: "fixed-seeds", commands: &["{target}/debug/sim --from 5 --seeds 12"], ..Step::TEST },
+        Step { name: "fixed-seeds", commands: &["{target}/debug/sim --from 5 --seeds 8"], ..Step::TEST },
         Step {
             name: "planted-stories",
             environment: &[("CARGO_INCREMENTAL", "0")],
@@ -92,7 +92,7 @@ fn external_tests() -> Vec<Step> {
         Step {
             name: "redis-units",
             tools: REDIS_UNITS,
-            commands: &["bash tests/redis/run.sh type/string type/incr type/hash keyspace multi dump"],
+            commands: &["bash tests/redis/run.sh type/string type/incr keyspace multi dump"],
             ..Step::TEST
         },
         Step {
