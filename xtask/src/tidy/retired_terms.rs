@@ -26,6 +26,7 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["under way", "underway"], "in flight, or in progress"),
     (&["rung", "rungs"], "step"),
     (&["deed", "deeds"], "action"),
+    (&["seat", "seats"], "replica, or replica set"),
     (&["patience"], "timeout"),
     (&["glance"], "poll interval"),
     (&["for good"], "permanently"),

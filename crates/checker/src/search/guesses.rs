@@ -4,7 +4,7 @@
 //! Three rules avoid trying them in every order:
 //! * Operations with the same action form one *kind* and are used in invocation order. The earliest
 //!   can substitute for any other.
-//! * One is tried only if a reply that may come next could use the resulting state (`Wanted`),
+//! * One is tried only if a reply that may come next could use the resulting state (`CandidateStates`),
 //!   directly or through other operations.
 //! * All values that no reply depends on count as one value.
 //!
@@ -17,14 +17,14 @@ use crate::register::{Action, Operation, State};
 
 /// The states that the next replies could use.
 #[derive(Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct CandidateStates {
     /// Any value, if it is another one.
     any: bool,
     absent: bool,
     values: BTreeSet<Arc<str>>,
 }
 
-impl Wanted {
+impl CandidateStates {
     /// Adds the states that a completed operation could use.
     pub(super) fn by(&mut self, action: &Action) {
         let mut state = |state: &State| match state {
@@ -123,7 +123,7 @@ impl Guesses {
     }
 
     /// The kinds that could lead to a wanted state, directly or through each other.
-    pub(super) fn that_help(&self, mut wanted: Wanted) -> Vec<usize> {
+    pub(super) fn that_help(&self, mut wanted: CandidateStates) -> Vec<usize> {
         if self.compute && (wanted.any || !wanted.values.is_empty()) {
             (wanted.any, wanted.absent) = (true, true);
         }

@@ -22,7 +22,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::guesses::{Guesses, Used, Wanted};
+use super::guesses::{CandidateStates, Guesses, Used};
 use super::order::Order;
 use super::state::VersionedState;
 use crate::register::{Action, Operation, State};
@@ -233,7 +233,7 @@ impl<'a> Walk<'a> {
 
     /// The operations of unknown outcome that may come next and could help.
     fn ways_by_guess(&self, now: &Now, budget: &mut Budget) -> Option<Vec<(Placed, Now)>> {
-        let mut wanted = Wanted::default();
+        let mut wanted = CandidateStates::default();
         for place in self.others_that_may().chain(self.write_that_may()) {
             wanted.by(&self.completed[place].action);
         }

@@ -19,11 +19,11 @@ type Next<'a> = dyn FnMut(Part) -> Result<(), Failure> + 'a;
 /// Holds back the current stream. Parts of other keys pass through.
 pub(super) struct StreamOrder {
     max_bytes: usize,
-    held: Held,
+    held: BufferedParts,
 }
 
 #[derive(Default)]
-struct Held {
+struct BufferedParts {
     groups: Vec<Part>,
     entries: Vec<Part>,
     bytes: usize,
@@ -36,7 +36,7 @@ struct Held {
 
 impl Default for StreamOrder {
     fn default() -> StreamOrder {
-        StreamOrder { max_bytes: MAX_IMPORT_HELD_BYTES, held: Held::default() }
+        StreamOrder { max_bytes: MAX_IMPORT_HELD_BYTES, held: BufferedParts::default() }
     }
 }
 
@@ -65,7 +65,7 @@ impl StreamOrder {
 
     /// Emits the held stream, if there is one.
     pub(super) fn finish(&mut self, next: &mut Next<'_>) -> Result<(), Failure> {
-        let Held { groups, entries, file, last, counters, .. } = std::mem::take(&mut self.held);
+        let BufferedParts { groups, entries, file, last, counters, .. } = std::mem::take(&mut self.held);
         let counters = counters.or_else(|| counters_of_pending(&groups, last));
         let mut number = 0;
         let mut next = |part: Part| {
@@ -86,7 +86,7 @@ impl StreamOrder {
     }
 }
 
-impl Held {
+impl BufferedParts {
     fn spill(&mut self, part: &Part) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,
@@ -139,7 +139,8 @@ mod tests {
         let expected =
             [(1, group.clone()), (2, entry("1-0")), (3, entry("2-0")), (4, counters), string.clone()];
         for max_bytes in [0, entry("1-0").weight_bytes(), usize::MAX] {
-            let (mut order, mut written) = (StreamOrder { max_bytes, held: Held::default() }, Vec::new());
+            let (mut order, mut written) =
+                (StreamOrder { max_bytes, held: BufferedParts::default() }, Vec::new());
             for read in [(1, entry("1-0")), (2, entry("2-0")), (3, group.clone()), string.clone()] {
                 let mut next = |part| {
                     written.push(part);

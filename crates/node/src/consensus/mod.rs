@@ -200,12 +200,12 @@ impl Replica {
     }
 
     /// Whether the current configuration is exactly this one.
-    pub fn has(&self, seats: &ReplicaSet) -> bool {
+    pub fn has(&self, replica_set: &ReplicaSet) -> bool {
         let in_force = self.raft.as_ref().map(|raft| &raft.store().point().configuration);
         in_force.is_some_and(|in_force| {
             in_force.voters_outgoing.is_empty()
-                && in_force.voters == seats.voters
-                && in_force.learners == seats.learners
+                && in_force.voters == replica_set.voters
+                && in_force.learners == replica_set.learners
         })
     }
 

@@ -96,7 +96,7 @@ pub struct ProvenRead {
 /// A reply read under a lease. It may be sent once a later clock reading shows that the lease still
 /// held.
 #[derive(Debug)]
-struct Held {
+struct LeasedReply {
     read: PendingRead,
     answer: Message,
     until: Mono,
@@ -115,7 +115,7 @@ pub struct Reads {
     waiting: Vec<PendingRead>,
     rounds: Vec<Round>,
     proven: Vec<ProvenRead>,
-    held: Vec<Held>,
+    held: Vec<LeasedReply>,
     next_round: u64,
     lease: Option<(Term, Mono)>,
     /// The term in which a leadership transfer began. No further lease is granted in it.
@@ -228,7 +228,7 @@ impl Reads {
 
     /// Holds a reply that was read under a lease until `until`.
     pub fn hold(&mut self, read: PendingRead, answer: Message, until: Mono) {
-        self.held.push(Held { read, answer, until });
+        self.held.push(LeasedReply { read, answer, until });
     }
 
     /// Whether a reply was read under a lease and the clock has not been read since.
@@ -240,7 +240,7 @@ impl Reads {
     /// their coordinators. A read whose lease has expired waits for a round.
     pub fn release_held(&mut self, now: Mono) -> Vec<(CoordinatorId, Message)> {
         let mut good = Vec::with_capacity(self.held.len());
-        for Held { read, answer, until } in self.held.drain(..) {
+        for LeasedReply { read, answer, until } in self.held.drain(..) {
             if now < until {
                 good.push((read.coordinator, answer));
             } else {

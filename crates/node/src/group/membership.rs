@@ -42,7 +42,7 @@ pub(crate) struct Report {
     /// The leader's applied index.
     pub(crate) at: LogIndex,
     /// The current configuration.
-    pub(crate) seats: ReplicaSet,
+    pub(crate) replica_set: ReplicaSet,
 }
 
 impl Group {
@@ -73,18 +73,18 @@ impl Group {
             }
             return None;
         }
-        let seats = ReplicaSet::new(in_force.voters, in_force.learners);
+        let replica_set = ReplicaSet::new(in_force.voters, in_force.learners);
         if wanted.force_recovered() == Some(me) {
-            return Some(Report { at: self.applied(), seats });
+            return Some(Report { at: self.applied(), replica_set });
         }
         // Stale metadata cannot determine the next change.
-        if wanted.now.voters != seats.voters {
-            return Some(Report { at: self.applied(), seats });
+        if wanted.now.voters != replica_set.voters {
+            return Some(Report { at: self.applied(), replica_set });
         }
         // Without a pending change, only the learners left by an earlier one are removed.
         let goal = wanted.next.as_ref().unwrap_or(&wanted.now);
-        match next_step(self.replica_ref(), &seats, goal, view.last, ctx.planted) {
-            Step::Nothing if seats != wanted.now => Some(Report { at: self.applied(), seats }),
+        match next_step(self.replica_ref(), &replica_set, goal, view.last, ctx.planted) {
+            Step::Nothing if replica_set != wanted.now => Some(Report { at: self.applied(), replica_set }),
             Step::Nothing | Step::Wait => None,
             Step::Learners(step) => {
                 self.replica().reconfigure(&[step], false);
@@ -155,18 +155,18 @@ enum Step {
 
 fn next_step(
     replica: &Replica,
-    seats: &ReplicaSet,
+    replica_set: &ReplicaSet,
     goal: &ReplicaSet,
     last: LogIndex,
     planted: Planted,
 ) -> Step {
-    if let Some(new) = goal.iter().find(|wanted| !seats.has(*wanted)) {
+    if let Some(new) = goal.iter().find(|wanted| !replica_set.has(*wanted)) {
         return Step::Learners(Reconfiguration::AddLearner(new));
     }
-    if let Some(old) = seats.learners.iter().find(|learner| !goal.has(**learner)) {
+    if let Some(old) = replica_set.learners.iter().find(|learner| !goal.has(**learner)) {
         return Step::Learners(Reconfiguration::Remove(*old));
     }
-    if goal.voters == seats.voters {
+    if goal.voters == replica_set.voters {
         return Step::Nothing;
     }
     // The library counts a new replica as active before it has responded, with a match index of 0.
@@ -174,15 +174,15 @@ fn next_step(
     let answers = |voter: &&ReplicaId| **voter == replica.id() || matched(voter).is_some();
     let answering = goal.voters.iter().filter(answers).count();
     let is_caught_up = |voter: &ReplicaId| {
-        seats.voters.contains(voter)
+        replica_set.voters.contains(voter)
             || matched(voter).is_some_and(|matched| matched.0 + CAUGHT_UP_ENTRIES >= last.0)
     };
     let is_careful = !planted.is(Planted::PromotedWithoutCatchUp);
     if is_careful && (answering < goal.needed() || !goal.voters.iter().all(is_caught_up)) {
         return Step::Wait;
     }
-    let new = goal.voters.iter().filter(|voter| !seats.voters.contains(voter));
-    let old = seats.voters.iter().filter(|voter| !goal.voters.contains(voter));
+    let new = goal.voters.iter().filter(|voter| !replica_set.voters.contains(voter));
+    let old = replica_set.voters.iter().filter(|voter| !goal.voters.contains(voter));
     let leaves = |voter: &ReplicaId| match goal.learners.contains(voter) {
         true => Reconfiguration::AddLearner(*voter),
         false => Reconfiguration::Remove(*voter),

@@ -47,11 +47,11 @@ enum Later {
     /// The reply is the number of elements that were stored.
     Stored,
     /// The command reads a whole list of this length, unless it finds `wanted` elements first.
-    Search { length: u64, wanted: Wanted },
+    Search { length: u64, wanted: ReplyMeaning },
 }
 
 #[derive(Debug)]
-enum Wanted {
+enum ReplyMeaning {
     /// The reply is a position, or negative or nil if there is none.
     Position,
     /// The reply is a count. Zero means all.
@@ -67,7 +67,7 @@ impl Cost {
         Cost { units, reply_bytes: 0, later: Later::Stored }
     }
 
-    fn searching(length: u64, wanted: Wanted) -> Cost {
+    fn searching(length: u64, wanted: ReplyMeaning) -> Cost {
         Cost { units: length / 32, reply_bytes: 0, later: Later::Search { length, wanted } }
     }
 
@@ -81,8 +81,8 @@ impl Cost {
             + match &self.later {
                 Later::Nothing => 0,
                 Later::Stored => number.unwrap_or(0) * 2 * ELEMENT_UNITS,
-                Later::Search { wanted: Wanted::Position, .. } if number.is_some() => 0,
-                Later::Search { wanted: Wanted::Count(count @ 1..), .. } if number == Some(*count) => 0,
+                Later::Search { wanted: ReplyMeaning::Position, .. } if number.is_some() => 0,
+                Later::Search { wanted: ReplyMeaning::Count(count @ 1..), .. } if number == Some(*count) => 0,
                 Later::Search { length, .. } => *length,
             }
     }
@@ -110,7 +110,7 @@ fn of_read(state: &ShardState, read: &Read) -> Cost {
         }
         Read::List(ListRead::Position { max_len, .. }) => {
             let most = if *max_len == 0 { u64::MAX } else { *max_len };
-            return Cost::searching(effort().min(most), Wanted::Position);
+            return Cost::searching(effort().min(most), ReplyMeaning::Position);
         }
         // The effort of LCS is in 64 cells.
         Read::String(StringRead::Lcs { .. }) => effort().min(MAX_LCS_CELLS as u64 / 64) * 32,
@@ -146,10 +146,10 @@ fn of_read(state: &ShardState, read: &Read) -> Cost {
 fn of_write(state: &ShardState, write: &Write) -> Cost {
     match write {
         Write::List(ListWrite::Remove { key, count, .. }) => {
-            Cost::searching(list_length(state, key), Wanted::Count(count.unsigned_abs()))
+            Cost::searching(list_length(state, key), ReplyMeaning::Count(count.unsigned_abs()))
         }
         Write::List(ListWrite::Insert { key, .. }) => {
-            Cost::searching(list_length(state, key), Wanted::Position)
+            Cost::searching(list_length(state, key), ReplyMeaning::Position)
         }
         Write::Set(SetWrite::Store { keys, operation, .. }) => {
             Cost::storing(combining(state, keys, *operation))

@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// One tentative write.
 #[derive(Debug)]
-pub struct Held {
+pub struct UnresolvedWrite {
     /// The write as its origin accepted it.
     pub operation: Operation,
     /// Its index in the journal.
@@ -40,7 +40,7 @@ pub struct Held {
 #[derive(Debug, Default)]
 struct OriginWrites {
     /// Boxed, because a B-tree moves its values on insertion and removal.
-    operations: BTreeMap<u64, Box<Held>>,
+    operations: BTreeMap<u64, Box<UnresolvedWrite>>,
     /// Nothing up to this number is missing, but part of it may not be durable yet.
     reached: u64,
     /// Nothing up to this number is missing, and all of it is durable.
@@ -105,7 +105,9 @@ impl Unresolved {
         let origin_writes = self.by_origin.entry(dot.origin).or_default();
         origin_writes.reached = origin_writes.reached.max(dot.number);
         origin_writes.last = origin_writes.last.max(dot.number);
-        origin_writes.operations.insert(dot.number, Box::new(Held { operation, at, since: now, is_durable }));
+        origin_writes
+            .operations
+            .insert(dot.number, Box::new(UnresolvedWrite { operation, at, since: now, is_durable }));
     }
 
     /// Restores a write from the journal at startup, for a state with these `marks`.
@@ -178,7 +180,7 @@ impl Unresolved {
     }
 
     /// The write of this dot, if it is here.
-    pub fn get(&self, dot: Dot) -> Option<&Held> {
+    pub fn get(&self, dot: Dot) -> Option<&UnresolvedWrite> {
         self.by_origin.get(&dot.origin)?.operations.get(&dot.number).map(Box::as_ref)
     }
 
@@ -188,7 +190,7 @@ impl Unresolved {
     }
 
     /// The first write of an origin after this number.
-    pub fn next(&self, origin: Origin, number: u64) -> Option<&Held> {
+    pub fn next(&self, origin: Origin, number: u64) -> Option<&UnresolvedWrite> {
         self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| &**held)
     }
 

@@ -45,14 +45,14 @@ pub(crate) fn exchange(group: GroupId, placement: &Placement, from: NodeId, to: 
     if placement.next.is_some() || placement.now.on(to).is_some() {
         return None;
     }
-    let seat = |replica: &ReplicaId| {
+    let replica_ref = |replica: &ReplicaId| {
         if *replica == leaving { PlannedReplica::New(to) } else { PlannedReplica::Kept(*replica) }
     };
     Some(Change::Move {
         group,
         from: placement.now.clone(),
-        voters: placement.now.voters.iter().map(seat).collect(),
-        learners: placement.now.learners.iter().map(seat).collect(),
+        voters: placement.now.voters.iter().map(replica_ref).collect(),
+        learners: placement.now.learners.iter().map(replica_ref).collect(),
     })
 }
 
@@ -68,9 +68,9 @@ pub(crate) fn move_replica(world: &mut World, detail: u64) {
     let Some((group, placement)) = groups.iter().nth(pick(groups.len(), 11)) else { return };
     let free: Vec<NodeId> =
         metadata.members.keys().copied().filter(|node| placement.now.on(*node).is_none()).collect();
-    let seats: Vec<ReplicaId> = placement.now.iter().collect();
+    let placed: Vec<ReplicaId> = placement.now.iter().collect();
     let Some(to) = free.get(pick(free.len(), 23)) else { return };
-    let from = seats[pick(seats.len(), 37)].node();
+    let from = placed[pick(placed.len(), 37)].node();
     if let Some(change) = exchange(*group, placement, from, *to) {
         world.note(node, "moves", || format!("group {group} from node {from} to {to}"));
         world.enqueue(node, Input::Change { change });

@@ -40,7 +40,7 @@ pub(super) enum RuleAction {
 }
 
 #[derive(Debug)]
-struct Held {
+struct HeldFrame {
     kind: String,
     from: usize,
     to: usize,
@@ -55,7 +55,7 @@ pub(super) struct Links {
     nodes: usize,
     cut: Vec<bool>,
     rules: Vec<(MessageFilter, RuleAction)>,
-    held: Vec<Held>,
+    held: Vec<HeldFrame>,
 }
 
 impl Links {
@@ -119,7 +119,13 @@ impl Links {
                 Some(RuleAction::Lost) => {}
                 Some(RuleAction::Held) => {
                     let frame = Frame { messages: vec![message], ..frame.clone() }.encode(0);
-                    self.held.push(Held { kind: kind.to_owned(), from, to: destination, hop: to, frame });
+                    self.held.push(HeldFrame {
+                        kind: kind.to_owned(),
+                        from,
+                        to: destination,
+                        hop: to,
+                        frame,
+                    });
                 }
             }
         }
@@ -143,7 +149,7 @@ impl Cluster {
         let all = *filter == MessageFilter::default();
         self.links.rules.retain(|(known, _)| !all && known != filter);
         for held in self.links.held.extract_if(.., |held| filter.has(&held.kind, held.from, held.to)) {
-            let Held { from, hop, frame, .. } = held;
+            let HeldFrame { from, hop, frame, .. } = held;
             self.schedule.after(LATENCY_NS, Event::Arrives { to: hop, from, bytes: frame });
         }
     }

@@ -29,7 +29,7 @@ const BLOCK_TIMEOUT_MS: u64 = 300;
 
 /// How a request travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum RequestForm {
     Transaction,
     AtQueue,
 }
@@ -37,7 +37,7 @@ enum Way {
 /// The requests that are in flight in another form than their clients asked for.
 #[derive(Debug, Default)]
 pub(crate) struct Together {
-    wrapped: BTreeMap<(ConnectionId, RequestId), Way>,
+    wrapped: BTreeMap<(ConnectionId, RequestId), RequestForm>,
     handed_out: BTreeSet<Bytes>,
 }
 
@@ -127,7 +127,7 @@ impl Together {
         if let Command::Read { slot, read: Read::List(ListRead::Range { key, .. }) } = &body.command
             && number % 5 > 1
         {
-            self.wrapped.insert((connection, request), Way::AtQueue);
+            self.wrapped.insert((connection, request), RequestForm::AtQueue);
             let pop = take_from(beside(key, "queue"), shards, number.is_multiple_of(3));
             let tries = vec![(*slot, Step::Write(Write::List(pop)))];
             let blocking = Blocking { tries, timeout_ms: Some(BLOCK_TIMEOUT_MS) };
@@ -136,7 +136,7 @@ impl Together {
         if number % 5 > 1 {
             return body;
         }
-        self.wrapped.insert((connection, request), Way::Transaction);
+        self.wrapped.insert((connection, request), RequestForm::Transaction);
         // The entry of a script has no version of what was only read.
         let has_script = number % 5 == 1 && matches!(body.command, Command::Write { .. });
         let others = match &body.command {
@@ -170,16 +170,18 @@ impl Together {
         let way = self.wrapped.remove(&(connection, request));
         let (mut replies, certificate) = match outcome {
             Outcome::Done { reply: Reply::Array(replies), certificate } => (replies, certificate),
-            Outcome::Done { reply: moved @ Reply::Bulk(_), certificate } if way == Some(Way::AtQueue) => {
+            Outcome::Done { reply: moved @ Reply::Bulk(_), certificate }
+                if way == Some(RequestForm::AtQueue) =>
+            {
                 (vec![moved], certificate)
             }
             outcome => return Ok(outcome),
         };
         match way {
-            Some(Way::Transaction) if !replies.is_empty() => {
+            Some(RequestForm::Transaction) if !replies.is_empty() => {
                 Ok(Outcome::Done { reply: replies.swap_remove(0), certificate })
             }
-            Some(Way::AtQueue) => {
+            Some(RequestForm::AtQueue) => {
                 if let Some(Reply::Bulk(element)) = replies.pop()
                     && !self.handed_out.insert(element.clone())
                 {

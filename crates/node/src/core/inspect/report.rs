@@ -285,11 +285,13 @@ impl Core {
     }
 
     pub(in crate::core) fn shard_status(&self, placement: &metadata::map::ShardPlacement) -> ShardStatus {
-        let seats = self.metadata.membership.groups.get(&placement.shard.group());
+        let replica_set = self.metadata.membership.groups.get(&placement.shard.group());
         let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
         ShardStatus {
-            followers: seats.map(|seats| nodes(&seats.now.learners)).unwrap_or_default(),
-            next: seats.and_then(|seats| seats.next.as_ref()).map(|next| nodes(&next.voters)),
+            followers: replica_set.map(|replica_set| nodes(&replica_set.now.learners)).unwrap_or_default(),
+            next: replica_set
+                .and_then(|replica_set| replica_set.next.as_ref())
+                .map(|next| nodes(&next.voters)),
             shard: placement.shard.0,
             first_slot: placement.first_slot.0,
             last_slot: placement.last_slot.0,
@@ -301,10 +303,19 @@ impl Core {
     }
 
     fn metadata_placement(&self) -> MetadataPlacement {
-        let seats = self.metadata.membership.groups.get(&GroupId::METADATA).map(|placement| &placement.now);
+        let replica_set =
+            self.metadata.membership.groups.get(&GroupId::METADATA).map(|placement| &placement.now);
         MetadataPlacement {
-            replicas: seats.iter().flat_map(|seats| seats.iter()).map(ReplicaId::node).collect(),
-            followers: seats.iter().flat_map(|seats| &seats.learners).map(|replica| replica.node()).collect(),
+            replicas: replica_set
+                .iter()
+                .flat_map(|replica_set| replica_set.iter())
+                .map(ReplicaId::node)
+                .collect(),
+            followers: replica_set
+                .iter()
+                .flat_map(|replica_set| &replica_set.learners)
+                .map(|replica| replica.node())
+                .collect(),
             leader: self.known_leader(GroupId::METADATA),
         }
     }

@@ -251,10 +251,10 @@ impl Core {
             let wanted = self.metadata.membership.groups[&id].clone();
             let report = self.with_group(id, |group, ctx| group.change_members(&wanted, ctx));
             self.dirty.insert(id);
-            if let Some(Report { at, seats }) = report.flatten()
+            if let Some(Report { at, replica_set }) = report.flatten()
                 && is_due(&mut self.replica_changes.reported, id, self.now.mono)
             {
-                self.propose_to_metadata(&Change::Configured { group: id, at, replicas: seats });
+                self.propose_to_metadata(&Change::Configured { group: id, at, replicas: replica_set });
             }
         }
     }

@@ -168,7 +168,7 @@ fn cells(areas: &[Area]) -> Vec<Range<u64>> {
     ranges
 }
 
-struct Found<'a> {
+struct GeoMatch<'a> {
     ranked: &'a Ranked,
     position: (f64, f64),
     distance_m: f64,
@@ -202,7 +202,7 @@ pub(super) fn candidates(state: &ShardState, key: &[u8], query: &GeoQuery) -> us
         .map_or(0, |center| ranks(sorted, center, query.shape).map(|ranks| ranks.len()).sum())
 }
 
-fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<Found<'a>>, Reply> {
+fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<GeoMatch<'a>>, Reply> {
     let center =
         center_of(sorted, query).ok_or_else(|| Reply::error("ERR could not decode requested zset member"))?;
     let members = ranks(sorted, center, query.shape).flat_map(|ranks| sorted.order().range(ranks));
@@ -216,10 +216,10 @@ fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<Found<'a>>,
                     && distance(position, (position.0, center.1)) <= height / 2.0
             }
         };
-        is_in.then_some(Found { ranked, position, distance_m })
+        is_in.then_some(GeoMatch { ranked, position, distance_m })
     });
     let most = if query.count == 0 { usize::MAX } else { query.count as usize };
-    let mut found: Vec<Found<'a>> = if query.any { found.take(most).collect() } else { found.collect() };
+    let mut found: Vec<GeoMatch<'a>> = if query.any { found.take(most).collect() } else { found.collect() };
     let wants_nearest = query.count > 0 && !query.any;
     if let Some(farthest_first) = query.farthest_first.or(wants_nearest.then_some(false)) {
         found.sort_by(|one, other| {
@@ -233,7 +233,7 @@ fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<Found<'a>>,
 
 pub(super) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result<Reply, Reply> {
     let Some(sorted) = look::<SortedSet>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
-    let shown = |found: Found<'_>| {
+    let shown = |found: GeoMatch<'_>| {
         let mut parts = vec![bulk(&found.ranked.name)];
         parts.extend(query.with_distance.then(|| distance_reply(found.distance_m, query.unit_m)));
         parts.extend(query.with_hash.then(|| Reply::Int(found.ranked.score.get() as i64)));

@@ -66,8 +66,8 @@ pub(crate) fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
 
 /// One sentence for each replica move in progress.
 fn moves_in_progress(metadata: &MetadataState) -> Vec<String> {
-    let nodes = |seats: &ReplicaSet| -> String {
-        seats.iter().map(|replica| replica.node().to_string()).collect::<Vec<_>>().join(", ")
+    let nodes = |replica_set: &ReplicaSet| -> String {
+        replica_set.iter().map(|replica| replica.node().to_string()).collect::<Vec<_>>().join(", ")
     };
     let groups = metadata.membership.groups.iter();
     let changing =
