@@ -9,7 +9,7 @@ run 1s
 leaders
 ---
 1: SET k v → OK
-2 exits: the disk failed to sync
+2 exits: fsync failed
 2: GET k → no connection
 1 leads in term 1
 

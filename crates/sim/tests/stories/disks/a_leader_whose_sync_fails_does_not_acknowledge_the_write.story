@@ -13,7 +13,7 @@ run 1s
 equal
 ---
 1: SET k v → the connection is lost
-1 exits: the disk failed to sync
+1 exits: fsync failed
 2 leads in term 2
 2 leads in term 2
 2: GET k → "v"

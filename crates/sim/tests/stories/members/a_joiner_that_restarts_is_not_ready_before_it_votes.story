@@ -12,7 +12,7 @@ start 4
 await ready 4
 voters
 ---
-No answer from node 3, which affects 16 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
+No reply from node 3, which affects 16 shards and the metadata group. Start it, replace it, or remove it with `quartet remove NODE --force`.
 4 is assigned a replica shard 0
 4 is assigned a replica shard 1
 4 is assigned a replica shard 2

@@ -15,8 +15,8 @@ await settled
 voters
 ---
 1: SET k v → OK
-No answer from node 3, which affects 8 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
+No reply from node 3, which affects 8 shards and the metadata group. Start it, replace it, or remove it with `quartet remove NODE --force`.
 the metadata group is at 1 2; shards: 8 at 1, 8 at 2
-No answer from node 1, which affects 8 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
+No reply from node 1, which affects 8 shards and the metadata group. Start it, replace it, or remove it with `quartet remove NODE --force`.
 4: GET k → "v"
 the metadata group is at 1 2 4; shards: 8 at 1, 8 at 2, 8 at 4

@@ -8,5 +8,5 @@ await settled
 voters
 fill 4 keys=400 bytes=1000
 ---
-No node has room for a replica of the directory. Add a node, raise --memory-limit, or free disk space.
+No node has room for a replica of the metadata group. Add a node, raise --memory-limit, or free disk space.
 the metadata group is at 1 2 3; shards: 7 at 1, 7 at 2, 8 at 3, 2 at 4

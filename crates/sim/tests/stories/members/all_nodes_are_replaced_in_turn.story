@@ -39,5 +39,5 @@ await ready 5
 await settled
 5: MGET a b c d
 ---
-No answer from node 4, which affects 8 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
+No reply from node 4, which affects 8 shards and the metadata group. Start it, replace it, or remove it with `quartet remove NODE --force`.
 5: MGET a b c d → ["2", "3", "3", "4"]

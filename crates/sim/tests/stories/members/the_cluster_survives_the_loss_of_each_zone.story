@@ -24,7 +24,7 @@ setting replace-after 10m
 start 4
 await settled
 ---
-No answer from node 4, which affects 4 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
+No reply from node 4, which affects 4 shards and the metadata group. Start it, replace it, or remove it with `quartet remove NODE --force`.
 1: MGET a b c d → ["1", "2", "3", "4"]
 
 crash 3 power
@@ -36,7 +36,7 @@ start 3
 start 6
 await settled
 ---
-No answer from nodes 3, 6, which affects 4 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
+No reply from nodes 3, 6, which affects 4 shards and the metadata group. Start it, replace it, or remove it with `quartet remove NODE --force`.
 1: MGET a b c d → ["1", "2", "3", "4"]
 
 # Zone a is lost permanently. A node joins, and the others replace the lost replicas.

@@ -9,5 +9,5 @@ start 2
 1: SET k w
 ---
 1: SET k v → OK
-2 does not start: the log is gone: the data folder says that there was one
+2 does not start: the write-ahead log is missing from the data directory
 1: SET k w → OK
