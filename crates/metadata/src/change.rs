@@ -175,7 +175,7 @@ impl fmt::Display for Rejection {
             Rejection::Full => {
                 write!(f, "the cluster has reached its limit of {MAX_NODES} nodes; remove a node first")
             }
-            Rejection::ZoneTooLong => write!(f, "zone name is too long; the limit is {MAX_ZONE_BYTES} bytes"),
+            Rejection::ZoneTooLong => write!(f, "the zone name exceeds {MAX_ZONE_BYTES} bytes"),
             Rejection::UnknownGroup(group) => write!(f, "there is no group {group}"),
             Rejection::ConfigurationChanged(group) => {
                 write!(f, "the replicas of group {group} have changed or are changing; try again")

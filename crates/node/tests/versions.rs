@@ -37,7 +37,8 @@ fn a_cluster_upgrades_when_every_node_supports_the_version_and_never_downgrades(
     cluster.kill(1);
     cluster.speaks[1] = Versions::OURS.newest;
     let error = cluster.begin(1).map(|_| ()).expect_err("an earlier version may not understand the log");
-    assert!(error.to_string().contains("start the newer version"), "{error}");
+    assert!(error.to_string().contains("start a newer version"), "{error}");
+    assert!(!error.to_string().contains("rebuild"), "a rebuild would delete valid data: {error}");
     assert_eq!(cluster.call(0, "GET k"), text("v"));
 }
 

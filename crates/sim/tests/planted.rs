@@ -11,6 +11,7 @@
 //! `crates/node/tests/leaving.rs` catches it.
 
 #![cfg(feature = "planted")]
+#![allow(clippy::print_stdout, reason = "prints the seed to record")]
 
 use node::planted::Planted;
 use sim::params::aims::Aim;

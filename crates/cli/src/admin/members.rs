@@ -222,7 +222,8 @@ fn planned(moves: &Moves) -> Vec<String> {
     if moves.paused {
         lines.push("paused: no new move starts until `quartet plan --resume`".to_owned());
     } else if lines.is_empty() {
-        lines.push("no replica moves are needed".to_owned());
+        // Scripts wait for this line.
+        lines.push("every shard is where it should be".to_owned());
     }
     lines
 }

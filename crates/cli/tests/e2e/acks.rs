@@ -102,7 +102,7 @@ fn the_command_line_takes_acks() {
     }
     let output = cluster.quartet(&["put", "k", "v", "--consistency", "eventual", "--acks", "4"]);
     expect_exit(&output, 2);
-    assert!(stderr(&output).contains("which 3 do"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("replica count (3)"), "{}", stderr(&output));
     for bad in ["0", "8", "many"] {
         let output = cluster.quartet(&["put", "k", "v", "--consistency", "causal", "--acks", bad]);
         expect_exit(&output, 2);

@@ -16,7 +16,7 @@ fn data_commands_print_data_and_end_with_their_codes() {
     let output = cluster.quartet(&["get", "k"]);
     expect_exit(&output, 1);
     assert_eq!(stdout(&output), "");
-    assert!(stderr(&output).contains("absent"));
+    assert!(stderr(&output).contains("not found"));
 
     let output = cluster.quartet(&["put", "k", "one"]);
     expect_exit(&output, 0);

@@ -73,7 +73,7 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_faults() {
     };
     let settles = || {
         cluster.until(0, "three replicas", |status| {
-            has_voters(status, 3) && quartet("plan").contains("no replica moves are needed")
+            has_voters(status, 3) && quartet("plan").contains("every shard is where it should be")
         })
     };
     let mut nodes = BTreeMap::from([(0, cluster.spawn(0, &[FAULTS]))]);

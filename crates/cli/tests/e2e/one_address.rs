@@ -26,7 +26,7 @@ fn start(cluster: &ManualCluster, nodes: u16) -> Vec<Node> {
     }
     cluster.until(0, "three voters", |status| has_voters(status, 3));
     until("the replicas are spread", || {
-        stdout(&run_admin(cluster, &["plan"])).contains("no replica moves are needed")
+        stdout(&run_admin(cluster, &["plan"])).contains("every shard is where it should be")
     });
     until("doctor finds nothing", || run_admin(cluster, &["doctor"]).status.success());
     all

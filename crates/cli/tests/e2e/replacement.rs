@@ -29,7 +29,7 @@ fn grow(cluster: &ManualCluster, count: u16, options: &[&str]) -> Vec<Option<Nod
 fn settled(cluster: &ManualCluster, voters: usize) {
     cluster.until(0, "a settled cluster", |status| {
         has_voters(status, voters)
-            && stdout(&cluster.quartet(0, &["plan"])).contains("no replica moves are needed")
+            && stdout(&cluster.quartet(0, &["plan"])).contains("every shard is where it should be")
     });
 }
 

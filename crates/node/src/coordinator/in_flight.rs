@@ -254,7 +254,7 @@ fn listed(words: &[&str]) -> String {
     match words {
         [] => String::new(),
         [one] => (*one).to_owned(),
-        [before @ .., last] => format!("{} and {last}", before.join("{} or {last}")),
+        [before @ .., last] => format!("{} or {last}", before.join(", ")),
     }
 }
 

@@ -315,7 +315,7 @@ fn each(commands: Vec<AnswerFrom>, outcomes: Vec<Outcome>) -> Outcome {
         let answers = places.iter().map(|(part, place)| plain(parts[*part].0[*place].clone())).collect();
         match gather(how, false, answers) {
             Outcome::Done { reply, .. } => reply,
-            Outcome::Failed(failure) => Reply::error(failure.message),
+            Outcome::Failed(failure) => Reply::error(failure.client_message().to_owned()),
         }
     };
     Outcome::Done { reply: Reply::Array(commands.into_iter().map(one).collect()), certificate }

@@ -35,7 +35,7 @@ pub(super) struct Caller<'a> {
 pub(super) fn authorize(caller: Caller<'_>, target: NodeId, words: &[Bytes]) -> Result<&'static Row, Reply> {
     if words.iter().map(|word| word.len() + 1).sum::<usize>() > MAX_RELAYED_COMMAND_BYTES {
         return Err(Reply::error(format!(
-            "ERR the command is too long to relay; the limit is {MAX_RELAYED_COMMAND_BYTES} bytes"
+            "ERR cannot relay the command: it exceeds {MAX_RELAYED_COMMAND_BYTES} bytes"
         )));
     }
     let row = if words.is_empty() { None } else { Some(resolve(words)?) };

@@ -355,7 +355,7 @@ SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS
     #[test]
     fn a_terminal_shows_a_silent_node_in_red() {
         let lines = render(&view(0), false);
-        let line = shown(&lines, true).lines().find(|line| line.contains("silent")).unwrap().to_owned();
+        let line = shown(&lines, true).lines().find(|line| line.contains(" silent ")).unwrap().to_owned();
         assert!(line.starts_with("\u{1b}[31m2 ") && line.ends_with("\u{1b}[0m"), "{line:?}");
         assert!(!shown(&lines, false).contains('\u{1b}'));
     }

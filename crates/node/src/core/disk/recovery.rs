@@ -80,6 +80,8 @@ pub enum StartError {
     RebuildInterrupted,
     /// The WAL and the snapshots are inconsistent.
     Inconsistent(String),
+    /// The cluster uses a newer peer protocol than this build supports.
+    Outdated(String),
 }
 
 impl fmt::Display for StartError {
@@ -95,6 +97,7 @@ impl fmt::Display for StartError {
             StartError::RebuildInterrupted => f.write_str(
                 "`quartet rebuild` did not finish on this data directory; run it again",
             ),
+            StartError::Outdated(why) => f.write_str(why),
             StartError::Inconsistent(why) => write!(
                 f,
                 "the data directory is inconsistent: {why}. Do not repair it by hand; run `quartet rebuild` on the data directory, then start the node to rebuild it from its peers"
@@ -257,7 +260,7 @@ impl RecoveredCore {
         let copy = newest_copy(disk)?;
         let used = copy.as_ref().map_or(0, |(_, copy)| copy.protocol());
         if used > config.speaks {
-            return Err(StartError::Inconsistent(outdated(used, config.speaks)));
+            return Err(StartError::Outdated(outdated(used, config.speaks)));
         }
         let journal = recovered.groups.remove(&JOURNAL).unwrap_or_default();
         let mark = |(id, group): (&GroupId, &RecoveredGroup)| group.mark.map(|(index, _)| (*id, index));

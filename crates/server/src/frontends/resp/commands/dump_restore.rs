@@ -254,7 +254,7 @@ impl Elements for ValueBuilder<'_> {
     }
 
     fn skip_packed(&mut self, _: u64) -> Result<(), Damaged> {
-        Err(Damaged("a packed collection is too large".to_owned()))
+        Err(Damaged("a packed collection exceeds the size limit".to_owned()))
     }
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {
