@@ -4,8 +4,8 @@
 //! Three rules avoid trying them in every order:
 //! * Operations with the same action form one *kind* and are used in invocation order. The earliest
 //!   can substitute for any other.
-//! * One is tried only if a reply that may come next could use the resulting state (`CandidateStates`),
-//!   directly or through other operations.
+//! * One is tried only if a reply that may come next could use the resulting state
+//!   (`CandidateStates`), directly or through other operations.
 //! * All values that no reply depends on count as one value.
 //!
 //! Not here: when they may be used (`walk`).
