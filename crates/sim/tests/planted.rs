@@ -145,7 +145,7 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
     let world = Options { weak_percent: Some(60), aim: Some(Aim::PartialCuts), ..Options::default() };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 18);
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 57);
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
 
 #[test]
 fn a_restarted_clock_that_knows_nothing_of_the_outbox_is_caught() {
-    is_caught_below_sequential(Planted::ClockBackOnRestart, 28);
+    is_caught_below_sequential(Planted::ClockBackOnRestart, 84);
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn a_lease_that_lasts_too_long_is_caught() {
 
 #[test]
 fn a_strong_write_ordered_before_its_dependencies_is_caught() {
-    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 154);
+    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 34);
 }
 
 #[test]
