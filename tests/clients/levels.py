@@ -24,7 +24,7 @@ def test_a_suffix_with_redis_py(cluster):
         same(r.execute_command("SET@causal", key, "w"), "OK")
         same(r.execute_command("GET@causal", key), "w")
         same(r.execute_command("INCRBY@eventual", key + ":n", 3), 3)
-        refused("has linearizable and sequential", r.execute_command, "GETDEL@causal", key)
+        refused("use linearizable or sequential", r.execute_command, "GETDEL@causal", key)
         refused("unknown consistency level", r.execute_command, "GET@strong", key)
 
 

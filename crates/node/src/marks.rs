@@ -83,7 +83,7 @@ marks! {
     WritePastDeadline: "a write was proposed as a no-op because its deadline had passed",
     SessionAheadOfClock: "a forward's session was further ahead than this node's clock may follow",
     StepTold: "a forward time step was recorded in a log",
-    StreamSentAgain: "a write channel was resent after a timeout",
+    WriteChannelResent: "a write channel was resent after a timeout",
     WriteTakenBack: "an undelivered write was withdrawn",
     EntryRepeated: "an entry repeated a write that was applied",
     EntryAfterGap: "an entry was applied before its predecessor, and did nothing",

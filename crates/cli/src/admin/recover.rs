@@ -81,12 +81,13 @@ impl Targets {
         let (mut metadata, mut shards) = (false, BTreeSet::new());
         for word in words {
             match (word.as_str(), word.parse()) {
-                ("directory", _) => metadata = true,
+                // `directory` is the released name.
+                ("metadata" | "directory", _) => metadata = true,
                 ("shard" | "shards", _) => {}
                 (_, Ok(shard)) => drop(shards.insert(shard)),
                 (word, Err(_)) => {
                     return Err(Failure::bad_input(format!(
-                        "invalid argument `{word}`: expected `directory` or a shard number; run `quartet recover` without arguments to see what is lost"
+                        "invalid argument `{word}`: expected `metadata` or a shard number; run `quartet recover` without arguments to see what is lost"
                     )));
                 }
             }
@@ -190,7 +191,7 @@ impl Cluster {
         if everything.metadata && !plan.metadata {
             return Err(Failure::new(
                 Exit::Rejected,
-                "nothing was changed: the metadata group has also lost its quorum, and no shard can be recovered without it; add `directory` to the command",
+                "nothing was changed: the metadata group has also lost its quorum, and no shard can be recovered without it; add `metadata` to the command",
             ));
         }
         Ok(())
@@ -569,6 +570,7 @@ mod tests {
         assert!(on([1, 4, 5]).plan(&Targets::ALL).metadata);
         assert_eq!(checked(&on([1, 4, 5]), "shard 1"), Err(Exit::Rejected));
         assert_eq!(checked(&on([1, 4, 5]), "directory shard 1"), Ok(()));
+        assert_eq!(checked(&on([1, 4, 5]), "metadata shard 1"), Ok(()));
     }
 
     #[test]
@@ -577,7 +579,7 @@ mod tests {
             let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
             Targets::read(&words).expect_err("rejected").message.expect("a message")
         };
-        assert!(error(&["all"]).contains("expected `directory` or a shard number"));
+        assert!(error(&["all"]).contains("expected `metadata` or a shard number"));
         assert!(error(&["shard"]).contains("specify the shard numbers"));
     }
 

@@ -27,8 +27,8 @@ pub(crate) struct Wait {
     /// Also wait until all tentative writes are resolved and all replicas have caught up
     #[arg(long)]
     pub(crate) settled: bool,
-    /// RESP addresses of one or more nodes, separated by commas [default: $QUARTET_AT, or
-    /// 127.0.0.1:7001]
+    /// RESP addresses of one or more nodes, separated by commas; data commands discover and use the
+    /// other nodes too [default: $QUARTET_AT, or 127.0.0.1:7001]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub(crate) at: Vec<String>,
     /// Timeout, such as 30s; a bare number is milliseconds

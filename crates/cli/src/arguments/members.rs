@@ -75,8 +75,8 @@ pub(crate) struct Plan {
 
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
-    /// Groups to recover: `directory` for the metadata group, or `shard` followed by shard numbers
-    /// [default: all that have lost their quorum]
+    /// Groups to recover: `metadata` (or `directory`) for the metadata group, or `shard` followed
+    /// by shard numbers [default: all that have lost their quorum]
     #[arg(value_name = "GROUP")]
     pub(crate) groups: Vec<String>,
     /// Perform the recovery; writes that only the lost nodes held are discarded, and those nodes

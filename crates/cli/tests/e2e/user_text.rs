@@ -103,7 +103,8 @@ fn keys_and_values_are_escaped_for_people_and_unchanged_for_programs() {
         });
         let end = std::time::Instant::now() + TIMEOUT;
         let traces = std::iter::repeat_with(|| printed(&cluster.quartet(&["trace", "--for", "100ms"])));
-        let trace = traces.take_while(|_| std::time::Instant::now() < end).find(|text| text.contains("sends: "));
+        let trace =
+            traces.take_while(|_| std::time::Instant::now() < end).find(|text| text.contains("sends: "));
         is_done.store(true, Ordering::Relaxed);
         trace
     });

@@ -64,7 +64,7 @@ pub(crate) struct RequestPlan {
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
     /// Whether the request runs alone for that reason.
-    pub(crate) may_leave: bool,
+    pub(crate) may_cross_shards: bool,
     /// Its position on its ladder. Once a step has started, the request waits only for its session.
     pub(crate) ladder_position: LadderPosition,
     /// The end of the current step.

@@ -284,7 +284,7 @@ impl Coordinator {
                 let blocking = Blocking::clone(blocking);
                 return self.begin_blocking(id, request, (body, blocking), session, now, routing);
             }
-            command if planned.may_leave || needs_copies(command, &planned) => {
+            command if planned.may_cross_shards || needs_copies(command, &planned) => {
                 let is_tried_at_home = !needs_copies(command, &planned);
                 let part = RequestPart {
                     connection: id,

@@ -169,7 +169,7 @@ impl Coordinator {
             let Some(connection) = self.connections.get_mut(&id) else { return };
             let command = &connection.waiting[0].body.command;
             let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
-            planned.may_leave =
+            planned.may_cross_shards =
                 planned.scripts.is_some_and(|scripts| is_alone || !self.crossings.homes.stays(scripts));
             let may_begin = match command {
                 // The token must contain everything before it.
@@ -177,7 +177,7 @@ impl Coordinator {
                     connection.is_quiet()
                 }
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
-                _ if planned.may_leave || needs_copies(command, &planned) => connection.is_quiet(),
+                _ if planned.may_cross_shards || needs_copies(command, &planned) => connection.is_quiet(),
                 _ if matches!(planned.gather, Gather::Each(_)) => connection.is_quiet(),
                 _ => connection.may_begin(&planned.operations, planned.ordering),
             };
@@ -371,7 +371,7 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
     let scripts = ScriptHash::of(body, routing);
     Ok(RequestPlan {
         scripts,
-        may_leave: false,
+        may_cross_shards: false,
         gather,
         operations,
         ordering,

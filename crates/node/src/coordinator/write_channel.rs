@@ -172,7 +172,7 @@ impl WriteChannel {
             self.target = leader;
             self.sent = 0;
         } else if self.sent > 0 && now - self.last_reply > RESEND_TIMEOUT {
-            reached(Mark::StreamSentAgain);
+            reached(Mark::WriteChannelResent);
             self.sent = 0;
         }
         let Some(target) = leader.filter(|leader| now >= self.quiet_until && outbox.may_hand_to(*leader))

@@ -30,6 +30,7 @@ impl Group {
         }
     }
 
+    /// Proposes the queued writes in batches.
     pub(super) fn propose(&mut self, ctx: &mut GroupContext<'_>) {
         self.propose_outcomes(ctx);
         if self.awaits_outcome() && !ctx.planted.is(Planted::WriteThroughLock) {

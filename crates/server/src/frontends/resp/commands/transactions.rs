@@ -116,11 +116,14 @@ impl Transaction {
             _ if queue.commands.len() >= MAX_TRANSACTION_COMMANDS => {
                 Some(format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands"))
             }
+            Queued::Own(Row { family: Family::Wrapper, .. }, _) => {
+                Some("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI".to_owned())
+            }
             Queued::Own(row, _)
                 if row.flags.contains(&"admin")
                     || matches!(
                         row.family,
-                        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_) | Family::Wrapper
+                        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_)
                     ) =>
             {
                 Some("ERR Command not allowed inside a transaction".to_owned())
