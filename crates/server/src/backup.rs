@@ -1,7 +1,7 @@
 //! Backups on disk: their manifest, verification and restore.
 //!
 //! A backup has one snapshot file per shard (`docs/internals/formats/snapshot.md`), all of the same
-//! point in time, and `manifest.json`, which is written last. [`restore`] creates one node's data
+//! point in time, and `manifest.json`, which is written last. [`restore()`] creates one node's data
 //! directory from it. That node is a new cluster with a new id, which other nodes then join.
 //!
 //! [`Files`] locates the files. The `backup` command fetches them from the nodes.
