@@ -322,7 +322,7 @@ impl Client {
         self.run(Command::from_words(words)?)
     }
 
-    /// Runs a command built with [`operations`](crate::operations), and returns the reply with its
+    /// Runs a command built with [`operations`], and returns the reply with its
     /// metadata.
     ///
     /// # Errors
