@@ -92,7 +92,7 @@ fn external_tests() -> Vec<Step> {
         Step {
             name: "redis-units",
             tools: REDIS_UNITS,
-            commands: &["bash tests/redis/run.sh type/string type/incr keyspace multi dump"],
+            commands: &["bash tests/redis/run.sh type/incr type/hash keyspace multi dump"],
             ..Step::TEST
         },
         Step {
