@@ -184,6 +184,9 @@ fn explain(error: &Error) -> String {
     if has_code("WRONGPASS") {
         return format!("wrong password; check --requirepass-file or {}", secret::REQUIREPASS);
     }
+    if has_code("WRONGTYPE") {
+        return format!("{error}; check the key's type with the Redis command TYPE");
+    }
     let nothing_listens = error.kind == ErrorKind::Unreachable && error.message.contains("refused");
     match nothing_listens && !HINT_PRINTED.load(Ordering::Relaxed) {
         true => format!("{error}; {HINT}"),
@@ -276,6 +279,7 @@ mod tests {
         assert!(message(ErrorKind::Invalid, "h:1: WRONGPASS invalid").contains("wrong password"));
         let unreachable = message(ErrorKind::Unreachable, "h:1: Connection refused (os error 111)");
         assert!(unreachable.contains("Start one with `quartet dev`"), "{unreachable}");
-        assert_eq!(message(ErrorKind::Refused, "WRONGTYPE no"), "refused: WRONGTYPE no");
+        assert!(message(ErrorKind::Refused, "WRONGTYPE no").starts_with("refused: WRONGTYPE no; check"));
+        assert_eq!(message(ErrorKind::Refused, "OOM no"), "refused: OOM no");
     }
 }

@@ -196,7 +196,11 @@ fn with_sets_request_id_and_deadline_and_checks_the_key() {
         error_of("WITH x linearizable DO get k"),
         "ERR the key after WITH must be a key of the command after DO"
     );
-    assert_eq!(error_of("WITH k linearizable META get k"), "ERR syntax error");
+    assert_eq!(
+        error_of("WITH k linearizable META get k"),
+        "ERR syntax error, WITH needs DO before the command"
+    );
+    assert_eq!(error_of("WITH k linearizable FAST DO get k"), "ERR syntax error");
     assert!(error_of("WITH k linearizable ID a:0 DO incr k").starts_with("ERR ID must be"));
     assert!(error_of("WITH k linearizable ID a:1 DO get k").starts_with("ERR ID requires a write"));
     assert!(error_of("WITH a linearizable ID a:1 DO mset a 1 b 2").starts_with("ERR ID requires a write"));

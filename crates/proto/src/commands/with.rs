@@ -26,6 +26,9 @@ pub(super) const ROWS: &[Row] = &[Row::new("with", -5, &["write", "denyoom"], Fa
 
 pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     let mut consistency = Consistency { ladder: Some(ladder(&argv[2])?), ..Consistency::default() };
+    if !argv[3..].iter().any(|word| is(word, "DO")) {
+        return Err(Reply::error("ERR syntax error, WITH needs DO before the command"));
+    }
     let (mut client, mut session, mut meta) = (None, InSession::Connection, false);
     let mut at = 3;
     let inner = loop {
