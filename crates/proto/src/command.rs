@@ -358,6 +358,10 @@ pub struct Request {
     pub acks: Option<u8>,
     /// The request ID of an idempotent write. The coordinator rejects it for cross-shard commands.
     pub client: Option<ClientRequestId>,
+    /// Whether a strong write must not become visible before the earlier writes of its connection,
+    /// whichever shards they are in. Otherwise that holds only within a shard, and for a write that
+    /// announces data ([`Write::announces`]).
+    pub orders_writes: bool,
 }
 
 impl Request {
@@ -373,6 +377,7 @@ impl Request {
             level_chosen: false,
             acks: None,
             client: None,
+            orders_writes: false,
         }
     }
 }

@@ -87,6 +87,19 @@ pub enum Read {
     Selection(SelectionRead),
 }
 
+impl Write {
+    /// Whether applications commonly use this write to announce data that they have just written:
+    /// a push, `XADD` or `ZADD`.
+    pub fn announces(&self) -> bool {
+        matches!(
+            self,
+            Write::List(ListWrite::Push { .. })
+                | Write::Stream(StreamWrite::Add { .. })
+                | Write::SortedSet(SortedSetWrite::Add { .. })
+        )
+    }
+}
+
 impl Read {
     /// Whether the read lists or counts keys instead of naming them. Such reads see committed state
     /// only.

@@ -153,6 +153,7 @@ impl Options {
             level_chosen: self.ladder.is_some(),
             acks: self.acks,
             client: self.client.clone(),
+            orders_writes: false,
         }
     }
 
