@@ -1,13 +1,12 @@
 """Measures Quartet against Redis and etcd, and prints the tables of docs/reference/benchmarks.md.
 
-The stores alternate, each time with fresh data. A figure is the median of the runs, and a ratio is
-the median of the ratios within each run. BENCH_DIR sets the directory for the data (default
-/var/tmp), and BENCH_PORT the first of about 40 ports (default 17400).
+The stores alternate. A figure is the median of the runs, and a ratio is the median of the ratios
+within each run. BENCH_DIR sets the directory for the data (default /var/tmp), and BENCH_PORT the
+first of up to 200 ports (default 17400).
 """
 
 import argparse
 import datetime
-import json
 import os
 import platform
 import resource
@@ -19,8 +18,8 @@ from contextlib import ExitStack
 from functools import partial
 from statistics import median
 
-import applications
 import stores
+from applications import applications
 from bigset import bigset
 from costs import background, idle, size
 from failover import failover
@@ -30,6 +29,7 @@ from overload import overload
 from partitions import SHAPES, partitions
 from profiling import profile
 from recovery import recovery
+from transactions import add_arguments, transactions
 
 # The name, the arguments of `quartet bench`, and for loads that only Quartet has, the one of the others that stands next to it.
 LOADS = [
@@ -79,7 +79,7 @@ def cores(options):
     """One node with one core, one with more, and as many nodes that share nothing. All stay up, and take turns load by load."""
     rows = []
     loads = [(name, words) for name, words, like in LOADS if not like]
-    for count in options.cores:
+    for count in options.cores or [2]:
         with ExitStack() as stack:
             one, more, *singles = (stack.enter_context(stores.alone(options.quartet, its, stores.node_port(at))) for at, its in enumerate([1, count, *[1] * count]))
             for store in (one, more, *singles):
@@ -95,42 +95,21 @@ def cores(options):
     table(["load, connections", "ops/s, one core", "CPU µs", "cores", "idlest to busiest", "× ops/s", "× CPU µs", "apart, × ops/s", "apart, × CPU µs"], rows)
 
 
-def transactions(options):
-    runs = defaultdict(lambda: ([], []))
-    for _ in range(options.runs):
-        for who, start in enumerate([lambda: stores.quartet(options.quartet), lambda: stores.redis(replicas=2)]):
-            with start() as store:
-                found = applications.latencies_ms(store) | {"1,000 workers in `BLPOP` at one queue, jobs/s": applications.jobs_a_second(store)}
-                victim = leader(store, "killed") if store.kind == "quartet" else 0
-                ports = store.ports if store.kind == "quartet" else range(store.ports[0], store.ports[0] + 3)
-                others = [port for node, port in enumerate(ports) if node != victim]
-                found["jobs lost or doubled by `kill -9` of the queue's leader"] = applications.after_a_kill(store, victim, others)
-            for name, figure in found.items():
-                runs[name][who].append(figure)
-    table(["", "Quartet", "Redis with two replicas"], [[name, *map(sum if "lost" in name else median, both)] for name, both in runs.items()])
-
-
-def leader(store, key):
-    client = applications.Client(store.ports[0])
-    node = json.loads(client.do(["QUARTET", "WHERE", key]))["leader"]
-    (address,) = [one["resp"] for one in json.loads(client.do(["QUARTET", "STATUS"]))["nodes"] if one["id"] == node]
-    return store.addresses.split(",").index(address)
-
-
 def main():
-    questions = {question.__name__: question for question in (speed, cores, transactions, levels, idle, size, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, cores, transactions, applications, levels, idle, size, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
     parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` (needs root)")
     parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
-    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `failover` and `profile`; may be repeated")
-    parser.add_argument("--cores", default=[2], type=int, nargs="+", help="what `cores` compares with one")
+    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `failover` and `profile`; may be repeated")
+    parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
     parser.add_argument("--span", default="1s", help="how long each load of `speed` and `cores` counts")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
+    add_arguments(parser)
     options = parser.parse_args()
     if options.quick:
         options.runs, options.keys, options.span = 1, 1000, "200ms"
@@ -142,8 +121,10 @@ def main():
             parser.error(f"{program} is missing: see docs/reference/benchmarks.md")
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
     print(f"{datetime.date.today()}, {os.cpu_count()} CPUs, {platform.platform()}, load average before: {os.getloadavg()[0]:.2f}\n")
-    for question in dict.fromkeys(name for given in options.questions for name in (everyday if given == "all" else [given])):
-        questions[question](options)
+    selected = dict.fromkeys(name for given in options.questions for name in (everyday if given == "all" else [given]))
+    # A question returns an error message if its requests failed. The other questions still run.
+    failures = [f"{name}: {failure}" for name in selected if (failure := questions[name](options))]
+    sys.exit("\n".join(failures) or 0)
 
 
 main()

@@ -1,9 +1,14 @@
 """Application workloads: transactions, a lock script, and a queue with blocked workers."""
 
+import json
 import selectors
 import socket
 import time
+from collections import defaultdict
 from statistics import median
+
+import stores
+from measuring import table
 
 RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
 
@@ -84,3 +89,25 @@ def after_a_kill(store, victim, others, jobs=2000):
     store.processes[victim].kill()
     expected = {str(number) for number in range(jobs // 2, jobs)}
     return min(len(expected ^ set(Client(port).do(["LRANGE", "killed", 0, -1]))) for port in others)
+
+
+def applications(options):
+    runs = defaultdict(lambda: ([], []))
+    for _ in range(options.runs):
+        for who, start in enumerate([lambda: stores.quartet(options.quartet), lambda: stores.redis(replicas=2)]):
+            with start() as store:
+                found = latencies_ms(store) | {"1,000 workers in `BLPOP` at one queue, jobs/s": jobs_a_second(store)}
+                victim = leader(store, "killed") if store.kind == "quartet" else 0
+                ports = store.ports if store.kind == "quartet" else range(store.ports[0], store.ports[0] + 3)
+                others = [port for node, port in enumerate(ports) if node != victim]
+                found["jobs lost or doubled by `kill -9` of the queue's leader"] = after_a_kill(store, victim, others)
+            for name, figure in found.items():
+                runs[name][who].append(figure)
+    table(["", "Quartet", "Redis with two replicas"], [[name, *map(sum if "lost" in name else median, both)] for name, both in runs.items()])
+
+
+def leader(store, key):
+    client = Client(store.ports[0])
+    node = json.loads(client.do(["QUARTET", "WHERE", key]))["leader"]
+    (address,) = [one["resp"] for one in json.loads(client.do(["QUARTET", "STATUS"]))["nodes"] if one["id"] == node]
+    return store.addresses.split(",").index(address)

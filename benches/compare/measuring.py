@@ -6,14 +6,16 @@ import re
 import subprocess
 import tempfile
 import time
+from itertools import chain
 from statistics import median
 
 import stores
 
 
 def table(head, rows):
-    for cells in [head, ["---", *["--:"] * (len(head) - 1)], *rows]:
-        print("| " + " | ".join(cell if isinstance(cell, str) else f"{cell:,.{0 if cell >= 20 else 2}f}" for cell in cells) + " |")
+    """Prints each row as soon as `rows` yields it."""
+    for cells in chain([head, ["---", *["--:"] * (len(head) - 1)]], rows):
+        print("| " + " | ".join(cell if isinstance(cell, str) else f"{cell:,.{0 if cell >= 20 else 2}f}" for cell in cells) + " |", flush=True)
     print(flush=True)
 
 

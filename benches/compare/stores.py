@@ -18,6 +18,11 @@ def node_port(node):
     return FIRST_PORT + 20 + 3 * node
 
 
+def standalone_port(port):
+    """The standalone port of the node with this client port."""
+    return port + 100
+
+
 def http_get(address, path):
     return says("curl", "-s", "--noproxy", "*", "-m", 2, f"http://{address}{path}")
 
@@ -103,11 +108,14 @@ def alone(binary, cores, port):
 
 
 @contextmanager
-def quartet(binary, shards=32, count=3, flags=""):
-    """A cluster whose shards all have a leader. With three nodes, it also waits until the leaders are balanced."""
-    ports = [node_port(node) for node in range(count)]
+def quartet(binary, shards=32, count=3, flags="", first_node=0, standalone=False):
+    """A cluster whose shards all have a leader. With three nodes, it also waits until the leaders are balanced.
+
+    Clusters that run at the same time need different ports, which `first_node` selects.
+    """
+    ports = [node_port(first_node + node) for node in range(count)]
     bootstrap = f"--shards {shards} {flags} --bootstrap-expect {count} --join " + ",".join(f"127.0.0.1:{port + 2}" for port in ports)
-    nodes = [(binary, start(port, bootstrap)) for port in ports]
+    nodes = [(binary, start(port, bootstrap + f" --standalone-port {standalone_port(port)}" * standalone)) for port in ports]
 
     def is_even():
         leaders = [shard["leader"] for shard in status(binary, store).get("shards", [])]
@@ -119,12 +127,12 @@ def quartet(binary, shards=32, count=3, flags=""):
 
 
 @contextmanager
-def redis(replicas=0, flags=()):
+def redis(replicas=0, flags=(), more=""):
     """One node that fsyncs before each reply, with optional replicas on the following ports."""
     ports = range(FIRST_PORT, FIRST_PORT + 1 + replicas)
     durable = "--bind 127.0.0.1 --appendonly yes --appendfsync always --maxclients 11000 --repl-diskless-sync-delay 0"
     follows = f" --replicaof 127.0.0.1 {ports[0]}"
-    nodes = [("redis-server", f"--port {port} --appenddirname {port} --dbfilename {port}.rdb {durable}" + follows * (port > ports[0])) for port in ports]
+    nodes = [("redis-server", f"--port {port} --appenddirname {port} --dbfilename {port}.rdb {durable} {more}" + follows * (port > ports[0])) for port in ports]
     with running("redis", ports[:1], nodes) as store:
         until("Redis", lambda: "role:" in (info := says("redis-cli", "-p", ports[0], "info", "replication")) and info.count("online") == replicas)
         store.flags = flags
