@@ -32,6 +32,8 @@ struct KeyState {
     expires_at_ms: Option<u64>,
     /// Whether a stream has the consumer that the write names.
     has_consumer: bool,
+    /// The number of entries, if it is a stream.
+    entries: usize,
     /// The digest of the content, if an earlier write of the same entry has changed the key, so
     /// that its version is inconclusive.
     content: Option<u128>,
@@ -73,6 +75,10 @@ impl ShardMachine {
                 self.notify(KeyEvents::GENERIC, "del", &key);
             } else if sets_expiry(write) {
                 self.notify(KeyEvents::GENERIC, "expire", &key);
+            }
+            let entries = |state: Option<KeyState>| state.map_or(0, |state| state.entries);
+            if event == "xadd" && entries(after) <= entries(before) {
+                self.notify(KeyEvents::STREAM, "xtrim", &key);
             }
             if let Write::List(ListWrite::Move { from, to, from_end, .. }) = write
                 && from == to
@@ -124,8 +130,15 @@ impl ShardMachine {
             }
             _ => false,
         };
+        let entries = if let Value::Stream(stream) = &item.value { stream.len() } else { 0 };
         let content = (item.version == at).then(|| item.digest(key));
-        Some(KeyState { version: item.version, expires_at_ms: item.expires_at_ms(), has_consumer, content })
+        Some(KeyState {
+            version: item.version,
+            expires_at_ms: item.expires_at_ms(),
+            has_consumer,
+            entries,
+            content,
+        })
     }
 }
 
