@@ -98,6 +98,41 @@ fn a_changed_watched_key_aborts_the_transaction() {
 }
 
 #[test]
+fn a_watch_of_an_absent_key_fails_only_if_that_key_has_existed() {
+    let mut cluster = started(3, 4);
+    for (between, is_done) in [
+        ("", true),
+        ("FLUSHALL", true),
+        ("SET {a}absent 1, DEL {a}absent", false),
+        ("SET {a}absent 1 PX 500", false),
+        ("SET@causal {a}absent 1, DEL@causal {a}absent", false),
+        ("SET {a}absent 1, FLUSHALL", false),
+        ("SET {a}absent 1, DEL {a}absent, FLUSHALL", false),
+    ] {
+        let watches = watch(&mut cluster, 2, "{a}absent");
+        let others = ["SET {a}other 1", "DEL {a}other"];
+        // The pauses let the gc floor drop every history.
+        for lines in [between.split(", ").filter(|line| !line.is_empty()).collect(), others.to_vec()] {
+            for line in lines.into_iter().chain(others) {
+                assert!(!cluster.call(1, line).is_error(), "{line}");
+            }
+            cluster.pass(1_000);
+        }
+        let later = watch(&mut cluster, 0, "{a}absent");
+        let untracked = vec![Watch { key: "{a}untracked".into(), ..watches[0].clone() }];
+        let control = reply(exec(&mut cluster, 2, untracked, &["INCR {a}count"]));
+        assert_eq!(control, Reply::NilArray, "the gc floor has passed the watch");
+        let first = reply(exec(&mut cluster, 2, watches, &["INCR {a}count"]));
+        assert_eq!(first != Reply::NilArray, is_done, "{between}: {first:?}");
+        for line in others {
+            cluster.call(1, line);
+        }
+        cluster.pass(1_000);
+        assert_ne!(reply(exec(&mut cluster, 0, later, &["INCR {a}count"])), Reply::NilArray, "{between}");
+    }
+}
+
+#[test]
 fn scripts_lose_no_update_and_write_all_or_nothing() {
     let mut cluster = started(3, 2);
     let main = Database::MAIN;

@@ -270,6 +270,11 @@ pub const MAX_WAITING_TENTATIVE: usize = 16_384;
 /// Keys and fields of one shard whose history is kept: deletions and tentative winners. Beyond that
 /// the shard drops the oldest, and an assignment that had not seen them is superseded.
 pub const MAX_MARKS: usize = 262_144;
+/// Bytes of the absent keys that a shard's leader tracks for `WATCH`. Beyond that it drops the
+/// older half, and deletions of other keys in their slots can abort their transactions.
+pub const MAX_WATCHED_ABSENT_BYTES: usize = 8 * 1024 * 1024;
+/// Below that limit, such a key is tracked for at least this long.
+pub const WATCHED_ABSENT_RETENTION_MS: u64 = 5 * 60 * 1_000;
 /// Superseded writes in the conflict log of one shard. Beyond that it drops the oldest.
 pub const MAX_CONFLICTS: usize = 1_024;
 /// Bytes of these superseded writes.

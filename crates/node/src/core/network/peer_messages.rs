@@ -342,7 +342,7 @@ impl Core {
     }
 
     /// Queues a write for proposal, if this node is the serving leader.
-    fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
+    fn take_write(&mut self, id: GroupId, mut forward: ForwardedWrite) -> Result<(), RejectReason> {
         let position = forward.position;
         let group = self.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
         let view = group.view();
@@ -392,6 +392,7 @@ impl Core {
         if refused.is_some() {
             reached(Mark::WriteRefusedForMemory);
         }
+        group.machine.renew_watches(&mut forward.action);
         match group.leader_state.accept(forward, refused, mark, self.now.mono) {
             Acceptance::Accepted => self.dirty.insert(id),
             Acceptance::Gap { after } => {
@@ -424,6 +425,7 @@ impl Core {
     fn forwarded_read(&mut self, id: GroupId, read: PendingRead) {
         let view = self.groups.get(&id).map(Group::view);
         if let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) {
+            group.machine.track_watches(&read.read);
             let is_slow = group.is_slow(&read.read);
             group.leader_state.reads.add(PendingRead { is_slow, ..read });
             self.dirty.insert(id);

@@ -16,6 +16,7 @@
 //!
 //! `rules` implements the rules. `strong` records strong writes and expiries. `overlay` applies the
 //! same rules to unresolved writes on a copy. `elements` splits writes of several fields.
+//! `watched` remembers dropped histories for `WATCH`, outside the replicated state.
 //!
 //! A hint can set a field despite a newer resolved deletion of it, if that deletion found no key
 //! and its history has been dropped.
@@ -40,6 +41,7 @@ mod pairs;
 mod rules;
 mod slot_marks;
 mod strong;
+mod watched;
 
 pub use conflicts::Conflict;
 pub(crate) use rules::resolve;
@@ -59,6 +61,7 @@ use serde::{Deserialize, Serialize};
 use slot_marks::SlotMarks;
 use std::ops::Range;
 use storage::state::ShardState;
+use watched::Watched;
 
 /// The outcome of a tentative write in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +96,9 @@ pub struct Arbitration {
     fold_from: Option<(Timestamp, Bytes)>,
     conflicts: Conflicts,
     superseded: u64,
+    /// Local to this replica.
+    #[serde(skip)]
+    watched: Watched,
     /// A planted bug, to prove that a checker finds it.
     #[serde(skip)]
     pub(crate) planted: Planted,

@@ -148,6 +148,7 @@ pub(crate) fn apply(
     }
     match touch(write) {
         Touch::Shard => {
+            arbitration.note_flush(state, at);
             arbitration.flushed = at;
             arbitration.keys = super::Marks::default();
             (apply::apply(state, at, write), Dots::NONE)
@@ -299,6 +300,7 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
         let known = arbitration.keys.take(&key);
         if known.is_none() && version <= arbitration.gc_floor {
             // The gc floor already supersedes an assignment that had not seen this version.
+            arbitration.watched.note_dropped(&key, at);
             continue;
         }
         let mut mark = known.unwrap_or_else(|| KeyHistory::new(version));
