@@ -17,7 +17,7 @@ START_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 60
 START_ATTEMPTS = 5
 # `quartet dev` also listens up to this far above its first port.
-PORT_SPAN = 203
+PORT_SPAN = 388
 
 
 class SetupError(Exception):

@@ -52,6 +52,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.advertise_peer.clone_from(&arguments.advertise_peer);
     config.resp_port = arguments.resp_port;
     config.level_ports.clone_from(&arguments.level_port);
+    config.standalone_port = arguments.standalone_port;
     config.http_port = arguments.http_port;
     config.http_level = arguments.http_level;
     config.peer_port = arguments.peer_port;

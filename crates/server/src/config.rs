@@ -31,6 +31,8 @@ pub struct Config {
     pub resp_port: u16,
     /// More ports for Redis clients, each with the ladder that its connections start with.
     pub level_ports: Vec<(Ladder, u16)>,
+    /// A port for Redis clients on which the node presents itself as one server.
+    pub standalone_port: Option<u16>,
     /// The port for HTTP.
     pub http_port: u16,
     /// The ladder of HTTP requests that name no level.
@@ -78,6 +80,7 @@ impl Config {
             advertise_peer: None,
             resp_port: 7001,
             level_ports: Vec::new(),
+            standalone_port: None,
             http_port: 7101,
             http_level: Ladder::default(),
             peer_port: 7201,
@@ -195,6 +198,16 @@ impl Config {
             }
             taken.push(*port);
         }
+        if let Some(port) = self.standalone_port {
+            Address::new(host, port)
+                .check()
+                .map_err(|why| ServerError::new(format!("--standalone-port: {why}")))?;
+            if taken.contains(&port) {
+                return reject(format!(
+                    "--standalone-port {port}: the port is already used by another option; choose a different port"
+                ));
+            }
+        }
         if self.level_ports.len() > MAX_LEVEL_PORTS {
             return reject(format!("--level-port can be given at most {MAX_LEVEL_PORTS} times"));
         }
@@ -297,6 +310,12 @@ mod tests {
             error_of(|c| c.level_ports = vec![(Ladder::default(), 0)])
                 .contains("--level-port linearizable=0")
         );
+        assert!(error_of(|c| c.standalone_port = Some(0)).contains("--standalone-port"));
+        assert!(error_of(|c| c.standalone_port = Some(c.resp_port)).contains("already used"));
+        let twice = |c: &mut Config| {
+            (c.level_ports, c.standalone_port) = (vec![(Ladder::default(), 7011)], Some(7011))
+        };
+        assert!(error_of(twice).starts_with("--standalone-port 7011: the port is already used"));
         assert!(error_of(|c| c.peer_port = 0).contains("--peer-port"));
         assert!(error_of(|c| c.bootstrap_expect = Some(3)).contains("--join"));
         assert!(error_of(|c| c.replicas = Some(8)).contains("between 1 and 7"));

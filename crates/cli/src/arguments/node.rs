@@ -48,6 +48,10 @@ pub(crate) struct Start {
     /// repeated
     #[arg(long, value_name = "LADDER=PORT", value_parser = level_port)]
     pub(crate) level_port: Vec<(Ladder, u16)>,
+    /// Additional RESP port on which the node presents itself as one Redis server, and pipelined
+    /// writes keep their order across shards
+    #[arg(long, value_name = "PORT")]
+    pub(crate) standalone_port: Option<u16>,
     /// Port for HTTP
     #[arg(long, value_name = "PORT", default_value_t = 7101)]
     pub(crate) http_port: u16,

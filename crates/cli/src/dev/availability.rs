@@ -44,15 +44,32 @@ pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
     }
 }
 
+/// Whether a node that can start can also open its standalone port.
+pub(super) fn is_standalone_port_free(node: &NodePlan) -> bool {
+    let Some(host) = loopback(node) else { return true };
+    let started = Instant::now();
+    while check_port((host, node.standalone_port()).into()).is_err() {
+        if started.elapsed() >= GRACE_PERIOD || !node.data.exists() {
+            return false;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    true
+}
+
 /// The process ID of a node that was started manually, with the command that `dev` prints.
 pub(super) fn manual_process(node: &NodePlan) -> Option<u32> {
     let process = server::holder(&node.data)?.process?;
     (parent_dev(process) == Some(None)).then_some(process)
 }
 
+/// `None` for a node on its own host, which has that host's ports to itself.
+fn loopback(node: &NodePlan) -> Option<Ipv4Addr> {
+    node.host.parse().ok().filter(Ipv4Addr::is_loopback)
+}
+
 fn used_port(node: &NodePlan) -> Option<(u16, std::io::Error)> {
-    // A node on its own host has that host's ports to itself.
-    let host = node.host.parse::<Ipv4Addr>().ok().filter(Ipv4Addr::is_loopback)?;
+    let host = loopback(node)?;
     node.ports().into_iter().find_map(|port| check_port((host, port).into()).err().map(|error| (port, error)))
 }
 

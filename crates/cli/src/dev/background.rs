@@ -6,7 +6,7 @@
 //! nodes.
 
 use super::cluster::DevError;
-use super::command::{announce, plan};
+use super::command::{Description, announce, plan};
 use super::lock;
 use super::plan::Plan;
 use crate::admin::wait;
@@ -43,17 +43,15 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     }
     output::eprint(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
     let line = spawn_background(&plan, arguments)?;
+    let description: Description = serde_json::from_str(&line).map_err(|error| {
+        Failure::bad_input(format!("cannot read the description of the cluster: {error}"))
+    })?;
+    description.announce_standalone_ports(&plan);
     match arguments.json {
         true => output::print_json(line.trim_end())?,
-        false => announce(&plan, first_of(&line), arguments, true)?,
+        false => announce(&plan, description.first(), arguments, true)?,
     }
     Ok(Exit::Done)
-}
-
-/// Extracts the first running node from the JSON description.
-fn first_of(line: &str) -> u64 {
-    let description: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
-    description["nodes"][0]["id"].as_u64().unwrap_or(1)
 }
 
 /// Starts the second `dev`, and returns its JSON description of the cluster.

@@ -72,9 +72,12 @@ impl Cluster {
     pub fn start(plan: Plan) -> Result<Cluster, DevError> {
         let resolved = layout::resolve(&plan.data, Some(plan.nodes), Some(plan.port))?;
         let mut cluster = Cluster { nodes: Vec::with_capacity(plan.nodes), plan, left_out: Vec::new() };
-        for node in cluster.plan.node_plans() {
+        for mut node in cluster.plan.node_plans() {
             if let Err(why) = availability::wait_until_free(&node) {
                 cluster.left_out.push((node.id, why));
+            } else if node.standalone.is_some() && !availability::is_standalone_port_free(&node) {
+                // The user did not ask for this port, so it must not prevent the start.
+                node.standalone = None;
             }
             cluster.nodes.push(Node { plan: node, process: None });
         }

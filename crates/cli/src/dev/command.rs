@@ -8,7 +8,7 @@ use crate::arguments::Dev;
 use crate::connect::secret;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,13 +21,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The line of `--json`.
-#[derive(Serialize)]
-struct Description {
+#[derive(Serialize, Deserialize)]
+pub(super) struct Description {
     cluster: String,
     nodes: Vec<NodeDescription>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 struct NodeDescription {
     id: u64,
     pid: u32,
@@ -35,6 +35,34 @@ struct NodeDescription {
     http: String,
     peer: String,
     data: PathBuf,
+    standalone: Option<String>,
+}
+
+impl Description {
+    /// The first running node.
+    pub(super) fn first(&self) -> u64 {
+        self.nodes.first().map_or(1, |node| node.id)
+    }
+
+    /// Prints the standalone ports, and names those that could not be opened.
+    pub(super) fn announce_standalone_ports(&self, plan: &Plan) {
+        let open: Vec<&str> = self.nodes.iter().filter_map(|node| node.standalone.as_deref()).collect();
+        if !open.is_empty() {
+            output::eprint(format_args!(
+                "standalone ports, for clients that expect one Redis server: {}",
+                open.join(", ")
+            ));
+        }
+        for planned in plan.node_plans() {
+            if self.nodes.iter().any(|node| node.id == planned.id && node.standalone.is_none()) {
+                output::eprint(format_args!(
+                    "node {} has no standalone port: port {} is in use; free it and restart the cluster",
+                    planned.id,
+                    planned.standalone_port()
+                ));
+            }
+        }
+    }
 }
 
 impl From<DevError> for Failure {
@@ -77,9 +105,14 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
     if !serves(&mut cluster, &stop)? {
         return stopped(cluster);
     }
+    let id = if arguments.json { cluster.view(first_running(&cluster))?.cluster } else { String::new() };
+    let description = description(&cluster, id);
+    description.announce_standalone_ports(cluster.plan());
     match arguments.json {
-        true => output::print_json(description(&cluster)?)?,
-        false => announce(cluster.plan(), first_running(&cluster), arguments, false)?,
+        true => output::print_json(
+            serde_json::to_string(&description).expect("strings and numbers are valid JSON"),
+        )?,
+        false => announce(cluster.plan(), description.first(), arguments, false)?,
     }
     while !stop.load(Ordering::Relaxed) {
         for exit in cluster.exits() {
@@ -128,6 +161,7 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
         }
         plan.flags.extend([flag.into(), wanted.to_string().into()]);
     }
+    plan.has_standalone_ports = true;
     plan.verbose = arguments.verbose;
     Ok(plan)
 }
@@ -207,7 +241,7 @@ fn example_commands(plan: &Plan, first: u64, program: &str, password_file: Optio
     ]
 }
 
-fn description(cluster: &Cluster) -> Result<String, Failure> {
+fn description(cluster: &Cluster, cluster_id: String) -> Description {
     let nodes = cluster.ids().into_iter().filter_map(|id| {
         let node = cluster.node(id);
         Some(NodeDescription {
@@ -217,11 +251,10 @@ fn description(cluster: &Cluster) -> Result<String, Failure> {
             http: node.http.clone(),
             peer: node.peer.clone(),
             data: node.data.clone(),
+            standalone: node.standalone.clone(),
         })
     });
-    let description =
-        Description { cluster: cluster.view(first_running(cluster))?.cluster, nodes: nodes.collect() };
-    Ok(serde_json::to_string(&description).expect("strings and numbers are valid JSON"))
+    Description { cluster: cluster_id, nodes: nodes.collect() }
 }
 
 fn report(cluster: &Cluster, exit: &NodeExit) {

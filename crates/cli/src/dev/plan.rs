@@ -1,5 +1,5 @@
-//! The plan of a `dev` cluster: a data directory and three ports for each node, derived from the
-//! node count and the first port.
+//! The plan of a `dev` cluster: a data directory and the ports of each node, derived from the node
+//! count and the first port.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,9 @@ const LOOPBACK: &str = "127.0.0.1";
 const HTTP_OFFSET: u16 = 100;
 /// The distance from a node's RESP port to its peer port.
 const PEER_OFFSET: u16 = 200;
+/// The distance from a node's RESP port to its standalone port, which is 7379 by default. It is not
+/// round, because a second cluster on the machine usually is a round distance away.
+const STANDALONE_OFFSET: u16 = 378;
 
 /// A separate host for a node, which lets tests cut the network between nodes.
 #[derive(Clone, Debug)]
@@ -32,6 +35,8 @@ pub struct Plan {
     pub nodes: usize,
     /// The first node's RESP port.
     pub port: u16,
+    /// Whether each node opens a standalone port, provided that the port is free.
+    pub has_standalone_ports: bool,
     /// A host for each node. If there are none, all nodes are on this host's loopback.
     pub hosts: Vec<Host>,
     /// Further flags for each `quartet start`, such as `--shards 4`.
@@ -67,6 +72,8 @@ pub struct NodePlan {
     pub http: String,
     /// `HOST:PORT` for peers.
     pub peer: String,
+    /// `HOST:PORT` of the standalone port, if the node opens it.
+    pub standalone: Option<String>,
     /// Its data directory.
     pub data: PathBuf,
     /// Its log file.
@@ -85,6 +92,7 @@ impl Plan {
             data: data.into(),
             nodes,
             port,
+            has_standalone_ports: false,
             hosts: Vec::new(),
             flags: Vec::new(),
             environment: Vec::new(),
@@ -111,6 +119,7 @@ impl Plan {
             resp: at(ports[0]),
             http: at(ports[1]),
             peer: at(ports[2]),
+            standalone: self.has_standalone_ports.then(|| at(resp + STANDALONE_OFFSET)),
             data: self.data.join(format!("node-{}", index + 1)),
             log: self.data.join(format!("node-{}.log", index + 1)),
             ports,
@@ -127,6 +136,9 @@ impl Plan {
             ("--peer-port", node.ports[2].to_string()),
         ] {
             arguments.extend([flag.into(), value.into()]);
+        }
+        if node.standalone.is_some() {
+            arguments.extend(["--standalone-port".into(), node.standalone_port().to_string().into()]);
         }
         if self.nodes > 1 {
             let peers: Vec<String> = self.node_plans().into_iter().map(|node| node.peer).collect();
@@ -160,6 +172,11 @@ impl NodePlan {
     /// Its ports: RESP, HTTP, peers.
     pub(super) fn ports(&self) -> [u16; 3] {
         self.ports
+    }
+
+    /// The number of its standalone port, whether or not it opens it.
+    pub(super) fn standalone_port(&self) -> u16 {
+        self.ports[0] + STANDALONE_OFFSET
     }
 }
 

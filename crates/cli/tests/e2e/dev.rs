@@ -100,6 +100,7 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
     let data = dir.path().join("cluster");
     let ports = Ports::take();
     let port = ports.base.to_string();
+    let _taken = std::net::TcpListener::bind(("127.0.0.1", ports.base + 380)).expect("the port is free");
     let mut dev = Dev::start(&data, &["--json", "--nodes", "3", "--port", &port]);
     let description = dev.description();
     let nodes = description["nodes"].as_array().expect("nodes");
@@ -111,9 +112,11 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
             (&node["resp"], &node["http"], &node["peer"]),
             (&at(0).into(), &at(100).into(), &at(200).into())
         );
+        assert_eq!(node["standalone"].as_str(), (index < 2).then(|| at(378)).as_deref());
         assert!(Path::new(node["data"].as_str().expect("a path")).is_dir());
     }
     assert_eq!(nodes.len(), 3);
+    assert!(dev.wait_for_message("node 3 has no standalone port"));
     assert!(client(&description).set("kept", "through restarts", &SetOptions::new()).expect("a write"));
 
     // While it runs, its ports and its directory are in use.
@@ -265,6 +268,7 @@ fn detached_dev_serves_when_the_command_returns_and_stops_on_request() {
     let output = dev(&["--detach", "--nodes", "1", "--port", &port]);
     expect_exit(&output, 0);
     assert!(stderr(&output).contains("dev --stop --data"), "{}", stderr(&output));
+    assert!(stderr(&output).contains(&format!("127.0.0.1:{}", ports.base + 378)), "{}", stderr(&output));
     let at = format!("127.0.0.1:{port}");
     expect_exit(
         &run(Command::new(QUARTET).args(["put", "k", "v", "--deadline", "10s", "--at", &at]), b""),

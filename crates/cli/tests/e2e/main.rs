@@ -55,6 +55,7 @@ mod slow_commands;
 mod snapshots;
 mod soak;
 mod sockets;
+mod standalone_port;
 mod stored_scripts;
 mod support;
 mod transfer;

@@ -9,6 +9,7 @@ use crate::error::ServerError;
 use crate::faults::Faults;
 use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
 use crate::frontends::password::Password;
+use crate::frontends::resp::{Listener, Port};
 use crate::links::proof::Secret;
 use crate::links::{Links, is_loopback};
 use crate::os::clock::Clock;
@@ -19,7 +20,7 @@ use metadata::Address;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
 use observe::metrics::Metrics;
-use proto::level::Ladder;
+use proto::commands::consistency::Consistency;
 use socket2::{Domain, Socket, Type};
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -47,8 +48,8 @@ pub(crate) struct Runtime {
     pub signals: Signals,
     pub links: Links,
     pub resp_listener: Option<TcpListener>,
-    /// More ports for Redis clients, each with the ladder that its connections start with.
-    pub level_listeners: Vec<(Ladder, TcpListener)>,
+    /// The level ports and the standalone port.
+    pub more_listeners: Vec<Listener>,
     pub resp_address: SocketAddr,
     pub http: HttpThread,
     pub calls: Calls,
@@ -70,9 +71,13 @@ impl Runtime {
         let resp_std = bind(config, config.resp_port, "--resp-port")?;
         let http_std = bind(config, config.http_port, "--http-port")?;
         let peer_std = bind(config, config.peer_port, "--peer-port")?;
-        let mut level_std = Vec::with_capacity(config.level_ports.len());
+        let mut more_std = Vec::new();
         for (ladder, port) in &config.level_ports {
-            level_std.push((*ladder, bind(config, *port, "--level-port")?));
+            let consistency = Consistency { ladder: Some(*ladder), ..Consistency::default() };
+            more_std.push((Port { consistency, standalone: None }, bind(config, *port, "--level-port")?));
+        }
+        if let standalone @ Some(port) = config.standalone_port {
+            more_std.push((Port { standalone, ..Port::default() }, bind(config, port, "--standalone-port")?));
         }
         let address = |listener: &std::net::TcpListener| listener.local_addr();
         let make = || -> io::Result<Runtime> {
@@ -129,9 +134,9 @@ impl Runtime {
                 signals,
                 links,
                 resp_listener: Some(mio_listener(resp_std)?),
-                level_listeners: level_std
+                more_listeners: more_std
                     .into_iter()
-                    .map(|(ladder, listener)| Ok((ladder, mio_listener(listener)?)))
+                    .map(|(port, listener)| Ok(Listener { listener: mio_listener(listener)?, port }))
                     .collect::<io::Result<_>>()?,
                 resp_address,
                 http,

@@ -255,10 +255,10 @@ pub(crate) fn before_serving<T>(
                 runtime.links.ready(token, event.into());
             }
         }
-        // The level ports are not registered with the poll yet. A client that connects to one gets
+        // The other ports are not registered with the poll yet. A client that connects to one gets
         // its reply in the next turn.
         let listeners =
-            runtime.resp_listener.iter().chain(runtime.level_listeners.iter().map(|(_, listener)| listener));
+            runtime.resp_listener.iter().chain(runtime.more_listeners.iter().map(|more| &more.listener));
         early.turn(listeners, &waiting, now, &mut runtime.scratch);
         runtime.calls.turn_without_core(&waiting);
         runtime.links.turn(runtime.poll.registry(), now, &mut runtime.scratch, &mut link_events);

@@ -18,7 +18,8 @@ use crate::driver::runtime::{RESP, Runtime};
 use crate::error::ServerError;
 use crate::faults::FaultView;
 use crate::frontends::resp::{
-    Buffers, ClientCaches, Latency, Listener, Rates, RespFrontend, ScriptCache, Settings, Shared, SlowLog,
+    Buffers, ClientCaches, Latency, Listener, Port, Rates, RespFrontend, ScriptCache, Settings, Shared,
+    SlowLog,
 };
 use crate::links::LocalIdentity;
 use crate::trace::Trace;
@@ -28,7 +29,6 @@ use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, Stored
 use metadata::{Address, Member};
 use node::core::Core;
 use node::core::inspect::info_stats::InfoStats;
-use proto::commands::consistency::Consistency;
 use proto::ids::{Incarnation, NodeId};
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
@@ -267,13 +267,8 @@ fn with_frontends(
         backups: Default::default(),
         core_inputs: Vec::new(),
     };
-    let mut listeners = vec![Listener { listener, consistency: Consistency::default() }];
-    for (ladder, listener) in runtime.level_listeners.drain(..) {
-        listeners.push(Listener {
-            listener,
-            consistency: Consistency { ladder: Some(ladder), ..Consistency::default() },
-        });
-    }
+    let mut listeners = vec![Listener { listener, port: Port::default() }];
+    listeners.append(&mut runtime.more_listeners);
     let with_frontend = |core| {
         let listeners = std::mem::take(&mut listeners);
         let front = RespFrontend::new(

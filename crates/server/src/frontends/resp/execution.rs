@@ -3,7 +3,9 @@
 
 use super::Sibling;
 use super::commands::transactions::Queued;
-use super::commands::{cluster, connection_commands, keyspace_notifications, pubsub, server_commands};
+use super::commands::{
+    cluster, connection_commands, keyspace_notifications, pubsub, server_commands, standalone,
+};
 use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use super::connection::pipeline::{Pending, ReplyTransform};
 use super::connection::rejected::Setting;
@@ -69,7 +71,7 @@ impl RespFrontend {
         let reply = match row {
             Err(rejection) => {
                 connection.session.transaction.abort();
-                Some(rejection)
+                standalone::rejection_of_unsupported(connection.port, &head.argv).or(Some(rejection))
             }
             Ok(row) => {
                 let meta = CommandMeta {
@@ -157,6 +159,12 @@ impl RespFrontend {
                 None => self.call_stored(connection, head, call, meta, core, now),
             };
         }
+        if let Some(rejection) = standalone::rejection(connection.port, row) {
+            return Dispatch::Reply(match connection.session.transaction.is_open() {
+                true => connection.queue_known(rejection),
+                false => pubsub::restriction_error(connection, row).unwrap_or(rejection),
+            });
+        }
         if connection.session.transaction.must_queue(row) {
             return Dispatch::Reply(connection.queue(row, &head.argv));
         }
@@ -217,8 +225,14 @@ impl RespFrontend {
             Family::Connection(ConnectionCommand::Reset) => self.stop_tracking(connection.id),
             _ => {}
         }
-        let mut context =
-            Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
+        let mut context = Context {
+            now,
+            port: connection.port,
+            core,
+            connections: &self.connections,
+            siblings: others,
+            shared: &mut self.shared,
+        };
         match row.family {
             Family::Connection(command) => connection_commands::run(connection, command, row, argv, &context),
             Family::Cluster(command) => Dispatch::Reply(cluster::run(command, argv, &context, self.me)),
@@ -330,6 +344,7 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
+        parsed.request.orders_writes = connection.port.standalone.is_some();
         let shape = Connection::shape(parsed.meta, parsed.request.level_chosen);
         let waited = connection.waited(meta.arrived, now.mono);
         match admission::after_waiting(parsed.request.deadline_ms, waited) {

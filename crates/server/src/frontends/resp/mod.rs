@@ -25,7 +25,7 @@ mod siblings;
 mod state;
 
 pub(crate) use admission::early_clients::EarlyClients;
-pub(crate) use admission::listeners::Listener;
+pub(crate) use admission::listeners::{Listener, Port};
 pub(crate) use commands::faults::FaultRequest;
 pub(crate) use commands::members;
 pub(crate) use commands::scripts::ScriptCache;

@@ -4,12 +4,12 @@
 //! The limit is the node's maximum, or lower if the process may not open that many file descriptors
 //! ([`crate::os::descriptors`]).
 
+use super::listeners::Port;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use node::core::Core;
-use proto::commands::consistency::Consistency;
 use proto::ids::ConnectionId;
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -30,7 +30,7 @@ const FULL: &str = "ERR max number of clients reached";
 pub(crate) struct AcceptedClient {
     stream: TcpStream,
     remote: SocketAddr,
-    consistency: Consistency,
+    port: Port,
     /// Unique since the node started. Also encodes the worker that serves the client.
     number: u64,
     is_rejected: bool,
@@ -39,8 +39,8 @@ pub(crate) struct AcceptedClient {
 impl RespFrontend {
     pub(crate) fn accept(&mut self, registry: &Registry, core: &Core, now: Mono) {
         for _ in 0..ACCEPTS_PER_TURN {
-            let Some((stream, remote, consistency)) = self.listeners.accept() else { return };
-            self.admit(stream, remote, consistency, registry, core, now);
+            let Some((stream, remote, port)) = self.listeners.accept() else { return };
+            self.admit(stream, remote, port, registry, core, now);
         }
     }
 
@@ -48,7 +48,7 @@ impl RespFrontend {
         &mut self,
         mut stream: TcpStream,
         remote: SocketAddr,
-        consistency: Consistency,
+        port: Port,
         registry: &Registry,
         core: &Core,
         now: Mono,
@@ -74,7 +74,7 @@ impl RespFrontend {
         let to = next.filter(|_| core.may_spread_clients()).unwrap_or_default();
         self.accepted_count += 1;
         let number = self.accepted_count * self.layout.count() as u64 + u64::from(to.0);
-        let accepted = AcceptedClient { stream, remote, consistency, number, is_rejected: is_full };
+        let accepted = AcceptedClient { stream, remote, port, number, is_rejected: is_full };
         match to == self.layout.me {
             true => self.add_connection(accepted, registry, now),
             false => self.outgoing.push((to, SiblingMessage::AcceptedClient(accepted))),
@@ -83,7 +83,7 @@ impl RespFrontend {
 
     /// Registers an accepted client as a connection of this frontend.
     pub(crate) fn add_connection(&mut self, accepted: AcceptedClient, registry: &Registry, now: Mono) {
-        let AcceptedClient { mut stream, remote, consistency, number, is_rejected } = accepted;
+        let AcceptedClient { mut stream, remote, port, number, is_rejected } = accepted;
         let at = self.free.pop().unwrap_or_else(|| {
             self.connections.push(None);
             self.connections.len() - 1
@@ -102,7 +102,7 @@ impl RespFrontend {
 
         let id = ConnectionId(number << INDEX_BITS | at as u64);
         let is_authenticated = self.shared.password.is_none();
-        let mut connection = Connection::new(id, stream, remote, consistency, is_authenticated, now);
+        let mut connection = Connection::new(id, stream, remote, port, is_authenticated, now);
         if is_rejected {
             connection.reply(Reply::error(FULL), connection.session.version, now);
             connection.is_closing = true;

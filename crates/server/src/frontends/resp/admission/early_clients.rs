@@ -4,9 +4,9 @@
 //! Their sockets are not polled, because the bootstrap loop runs several times a second anyway.
 
 use super::accept::{LINGER_TIMEOUT, MAX_LINGERING};
+use super::listeners::Port;
 use crate::frontends::resp::connection::Connection;
 use mio::net::TcpListener;
-use proto::commands::consistency::Consistency;
 use proto::ids::ConnectionId;
 use proto::reply::Reply;
 use proto::resp::Version;
@@ -28,7 +28,7 @@ impl EarlyClients {
     ) {
         for port in listeners {
             while let Ok((stream, remote)) = port.accept() {
-                let settings = Consistency::default();
+                let settings = Port::default();
                 let mut client = Connection::new(ConnectionId(0), stream, remote, settings, true, now);
                 client.reply(Reply::error(format!("LOADING {why}")), Version::default(), now);
                 client.write(now); // an empty socket takes a short line at once

@@ -1,8 +1,9 @@
-//! The listening sockets for Redis clients: the node's main port, and one for each `--level-port`.
+//! The listening sockets for Redis clients: the node's main port, one for each `--level-port`, and
+//! the `--standalone-port` (`commands::standalone`).
 //!
 //! Level ports serve clients that cannot choose a level, such as a cache library or a dashboard.
-//! Their connections start as if `CONSISTENCY` had been sent; otherwise all ports behave the same.
-//! The slot map lists only the main port.
+//! Their connections start as if `CONSISTENCY` had been sent. The slot map lists only the main
+//! port.
 
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
@@ -10,13 +11,28 @@ use proto::commands::consistency::Consistency;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
+/// How the connections of a port differ from those of the main port.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Port {
+    /// The settings that its connections start with, and that RESET restores.
+    pub consistency: Consistency,
+    /// Its number, if it is the standalone port.
+    pub standalone: Option<u16>,
+}
+
+impl Port {
+    /// The mode that INFO and HELLO report.
+    pub(crate) fn mode(&self) -> &'static str {
+        if self.standalone.is_some() { "standalone" } else { "cluster" }
+    }
+}
+
 /// One listening socket.
 #[derive(Debug)]
 pub(crate) struct Listener {
     /// The socket.
     pub listener: TcpListener,
-    /// The settings that its connections start with.
-    pub consistency: Consistency,
+    pub port: Port,
 }
 
 /// All listeners. They have consecutive tokens, in this order.
@@ -62,11 +78,11 @@ impl Listeners {
     }
 
     /// Accepts one client.
-    pub(crate) fn accept(&mut self) -> Option<(TcpStream, SocketAddr, Consistency)> {
-        for (port, may_accept) in self.listeners.iter().zip(&mut self.may_accept) {
+    pub(crate) fn accept(&mut self) -> Option<(TcpStream, SocketAddr, Port)> {
+        for (Listener { listener, port }, may_accept) in self.listeners.iter().zip(&mut self.may_accept) {
             while *may_accept {
-                match port.listener.accept() {
-                    Ok((stream, remote)) => return Some((stream, remote, port.consistency)),
+                match listener.accept() {
+                    Ok((stream, remote)) => return Some((stream, remote, *port)),
                     // This client disconnected while in the backlog. Others may follow it.
                     Err(error)
                         if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted) => {}

@@ -7,7 +7,7 @@ use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::Pending;
 use crate::frontends::resp::state::context::Context;
-use crate::frontends::resp::{RespFrontend, Sibling};
+use crate::frontends::resp::{Port, RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use proto::commands::Row;
@@ -74,8 +74,14 @@ impl RespFrontend {
         now: Now,
     ) -> Reply {
         others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
-        let mut context =
-            Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
+        let mut context = Context {
+            now,
+            port: Port::default(),
+            core,
+            connections: &self.connections,
+            siblings: others,
+            shared: &mut self.shared,
+        };
         let reply = server_commands::run(row, argv, &mut context);
         others.iter_mut().for_each(|other| other.frontend.shared.follow(&self.shared));
         reply

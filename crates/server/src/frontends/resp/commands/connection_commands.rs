@@ -36,7 +36,7 @@ pub(crate) fn run(
         ConnectionCommand::Reset => {
             connection.session = Session {
                 is_authenticated: context.shared.password.is_none(),
-                consistency: connection.port_consistency,
+                consistency: connection.port.consistency,
                 ..Default::default()
             };
             connection.wants_new_session = true;
@@ -201,7 +201,7 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
         pair("version", Reply::bulk(REDIS_VERSION)),
         pair("proto", Reply::Int(proto)),
         pair("id", Reply::Int(i64::try_from(connection.id.0).unwrap_or(i64::MAX))),
-        pair("mode", Reply::bulk("cluster")),
+        pair("mode", Reply::bulk(connection.port.mode())),
         pair("role", Reply::bulk("master")),
         pair("modules", Reply::Array(Vec::new())),
     ])

@@ -66,11 +66,12 @@ fn field(name: &'static str, value: impl ToString) -> Field {
 }
 
 fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
+    let is_cluster = context.port.standalone.is_none();
     match section {
         "server" => server(status, context),
         "clients" => vec![
             field("connected_clients", context.others().count() + 1),
-            field("cluster_connections", figures.linked_nodes),
+            field("cluster_connections", if is_cluster { figures.linked_nodes } else { 0 }),
             field("maxclients", context.shared.settings.value("maxclients")),
             field("blocked_clients", figures.waiting_clients),
             field("tracking_clients", tracking(context)[0]),
@@ -99,7 +100,7 @@ fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context
             field("second_repl_offset", -1),
             field("repl_backlog_active", 0),
         ],
-        "cluster" => vec![field("cluster_enabled", 1)],
+        "cluster" => vec![field("cluster_enabled", u8::from(is_cluster))],
         "keyspace" if status.keys > 0 => {
             let InfoStats { expiring_keys, mean_ttl_ms, numbered_keys, .. } = figures;
             let (numbered, expiring) = numbered_keys
@@ -135,12 +136,12 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("quartet_cores", status.cores),
         field("redis_git_sha1", "00000000"),
         field("redis_git_dirty", 0),
-        field("redis_mode", "cluster"),
+        field("redis_mode", context.port.mode()),
         field("os", std::env::consts::OS),
         field("arch_bits", usize::BITS),
         field("process_id", std::process::id()),
         field("run_id", &context.shared.run_id),
-        field("tcp_port", context.shared.listening.port()),
+        field("tcp_port", context.port.standalone.unwrap_or(context.shared.listening.port())),
         field("server_time_usec", clock::wall_us()),
         field("uptime_in_seconds", uptime_seconds),
         field("uptime_in_days", uptime_seconds / 86_400),

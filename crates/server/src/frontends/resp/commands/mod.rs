@@ -2,7 +2,7 @@
 //! `execution` dispatches to these modules. Commands on keys are parsed in `proto::commands`.
 //!
 //! * Connections: `connection_commands`, `client_kill`, `tracking`, `monitor`.
-//! * The server: `server_commands`, `info`, `cluster`, `keyspace_notifications`.
+//! * The server: `server_commands`, `info`, `cluster`, `standalone`, `keyspace_notifications`.
 //! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`, `restored_stream`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
 
@@ -23,5 +23,6 @@ pub(super) mod recovery;
 mod restored_stream;
 pub(super) mod scripts;
 pub(super) mod server_commands;
+pub(super) mod standalone;
 pub(super) mod tracking;
 pub(super) mod transactions;

@@ -19,6 +19,7 @@ pub(super) mod rejected;
 pub(super) mod replies;
 pub(super) mod reply_buffer;
 
+use super::admission::listeners::Port;
 use super::commands::scripts::ScriptCache;
 use super::commands::transactions::Transaction;
 use bytes::{Bytes, BytesMut};
@@ -141,8 +142,8 @@ pub(crate) struct Connection {
     pub stream: TcpStream,
     pub remote: SocketAddr,
     pub session: Session,
-    /// The port's default level, which RESET restores.
-    pub port_consistency: Consistency,
+    /// The port that the client connected to.
+    pub port: Port,
     /// Set by RESET. The next command starts a new session in the core, after all earlier commands
     /// have completed.
     pub wants_new_session: bool,
@@ -224,7 +225,7 @@ impl Connection {
         id: ConnectionId,
         stream: TcpStream,
         remote: SocketAddr,
-        port_consistency: Consistency,
+        port: Port,
         is_authenticated: bool,
         now: Mono,
     ) -> Connection {
@@ -232,8 +233,8 @@ impl Connection {
             id,
             stream,
             remote,
-            session: Session { is_authenticated, consistency: port_consistency, ..Session::default() },
-            port_consistency,
+            session: Session { is_authenticated, consistency: port.consistency, ..Session::default() },
+            port,
             wants_new_session: false,
             awaited: None,
             stored_script: None,

@@ -11,7 +11,7 @@ use crate::frontends::password::Password;
 use crate::frontends::resp::commands::backup::Backups;
 use crate::frontends::resp::commands::scripts::ScriptCache;
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::{Buffers, Sibling};
+use crate::frontends::resp::{Buffers, Port, Sibling};
 use crate::trace::Trace;
 use bytes::Bytes;
 use node::core::Core;
@@ -131,6 +131,8 @@ impl Shared {
 pub(crate) struct Context<'a> {
     /// Both clocks.
     pub now: Now,
+    /// The port of this connection.
+    pub port: Port,
     /// The core of this connection.
     pub core: &'a Core,
     /// The worker's connections. The entry of the calling connection is empty.

@@ -98,7 +98,7 @@ const ALWAYS_DURABLE: &str = "writes are always fsynced before they are acknowle
 const FIXED: &[(&str, &str, &str)] = &[
     ("appendfsync", "always", ALWAYS_DURABLE),
     ("appendonly", "yes", ALWAYS_DURABLE),
-    ("cluster-enabled", "yes", "cluster mode is always enabled, also on a single node"),
+    ("cluster-enabled", "yes", "the mode depends on the port; start the node with --standalone-port"),
     ("databases", "16", "there are 16 databases, 0 to 15"),
     (
         "maxmemory-policy",
