@@ -6,6 +6,7 @@
 //! reaches it.
 
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, ReadRequirement, RejectReason, SnapshotStep};
+use proto::sequencer::BatchMessage;
 
 /// Generates an enum of kinds from the patterns that they match.
 #[macro_export]
@@ -36,6 +37,12 @@ macro_rules! kinds {
                 }
             }
         }
+    };
+}
+
+macro_rules! batch {
+    ($($variant:tt)*) => {
+        Message::Batch { message: BatchMessage::$($variant)*, .. }
     };
 }
 
@@ -111,5 +118,16 @@ kinds! {
         Resolved "resolved" = Message::Resolved { .. },
         ChangedKeys "changed-keys" = Message::ChangedKeys { .. },
         Usage "usage" = Message::Usage(_),
+        BatchPrepare "batch-prepare" = batch!(Prepare(_)),
+        BatchVote "batch-vote" = batch!(Vote { .. }),
+        BatchOutcome "batch-outcome" = batch!(Outcome { .. }),
+        BatchOutcomeWanted "batch-outcome-wanted" = batch!(OutcomeWanted { .. }),
+        BatchRunning "batch-running" = batch!(Running(_)),
+        CommitIndexWanted "commit-index-wanted" = batch!(CommitIndexWanted),
+        ItemsWanted "items-wanted" = batch!(ItemsWanted { .. }),
+        Items "items" = batch!(Items { .. }),
+        PageWanted "page-wanted" = batch!(PageWanted { .. }),
+        Page "page" = batch!(Page { .. }),
+        SequencerReplies "sequencer-replies" = Message::SequencerReplies { .. },
     }
 }

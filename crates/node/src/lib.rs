@@ -25,6 +25,7 @@ pub mod marks;
 mod mesh;
 pub mod planted;
 pub mod resources;
+pub(crate) mod sequencer;
 pub mod shared_log;
 pub mod siblings;
 pub mod state_machine;

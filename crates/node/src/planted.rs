@@ -187,8 +187,6 @@ planted! {
     TimestampPerShard,
     /// A leader proposes writes, strong and weak ones, while a part waits for its outcome.
     WriteThroughLock,
-    /// Transactions that hold each other's shards keep waiting.
-    WaitsInAnyOrder,
     /// A leader serves linearizable reads while a part waits for its outcome.
     PreparedKeyRead,
     /// The safe time passes a part that waits for its outcome.
@@ -208,6 +206,40 @@ planted! {
     LocksNotInSnapshot,
     /// A cross-shard script does not validate its read set.
     ReadSetNotValidated,
+    /// The entry that commits a batch does not record the replies in the dedup table.
+    AnswersNotKept,
+    /// The home shard applies its own part by a later entry than the commit.
+    HomePartAfterCommit,
+    /// The sequencer commits although a script has used a stale copy.
+    StaleCopyCounts,
+    /// A watched key may be written by an earlier request of the same batch.
+    WatchMissesItsBatch,
+    /// The vote for an earlier attempt counts for a repeated part.
+    OldVoteCounts,
+    /// A sequencer that loses its leadership aborts a batch whose commit it has proposed.
+    AbortsAfterProposing,
+    /// The sequencer keeps a script's copy of a key that a later command of the batch has written.
+    OverwrittenCopyKept,
+    /// The outcome of any batch releases the leader's locks.
+    AnyOutcomeUnlocks,
+    /// A new leader does not take over the locks of the part that waits.
+    NewLeaderForgetsLocks,
+    /// A repeated part waits behind the writes that its own locks block.
+    RepeatWaitsInQueue,
+    /// The first part of a batch passes the writes that wait.
+    PrepareJumpsQueue,
+    /// A read that waits for a lock is not served before the next batch takes the lock again.
+    ReadStarves,
+    /// A read below linearizable shows a locked key together with a later version of another key.
+    LaterVersionBesideLock,
+    /// A write of a locked key blocks the queue for as long as the outcome is missing.
+    StuckLockStopsQueue,
+    /// Each shard runs its part at its own time.
+    TimePerShard,
+    /// A read of several shards accepts the first reply of each.
+    MgetLooksOnce,
+    /// The part of a transaction without a sequencer locks no key.
+    OldPartLocksNothing,
     /// Blocked clients are not registered with a new leader.
     WaitersLostOnFailover,
     /// An element added by a transaction or a script wakes no blocked client.

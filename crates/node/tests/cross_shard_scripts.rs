@@ -6,7 +6,6 @@ use proto::command::{Command, Request};
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
-use proto::limits::MAX_COPIED_KEYS;
 use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -50,18 +49,79 @@ fn many_clients_at_all_nodes_lose_no_update() {
 }
 
 #[test]
-fn a_script_that_exceeds_a_limit_or_reads_all_keys_is_rejected_and_writes_nothing() {
+fn a_script_that_exceeds_a_limit_writes_nothing_and_does_not_affect_its_batch() {
     let mut cluster = Cluster::new(3, 4).upgraded();
-    let many: Vec<String> = (0..MAX_COPIED_KEYS).map(|number| format!("SET k{number} v")).collect();
-    for (source, why) in [
-        ("SET a 1;SET b 1;forever", "too long"),
-        (&format!("SET a 1;{}", many.join(";")), "at most"),
-        ("KEYS *", "all shards"),
-    ] {
-        let reply = eval(&mut cluster, 0, "a b", source);
-        assert!(matches!(&reply, Reply::Error(text) if text.contains(why)), "{reply:?}");
+    let sources = ["INCR a;INCR b", "SET a 9;SET b 9;forever", "INCR b;INCR a"];
+    let sent = [0, 1, 2]
+        .map(|id| cluster.send_by(1, ConnectionId(id as u64), Request::new(script("a b", sources[id]))));
+    let replies = sent.map(|request| cluster.reply_to(1, request));
+    assert_eq!(replies, [Reply::Int(1), Reply::error("ERR too long"), Reply::Int(2)]);
+    assert_eq!(cluster.call(0, "MGET a b"), all(&["2", "2"]));
+}
+
+#[test]
+fn the_shards_remove_the_members_that_a_script_has_popped() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    cluster.call(0, "SADD a 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16");
+    for _ in 0..8 {
+        let Reply::Bulk(member) = eval(&mut cluster, 1, "a b", "INCR b;SPOP a") else { panic!("a member") };
+        assert_eq!(cluster.call(2, &format!("SISMEMBER a {}", member.escape_ascii())), Reply::Int(0));
     }
-    assert_eq!(cluster.call(0, "DBSIZE"), Reply::Int(0));
+    assert_eq!(cluster.call(2, "SCARD a"), Reply::Int(8));
+}
+
+#[test]
+fn the_shards_apply_a_scripts_writes_at_the_scripts_time() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    cluster.delay_ms = 10;
+    assert_eq!(eval(&mut cluster, 1, "a c", "SET a 5 PX 1;SET c 1 PX 9000;INCR a"), Reply::Int(6));
+    assert_eq!(cluster.call(2, "PTTL a"), Reply::Int(-2));
+    let told = eval(&mut cluster, 1, "a c", "SET a 1 PX 9000;PEXPIRETIME a");
+    assert_eq!(cluster.call(2, "PEXPIRETIME a"), told);
+}
+
+#[test]
+fn a_script_can_list_count_and_flush_all_keys() {
+    for nodes in [3, 5] {
+        let mut cluster = Cluster::new(nodes, 16).upgraded();
+        let pairs: Vec<String> = (0..300).map(|key| format!("k{key} {key}")).collect();
+        cluster.call(0, &format!("MSET {}", pairs.join(" ")));
+        let other = cluster.send_by(2, ConnectionId(7), transaction(vec![], &["INCR k1", "INCR k2"]));
+        assert_eq!(eval(&mut cluster, 1, "a", "DEL k7;SET a 1;DBSIZE;SET b ?;GET b"), text("301"));
+        cluster.reply_to(2, other);
+        assert_eq!(eval(&mut cluster, 1, "a", "KEYS k299"), all(&["k299"]));
+        let scan = eval(&mut cluster, 1, "a", "SCAN 0 MATCH k298 COUNT 1000");
+        assert_eq!(scan, Reply::Array(vec![text("0"), all(&["k298"])]));
+        assert_eq!(eval(&mut cluster, 1, "a", "SET c 1;FLUSHDB;SET d 1;RANDOMKEY"), text("d"));
+        assert_eq!(cluster.call(0, "KEYS *"), all(&["d"]));
+    }
+}
+
+/// Each key's name follows from the value of the one before, so a run reveals only one missing key.
+#[test]
+fn a_script_can_follow_a_chain_through_thousands_of_keys() {
+    let mut cluster = Cluster::new(5, 16).upgraded();
+    let pairs: Vec<String> = (1..=5_000).map(|key| format!("k{key} {key}")).collect();
+    cluster.call(0, &format!("MSET {}", pairs.join(" ")));
+    let source = format!("{};SET a ?;GET a", vec!["GET k?"; 5_000].join(";"));
+    assert_eq!(eval(&mut cluster, 1, "a b", &source), text("5001"));
+}
+
+#[test]
+fn sort_looks_keys_up_in_any_shard() {
+    for nodes in [3, 5] {
+        let mut cluster = Cluster::new(nodes, 16).upgraded();
+        cluster.call(0, "RPUSH ids 1 2 3");
+        cluster.call(0, "MSET age:1 30 age:2 10 age:3 20");
+        (1..=3).for_each(|id| drop(cluster.call(0, &format!("HSET user:{id} name n{id}"))));
+        assert_eq!(cluster.call(1, "SORT ids BY age:*"), all(&["2", "3", "1"]));
+        assert_eq!(
+            eval(&mut cluster, 1, "ids", "SET age:1 5;SORT ids BY age:* GET user:*->name"),
+            all(&["n1", "n2", "n3"])
+        );
+        assert_eq!(cluster.call(1, "SORT ids BY age:* DESC GET age:* STORE sorted"), Reply::Int(3));
+        assert_eq!(cluster.call(2, "LRANGE sorted 0 -1"), all(&["20", "10", "5"]));
+    }
 }
 
 #[test]

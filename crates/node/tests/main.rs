@@ -3,6 +3,7 @@
 mod cluster;
 
 mod arbitration;
+mod batches;
 mod blocking;
 mod busy;
 mod changed_keys;
@@ -31,13 +32,13 @@ mod quarantine;
 mod reclaiming;
 mod removed_leader;
 mod resolving;
+mod rules;
 mod scans;
 mod state_machine;
 mod statistics;
 mod stored_tables;
 mod stream_reads;
 mod three_nodes;
-mod transaction_rules;
 mod transactions;
 mod two_phase;
 mod unreachable_origins;

@@ -44,12 +44,12 @@ pub enum Command {
         /// In the order of the reply.
         keys: Vec<Bytes>,
     },
-    /// MSET over any shards; atomic within a shard only.
+    /// MSET over any shards. At the weak levels, each key is a write of its own.
     MSet {
         /// Keys and values. If a key is repeated, its last value wins.
         pairs: Vec<(Bytes, Bytes)>,
     },
-    /// DEL and UNLINK over any shards; atomic within a shard only.
+    /// DEL and UNLINK over any shards. At the weak levels, each key is a write of its own.
     Del {
         /// The keys.
         keys: Vec<Bytes>,
@@ -80,9 +80,9 @@ pub enum Command {
     },
     /// RANDOMKEY.
     RandomKey,
-    /// FLUSHALL; atomic within a shard only.
+    /// FLUSHALL.
     FlushAll,
-    /// FLUSHDB of database 0; atomic within a shard only.
+    /// FLUSHDB of database 0.
     FlushMain,
     /// EXEC: all of them take effect, or none.
     Transaction {
@@ -96,8 +96,8 @@ pub enum Command {
         /// The keys.
         keys: Vec<Bytes>,
     },
-    /// The versions of these keys and a part of their values, over any shards. Commands over
-    /// several shards begin with it (`node::coordinator`).
+    /// The versions of these keys and a part of their values, over any shards. Before
+    /// `Versions::BATCHES`, commands over several shards begin with it (`node::coordinator`).
     Items {
         /// The keys.
         keys: Vec<Bytes>,
@@ -111,8 +111,8 @@ pub enum Command {
     /// PUBLISH and PUBSUB. They start after all earlier commands have completed.
     ToSubscribers(ToSubscribers),
     /// A command that needs all its keys at once, although they are in several slots. If they are
-    /// also in several shards, the coordinator reads the values that it needs and writes the result
-    /// in a transaction. Stream reads are split instead ([`Across::reads_streams`]).
+    /// also in several shards, the sequencer runs it on copies of the keys. Stream reads are split
+    /// instead ([`Across::reads_streams`]).
     Across(Box<Across>),
     /// SESSION TOKEN: the connection's session as a token, after all earlier commands have
     /// completed.
@@ -136,13 +136,18 @@ pub enum Command {
 /// A command on keys of several slots.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Across {
-    /// All its keys.
+    /// The keys that it names.
     pub keys: Vec<Bytes>,
     /// The operation, to run on a state that has all the keys.
     pub step: Step,
 }
 
 impl Across {
+    /// Whether it is a SORT whose patterns may name keys of any shard.
+    pub fn reads_any_key(&self) -> bool {
+        self.step.sort_with_lookups().is_some()
+    }
+
     /// Whether it reads streams, with or without a group. Each stream is independent of the others,
     /// so the coordinator sends every shard its part and copies no values.
     pub fn reads_streams(&self) -> bool {
@@ -214,7 +219,7 @@ impl Command {
         }
     }
 
-    /// The slots of its keys; `None` if it applies to the whole keyspace or to a connection.
+    /// The slots of its keys; `None` if it may access any key, or applies to a connection.
     pub fn slots(&self) -> Option<Vec<Slot>> {
         let of = |keys: &[Bytes]| Some(keys.iter().map(|key| slot_of(key)).collect());
         match self {
@@ -224,7 +229,7 @@ impl Command {
             | Command::Exists { keys }
             | Command::Watch { keys }
             | Command::Items { keys, .. } => of(keys),
-            Command::Across(across) => of(&across.keys),
+            Command::Across(across) if !across.reads_any_key() => of(&across.keys),
             Command::MSet { pairs } => Some(pairs.iter().map(|(key, _)| slot_of(key)).collect()),
             Command::Blocking(blocking) => Some(blocking.slots()),
             Command::ToSubscribers(_) => Some(Vec::new()),
@@ -295,6 +300,7 @@ impl Command {
                 write: Write::Hash(HashWrite::Expire { .. } | HashWrite::Persist { .. }),
                 ..
             } => return Versions::FIELD_EXPIRY,
+            Command::Across(across) if across.reads_any_key() => return Versions::BATCHES,
             Command::Transaction { commands, .. } => {
                 return commands.iter().map(Command::protocol).fold(Versions::TOGETHER, u8::max);
             }

@@ -110,7 +110,22 @@ impl CoreId {
     }
 }
 
+/// Set in the ID under which a coordinator uses its write channel to the sequencer.
+const TO_SEQUENCER: u64 = 1 << 25;
+const _: () = assert!(TO_SEQUENCER == NODES * crate::limits::MAX_CORES as u64);
+
 impl CoordinatorId {
+    /// The ID under which this coordinator writes to the sequencer. The home shard's dedup table
+    /// keeps that channel apart from the one for plain writes.
+    pub fn to_sequencer(self) -> CoordinatorId {
+        CoordinatorId(self.0 | TO_SEQUENCER)
+    }
+
+    /// Whether this is the ID of a write channel to the sequencer.
+    pub fn is_to_sequencer(self) -> bool {
+        self.0 & TO_SEQUENCER != 0
+    }
+
     /// The coordinator of this core of this node.
     pub fn of(node: NodeId, core: CoreId) -> CoordinatorId {
         CoordinatorId(u64::from(core.0) * NODES + node.0 % NODES)

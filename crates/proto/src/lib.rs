@@ -6,6 +6,7 @@
 //! Invariant: this crate is deterministic. It has no clock, thread, socket, file or random source.
 
 pub mod admin;
+pub mod batch;
 pub mod blocking;
 pub mod changed_keys;
 pub mod command;
@@ -30,6 +31,7 @@ pub mod resp;
 pub mod score;
 pub mod script;
 pub mod script_header;
+pub mod sequencer;
 pub mod session;
 pub mod slots;
 pub mod span;

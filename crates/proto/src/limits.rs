@@ -62,13 +62,30 @@ pub const MAX_FIELD_EXPIRY_MS: u64 = (1 << 46) - 1;
 /// the semantics of entries and cannot be changed.
 pub const MAX_FIELDS_EXPIRED_AT_ONCE: usize = 1_024;
 
-/// Keys that a script over several shards uses.
+/// Keys that a script over several shards uses, until the cluster uses `Versions::BATCHES`.
 pub const MAX_COPIED_KEYS: usize = 4_096;
 /// Scripts for which a node records whether they stay in the shard of their declared keys. Beyond
 /// that it clears all records.
 pub const MAX_OBSERVED_SCRIPTS: usize = 16_384;
-/// Bytes of values that a cross-shard command reads from one shard.
+/// Bytes of one value that the sequencer fetches from another node, and of the writes of one
+/// cross-shard script or command.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;
+/// Bytes of whole shards that the sequencer fetches from other nodes, for a script that reads all
+/// keys.
+pub const MAX_FETCHED_SHARD_BYTES: u64 = 1024 * 1024 * 1024;
+/// Bytes of the values that the sequencer keeps for later batches. One larger value may stay until
+/// another replaces it.
+pub const MAX_CACHED_COPY_BYTES: u64 = 64 * 1024 * 1024;
+/// Requests of one batch.
+pub const MAX_BATCH_REQUESTS: usize = 1_024;
+/// Bytes of requests, or of the writes of scripts, after which a batch takes no further request.
+pub const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
+/// Work units of scripts after which a batch takes no further request: a few milliseconds.
+pub const MAX_BATCH_SCRIPT_UNITS: u64 = 1_000_000;
+/// Requests that wait at the sequencer. Coordinators keep further ones and send them again.
+pub const MAX_SEQUENCER_QUEUE: usize = 65_536;
+/// Bytes of these requests.
+pub const MAX_SEQUENCER_QUEUE_BYTES: usize = 128 * 1024 * 1024;
 
 /// Channels and patterns to which one client has subscribed.
 pub const MAX_SUBSCRIPTIONS: usize = 65_536;

@@ -5,10 +5,12 @@
 //! timestamp is not in the entry. Each replica computes the same one when it applies it:
 //! `max(proposed, last + 1)` (`docs/internals/protocol.md`, *Time*, rule 2).
 
+use crate::batch::{BatchCommit, BatchId, BatchPart};
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
 use crate::ops::{Read, Transaction, Write};
 use crate::script::Program;
+use crate::sequencer::CrossShardRequest;
 use crate::tentative::{Operation, Origin, Watermark};
 use crate::two_phase::{Commit, Prepare, TransactionId};
 use bytes::Bytes;
@@ -69,11 +71,17 @@ pub enum EntryAction {
     /// Scripts that are forwarded to the leader, which runs them. The log records only their
     /// effects (`Together`).
     Run(Box<Program>),
-    /// Prepares this shard's part of a cross-shard transaction. Nothing else is applied until the
-    /// entry with its outcome.
+    /// Before `Versions::BATCHES`: prepares this shard's part of a cross-shard transaction. Nothing
+    /// else is applied until the entry with its outcome.
     Prepare(Box<Prepare>),
-    /// Commits a cross-shard transaction, and applies its part in this shard.
+    /// Before `Versions::BATCHES`: commits a cross-shard transaction, and applies its part in this
+    /// shard.
     Commit(Box<Commit>),
+    /// Rejects the write: one of its keys is locked by a batch whose outcome is overdue.
+    RejectLocked,
+    /// A request that is forwarded to the sequencer. The log records only its outcome
+    /// ([`LogEntry::BatchCommit`]).
+    Sequence(Box<CrossShardRequest>),
 }
 
 impl EntryAction {
@@ -92,7 +100,7 @@ impl EntryAction {
         match self {
             EntryAction::Together(transaction) => !transaction.watches.is_empty(),
             EntryAction::Run(program) => !program.watches.is_empty(),
-            EntryAction::Prepare(_) | EntryAction::Commit(_) => true,
+            EntryAction::Prepare(_) | EntryAction::Commit(_) | EntryAction::Sequence(_) => true,
             _ => false,
         }
     }
@@ -106,7 +114,11 @@ impl EntryAction {
             EntryAction::Run(program) => program.weight_bytes(),
             EntryAction::Prepare(part) => 64 + part.transaction.weight_bytes(),
             EntryAction::Commit(part) => 64 + 8 * part.participants.len() + part.transaction.weight_bytes(),
-            EntryAction::Nothing | EntryAction::RejectOutOfMemory | EntryAction::RejectDiskFull => 64,
+            EntryAction::Sequence(request) => request.weight_bytes(),
+            EntryAction::Nothing
+            | EntryAction::RejectOutOfMemory
+            | EntryAction::RejectDiskFull
+            | EntryAction::RejectLocked => 64,
         }
     }
 }
@@ -222,8 +234,8 @@ pub enum LogEntry {
         /// When the shard listed it. If it was listed again later, it stays.
         since: Timestamp,
     },
-    /// The outcome of a cross-shard transaction. If this shard has prepared it, its part is applied
-    /// or dropped.
+    /// The outcome of a transaction of [`EntryAction::Prepare`]. If this shard has prepared it, its
+    /// part is applied or dropped.
     Decided {
         /// The leader's clock when it proposed: not earlier than the commit.
         proposed: Timestamp,
@@ -239,6 +251,33 @@ pub enum LogEntry {
         proposed: Timestamp,
         /// The transactions.
         ids: Vec<TransactionId>,
+    },
+    /// Stores this shard's part of a batch, and locks its keys.
+    BatchPrepare {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The part.
+        part: Box<BatchPart>,
+    },
+    /// Commits a batch, and applies the home shard's own part. The commit time is just before the
+    /// entry's.
+    BatchCommit {
+        /// The leader's clock when it proposed: later than all votes and all sessions of the batch.
+        proposed: Timestamp,
+        /// The commit.
+        commit: Box<BatchCommit>,
+    },
+    /// The outcome of a batch. It applies or drops this shard's part, and releases its locks. In
+    /// the home shard's log, an abort also prevents the commit.
+    BatchOutcome {
+        /// Whether a request waited for the locks. This field is first, for `is_background`.
+        is_awaited: bool,
+        /// The leader's clock when it proposed: later than the commit time.
+        proposed: Timestamp,
+        /// The batch.
+        id: BatchId,
+        /// Its commit time; `None` if it will never commit.
+        committed: Option<Timestamp>,
     },
 }
 
@@ -258,14 +297,18 @@ impl LogEntry {
             | LogEntry::Admitted { proposed, .. }
             | LogEntry::Left { proposed, .. }
             | LogEntry::Decided { proposed, .. }
+            | LogEntry::BatchPrepare { proposed, .. }
+            | LogEntry::BatchCommit { proposed, .. }
+            | LogEntry::BatchOutcome { proposed, .. }
             | LogEntry::Finished { proposed, .. } => *proposed,
         }
     }
 
     /// Whether these bytes encode an entry that no client waits for. The origin has already
-    /// acknowledged a tentative write; GC floors and expiries are housekeeping.
+    /// acknowledged a tentative write, and the sequencer a batch. GC floors and expiries are
+    /// housekeeping.
     pub fn is_background(bytes: &[u8]) -> bool {
-        matches!(bytes.first(), Some(3 | 4 | 8 | 10 | 12))
+        matches!(bytes, [3 | 4 | 8 | 10 | 12, ..] | [15, 0, ..])
     }
 
     /// The key of a strong write, found without decoding the entry. Nearly all writes begin with
@@ -336,6 +379,13 @@ mod tests {
         assert!(is_background(&LogEntry::Finished { proposed, ids: vec![] }));
         let id = TransactionId::default();
         assert!(!is_background(&LogEntry::Decided { proposed, id, committed: None }));
+        for is_awaited in [false, true] {
+            let (id, committed) = (BatchId::default(), None);
+            assert_ne!(
+                is_background(&LogEntry::BatchOutcome { is_awaited, proposed, id, committed }),
+                is_awaited
+            );
+        }
         assert!(!is_background(&LogEntry::Empty { proposed }));
         assert!(!is_background(&LogEntry::Write {
             proposed,

@@ -87,6 +87,9 @@ pub struct Achieved {
     /// The shards that committed a part of a strong write, each with its commit timestamp. Empty
     /// unless some client of the coordinator uses `CLIENT TRACKING`.
     pub commits: Vec<(GroupId, Timestamp)>,
+    /// Whether the request was part of a batch. The shards then apply it after the time in
+    /// `commits`, together with the requests of other clients.
+    pub is_batched: bool,
 }
 
 /// How a request ended.
@@ -102,4 +105,14 @@ pub enum Outcome {
     },
     /// The request failed without a reply from the state machine.
     Failed(Failure),
+}
+
+impl Outcome {
+    /// The approximate size in bytes of the reply or of the error message.
+    pub fn weight_bytes(&self) -> usize {
+        match self {
+            Outcome::Done { reply, .. } => reply.weight_bytes(),
+            Outcome::Failed(failure) => failure.message.len(),
+        }
+    }
 }

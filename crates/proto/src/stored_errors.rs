@@ -20,6 +20,8 @@ pub const TRANSACTION_TOO_LATE: &str =
     "this transaction over several shards came too late; nothing of it was applied";
 /// The shard has prepared a part of another cross-shard transaction.
 pub const TRANSACTION_IN_PROGRESS: &str = "another transaction is under way";
+/// A key of the write is locked by a batch whose outcome is overdue.
+pub const KEY_LOCKED: &str = "a key is locked by a cross-shard transaction whose outcome is not known, because shard 0 has no quorum or is unreachable; nothing was applied: retry, or check the nodes with `quartet status`";
 
 /// The wording of `message` for clients. Any other message is returned unchanged.
 pub fn for_client(message: &str) -> &str {

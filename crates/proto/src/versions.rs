@@ -48,6 +48,8 @@ impl Versions {
     pub const SETTINGS: u8 = 13;
     /// The first version in which a group that shrinks to two nodes keeps two voters.
     pub const KEEPS_TWO_VOTERS: u8 = 13;
+    /// The first version in which a sequencer executes cross-shard requests in batches.
+    pub const BATCHES: u8 = 13;
 
     /// Whether both support a common version.
     pub fn overlaps(self, other: Versions) -> bool {

@@ -49,7 +49,7 @@ impl Coordinator {
                         }
                     }
                     PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline),
-                    PartOperation::Tentative(_) => {}
+                    PartOperation::Tentative(_) | PartOperation::Postponed(_) => {}
                 }
             }
         }

@@ -22,11 +22,15 @@
 //! later ones, so the coordinator accepts their replies in request order, and resends a read whose
 //! reply reflects an older state than its predecessor's.
 //!
+//! `pipelining` has the rules between shards.
+//!
 //! Invariant: queued requests start in arrival order.
 
 use crate::coordinator::in_flight::LadderPosition;
+use crate::coordinator::pipelining::{SequencedActivity, SequencedKind};
 use crate::coordinator::plan::{Gather, Operation};
-use crate::coordinator::transactions::optimistic::ScriptHash;
+use crate::coordinator::transactions::cross_shard;
+use crate::coordinator::transactions::homes::ScriptHash;
 use crate::coordinator::wait_command::ConnectionWrites;
 use crate::coordinator::write_channel::PartId;
 use proto::command::Request;
@@ -75,6 +79,17 @@ pub(crate) struct RequestPlan {
     pub(crate) unfolded: Option<Session>,
 }
 
+impl RequestPlan {
+    /// Replaces the operations by a request for the sequencer.
+    pub(crate) fn send_to_sequencer(&mut self, (gather, operations): cross_shard::Plan) {
+        let kind = cross_shard::request_in(&operations).map(SequencedKind::of);
+        let kind =
+            kind.filter(|_| self.ordering != OrderingClass::Either).unwrap_or(SequencedKind::Exclusive);
+        (self.gather, self.operations, self.ordering) = (gather, operations, OrderingClass::Sequenced(kind));
+        (self.scripts, self.may_cross_shards) = (None, false);
+    }
+}
+
 /// Determines which requests of the same connection and shard wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OrderingClass {
@@ -89,6 +104,8 @@ pub(crate) enum OrderingClass {
     /// A weak write. The level is set if it is the write's only level, the write uses the
     /// connection's session, and it goes to the local replica. Such writes stay in order.
     Weak(Option<Level>),
+    /// A request that goes to the sequencer, or may. It is counted once, and not for each shard.
+    Sequenced(SequencedKind),
 }
 
 /// One client connection.
@@ -109,6 +126,7 @@ pub struct Connection {
     pub(crate) planned: Option<RequestPlan>,
     /// When to check the connection again, because its first queued request waits for its session.
     pub(crate) wake: Option<Mono>,
+    pub(crate) sequenced: SequencedActivity,
     busy: Vec<GroupActivity>,
 }
 
@@ -122,6 +140,8 @@ struct GroupActivity {
     /// Writes through the log.
     writes: usize,
     last_write: u64,
+    /// Whether a write that is no announcement has started since the group was last idle.
+    has_record: bool,
     /// Weak writes.
     weak: usize,
     /// The common level of the weak writes, if they stay in order. With `None`, no request may
@@ -164,7 +184,7 @@ impl GroupActivity {
         let is_strong_free = self.read_queue.is_empty() && self.ordered == 0 && self.weak == 0;
         match ordering {
             OrderingClass::Read => self.ordered == 0 && self.weak == 0,
-            OrderingClass::OrderedRead => false,
+            OrderingClass::OrderedRead | OrderingClass::Sequenced(_) => false,
             OrderingClass::Strong => is_strong_free,
             OrderingClass::Either => is_strong_free && self.reads == 0 && self.writes == 0,
             OrderingClass::Weak(order) => {
@@ -187,12 +207,42 @@ impl Connection {
 
     /// Whether nothing is in flight.
     pub fn is_quiet(&self) -> bool {
-        self.busy.is_empty()
+        self.busy.is_empty() && self.sequenced.is_empty()
+    }
+
+    /// Whether a request is in flight at a shard, and not at the sequencer.
+    pub(crate) fn has_direct_requests(&self) -> bool {
+        !self.busy.is_empty()
+    }
+
+    /// Whether a write is in flight at a shard other than those of these operations. Announcements
+    /// count only with `counts_all`.
+    pub(crate) fn has_writes_elsewhere(&self, operations: &[(GroupId, Operation)], counts_all: bool) -> bool {
+        let is_writing =
+            |busy: &&GroupActivity| busy.writes + busy.weak > 0 && (counts_all || busy.has_record);
+        self.busy
+            .iter()
+            .filter(is_writing)
+            .any(|busy| operations.iter().any(|(group, _)| *group != busy.group))
+    }
+
+    /// Records that the write which has just begun at this group is no announcement.
+    pub(crate) fn note_record(&mut self, group: GroupId) {
+        self.activity_at(group).has_record = true;
+    }
+
+    /// Drops the record of buffered replies at a group. Returns the reads of its queue.
+    pub(crate) fn discard_early_replies(&mut self, group: GroupId) -> Vec<PartId> {
+        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return Vec::new() };
+        busy.early.clear();
+        busy.read_queue.iter().copied().collect()
     }
 
     /// Whether no request is queued and none is in flight at this group.
     pub(crate) fn is_free_at(&self, group: GroupId) -> bool {
-        self.waiting.is_empty() && self.busy.iter().all(|busy| busy.group != group)
+        self.waiting.is_empty()
+            && self.sequenced.is_empty()
+            && self.busy.iter().all(|busy| busy.group != group)
     }
 
     /// Whether these operations may run concurrently with those in flight.
@@ -205,8 +255,12 @@ impl Connection {
 
     /// Records the start of an operation of this class.
     pub(crate) fn begin(&mut self, group: GroupId, ordering: OrderingClass) {
+        if let OrderingClass::Sequenced(kind) = ordering {
+            return self.sequenced.begin(kind);
+        }
         let busy = self.activity_at(group);
         match ordering {
+            OrderingClass::Sequenced(_) => {}
             OrderingClass::Read => busy.reads += 1,
             OrderingClass::OrderedRead => {
                 busy.reads += 1;
@@ -301,12 +355,16 @@ impl Connection {
 
     /// Records the start of the strong write with this number.
     pub(crate) fn wrote(&mut self, group: GroupId, number: u64) {
-        self.activity_at(group).last_write = number;
+        if let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) {
+            busy.last_write = number;
+        }
     }
 
     /// Records the start of the weak write with this number.
     pub(crate) fn record_weak_write(&mut self, group: GroupId, number: u64) {
-        self.activity_at(group).last_weak = number;
+        if let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) {
+            busy.last_weak = number;
+        }
     }
 
     /// Records that the local replica rejected weak write `number`, now renumbered `again`. Returns
@@ -342,6 +400,7 @@ impl Connection {
                     busy.weak -= 1;
                 }
                 OrderingClass::Weak(_) => busy.weak -= 1,
+                OrderingClass::Sequenced(_) => {}
             }
         }
         self.busy.retain(|busy| busy.reads > 0 || busy.writes > 0 || busy.weak > 0);
@@ -357,6 +416,7 @@ impl Connection {
                     ordered: 0,
                     writes: 0,
                     last_write: 0,
+                    has_record: false,
                     weak: 0,
                     weak_order: None,
                     last_weak: 0,

@@ -7,17 +7,20 @@
 //! For writes, linearizable and sequential are equivalent. Levels that a command does not support
 //! are dropped from its ladder.
 
+use crate::coordinator::atomic_reads::AtomicRead;
 use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::reads::ReadReply;
-use crate::coordinator::transactions::optimistic::ScriptHash;
+use crate::coordinator::transactions::homes::ScriptHash;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};
+use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
-use proto::log_entry::ClientRequestId;
+use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::Read;
 use proto::outcome::{Lookups, Outcome, State};
+use proto::script::Program;
 use proto::session::Session;
 use proto::tentative::Dot;
 use proto::time::Mono;
@@ -43,6 +46,8 @@ pub(crate) enum PartOperation {
     Tentative(u64),
     /// A read placed between its connection's writes, by its sequence number in the write channel.
     Placed(u64),
+    /// A request that the sequencer has rejected for now, and that will be sent again.
+    Postponed(Box<EntryAction>),
     /// A read, the write of its connection that it must see, and the number under which it was last
     /// sent.
     Read { read: Read, after_write: u64, id: u64 },
@@ -53,7 +58,7 @@ impl PartOperation {
     pub(crate) fn read_mut(&mut self) -> Option<&mut Read> {
         match self {
             PartOperation::Read { read, .. } => Some(read),
-            PartOperation::Write(_) | PartOperation::Tentative(_) | PartOperation::Placed(_) => None,
+            _ => None,
         }
     }
 }
@@ -65,7 +70,7 @@ pub(crate) struct RequestInFlight {
     pub(crate) request: RequestId,
     pub(crate) gather: Gather,
     pub(crate) parts: Vec<Part>,
-    /// Parts of a SCAN that are not sent yet.
+    /// Parts of a SCAN that are not sent yet, or of a read that has gone to the sequencer instead.
     pub(crate) later: Vec<Part>,
     /// Parts without an outcome.
     pub(crate) missing: usize,
@@ -88,6 +93,10 @@ pub(crate) struct RequestInFlight {
     pub(crate) client: Option<ClientRequestId>,
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
+    /// Those scripts, if they go to the sequencer in that case.
+    pub(crate) program: Option<Box<Program>>,
+    /// Its progress, if it is a read of several shards.
+    pub(crate) atomic_read: Option<Box<AtomicRead>>,
     pub(crate) wants_token: bool,
     /// Whether it is a write that returns an old value. That counts as a lookup.
     pub(crate) returns_old_value: bool,
@@ -104,6 +113,8 @@ pub(crate) struct Observed {
     pub(crate) dot: Option<Dot>,
     pub(crate) age_ms: u64,
     pub(crate) lookups: Lookups,
+    /// The shards that a request has written through the sequencer, for `Achieved::commits`.
+    pub(crate) commits: Vec<(GroupId, Timestamp)>,
 }
 
 impl RequestInFlight {

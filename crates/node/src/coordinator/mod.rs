@@ -5,26 +5,31 @@
 //! `reads`. Linearizable reads go to the leader. Other reads go to any replica, preferably the
 //! local one. `replies` collects the results.
 //!
-//! `blocking` implements blocking commands, `wait_command` implements WAIT, and `transactions`
-//! handles transactions, scripts and commands that span shards.
+//! `blocking` implements blocking commands, and `wait_command` implements WAIT. `transactions`
+//! sends transactions, scripts and writes that span shards to the sequencer, and `atomic_reads`
+//! handles the reads that do.
 //!
-//! `connections` orders the requests of a connection, and `waiting` holds requests until they can
-//! start. `in_flight` tracks a running request's ladder and its session at the start.
+//! `connections` and `pipelining` order the requests of a connection, and `waiting` holds requests
+//! until they can start. `in_flight` tracks a running request's ladder and its session at the
+//! start, and `step_down` acts when a step times out.
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its
 //! connection; `busy` extends a default deadline. A session joins what an operation observed only
 //! when the operation completes.
 
+pub(crate) mod atomic_reads;
 mod blocking;
 mod busy;
 pub mod connections;
 pub(crate) mod in_flight;
+pub(crate) mod pipelining;
 pub(crate) mod placed_reads;
 pub mod plan;
 pub mod reads;
 pub(crate) mod replies;
 pub(crate) mod scanning;
+mod step_down;
 pub(crate) mod stop_waiting;
 pub mod stream_reads;
 pub(crate) mod tentative;
@@ -35,18 +40,20 @@ pub mod write_channel;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
+use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
-use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlight, behind};
+use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlight};
+use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
 use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
-use crate::coordinator::transactions::optimistic::{Crossings, needs_copies};
-use crate::coordinator::transactions::two_phase::TwoPhaseCommits;
+use crate::coordinator::transactions::homes::Homes;
+use crate::coordinator::transactions::legacy::optimistic::{Crossings, needs_copies};
+use crate::coordinator::transactions::legacy::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
-use crate::coordinator::write_channel::{PartId, WriteChannel, no_quorum};
-use crate::marks::{Mark, reached};
+use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
@@ -56,7 +63,7 @@ use metadata::routing::Routing;
 use proto::blocking::Blocking;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, CoordinatorId, Incarnation, RequestId};
+use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, RequestId};
 use proto::level::Level;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
 use proto::log_entry::EntryAction;
@@ -66,7 +73,9 @@ use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
 use proto::time::Mono;
+use proto::versions::Versions;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 /// A reply to a client's request.
@@ -115,9 +124,17 @@ pub struct Coordinator {
     pub(crate) waits: Waits,
     /// Clients in blocking commands.
     pub(crate) blocked: BlockedClients,
-    /// Transactions over several shards.
+    pub(crate) homes: Homes,
+    pub(crate) known_times: KnownTimes,
+    /// Requests that the sequencer has rejected for now, each with the time of its retry.
+    pub(crate) postponed: Vec<(Mono, PartId)>,
+    /// The shards that the sequencer's current reply names as written.
+    pub(crate) written_by_reply: Option<Vec<GroupId>>,
+    /// The number of shards.
+    pub(crate) shards: u32,
+    /// Cross-shard transactions without a sequencer.
     pub(crate) two_phase: TwoPhaseCommits,
-    /// Other commands over several shards.
+    /// Other cross-shard requests without a sequencer.
     pub(crate) crossings: Crossings,
     /// Parts of requests that wait for their sessions.
     parts_waiting: Vec<RequestPart>,
@@ -163,6 +180,11 @@ impl Coordinator {
             watermarks: Watermarks::default(),
             waits: Waits::default(),
             blocked: BlockedClients::default(),
+            homes: Homes::default(),
+            known_times: KnownTimes::default(),
+            postponed: Vec::new(),
+            written_by_reply: None,
+            shards: 0,
             two_phase: TwoPhaseCommits::default(),
             crossings: Crossings::default(),
             parts_waiting: Vec::new(),
@@ -259,13 +281,15 @@ impl Coordinator {
         &mut self,
         id: ConnectionId,
         QueuedRequest { request, mut body, .. }: QueuedRequest,
-        planned: RequestPlan,
+        mut planned: RequestPlan,
         session: Session,
         now: Mono,
         routing: &Routing,
     ) {
         self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         let connection = self.connections.entry(id).or_default();
+        let has_sequencer = routing.protocol() >= Versions::BATCHES;
+        let mut program = None;
         match &body.command {
             Command::SessionToken => {
                 let token = self.key.seal(&session);
@@ -283,6 +307,13 @@ impl Coordinator {
             Command::Blocking(blocking) => {
                 let blocking = Blocking::clone(blocking);
                 return self.begin_blocking(id, request, (body, blocking), session, now, routing);
+            }
+            // The shard of the declared keys tries it first.
+            _ if planned.may_cross_shards && has_sequencer => {
+                if let [(_, Operation::Together(EntryAction::Run(run)))] = &planned.operations[..] {
+                    program = Some(run.clone());
+                }
+                planned.ordering = OrderingClass::Sequenced(SequencedKind::Exclusive);
             }
             command if planned.may_cross_shards || needs_copies(command, &planned) => {
                 let is_tried_at_home = !needs_copies(command, &planned);
@@ -308,6 +339,9 @@ impl Coordinator {
         self.next_flight += 1;
         let mut parts = Vec::with_capacity(operations.len());
         let mut writes = Vec::new();
+        let is_record =
+            matches!(ordering, OrderingClass::Strong | OrderingClass::Either | OrderingClass::Weak(_))
+                && !pipelining::announces(&operations);
         for (group, operation) in operations {
             let what = match operation {
                 Operation::Write(write) => {
@@ -323,6 +357,9 @@ impl Coordinator {
                 }
             };
             connection.begin(group, ordering);
+            if is_record {
+                connection.note_record(group);
+            }
             if ordering == OrderingClass::Read {
                 connection.enqueue_read(group, PartId { flight, part: parts.len() });
             }
@@ -331,6 +368,8 @@ impl Coordinator {
         let later = if matches!(gather, Gather::Scan { .. }) { parts.split_off(1) } else { Vec::new() };
         let missing = parts.len();
         let is_two_phase = matches!(gather, Gather::Each(_));
+        let atomic_read =
+            has_sequencer.then(|| AtomicRead::of(&body.command, &parts, &self.known_times)).flatten();
         self.deadlines.insert((until, flight));
         self.in_flight.insert(
             flight,
@@ -352,6 +391,8 @@ impl Coordinator {
                 acks: body.acks.unwrap_or(1),
                 client: body.client.take(),
                 scripts,
+                program,
+                atomic_read,
                 wants_token: body.wants_token,
                 returns_old_value: writes
                     .iter()
@@ -365,11 +406,15 @@ impl Coordinator {
         if is_two_phase {
             return self.begin_two_phase(flight, writes, now);
         }
-        if writes.is_empty() { self.begin_reads(flight, 0) } else { self.begin_writes(flight, writes) }
+        if writes.is_empty() {
+            self.begin_reads(flight, 0..missing)
+        } else {
+            self.begin_writes(flight, writes)
+        }
     }
 
     /// Sends every part of a write, at the request's current ladder step.
-    fn begin_writes(&mut self, flight_id: u64, writes: Vec<EntryAction>) {
+    pub(crate) fn begin_writes(&mut self, flight_id: u64, writes: Vec<EntryAction>) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         let level = flight.ladder_position.level();
         let mut connection = self.connections.get_mut(&flight.connection);
@@ -417,13 +462,13 @@ impl Coordinator {
         }
     }
 
-    /// Sends the parts of a read from index `first`, at the request's current ladder step.
-    pub(crate) fn begin_reads(&mut self, flight_id: u64, first: usize) {
+    /// Sends these parts of a read, at the request's current ladder step.
+    pub(crate) fn begin_reads(&mut self, flight_id: u64, parts: Range<usize>) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         let level = flight.ladder_position.level();
         self.watermarks.fold_session(&mut flight.session);
         let Session { hlc: at, dots } = &flight.session;
-        for (number, part) in flight.parts.iter_mut().enumerate().skip(first) {
+        for (number, part) in flight.parts.iter_mut().enumerate().take(parts.end).skip(parts.start) {
             let PartOperation::Read { read, after_write, id } = &mut part.what else { continue };
             part.outcome = None;
             let max_staleness_ms = flight.max_staleness_ms;
@@ -470,7 +515,7 @@ impl Coordinator {
         for group in std::mem::take(&mut self.unsent) {
             let Some(channel) = self.channels.get_mut(&group) else { continue };
             if channel.has_unsent() || (all && !channel.is_empty()) {
-                let leader = routing.group_leader(group).map(|(_, leader)| leader);
+                let leader = routing.group_leader(channel.destination()).map(|(_, leader)| leader);
                 channel.send(leader, self.incarnation, now, outbox);
                 self.unsent.extend(channel.has_unsent().then_some(group));
             }
@@ -494,95 +539,11 @@ impl Coordinator {
             // Reads behind it may have the same deadline and a buffered reply.
             self.accept_ready_reads();
         }
+        self.retry_postponed(now);
         self.time_out_waits(now);
         self.time_out_blocked(now);
         self.look_at_crossings(now);
         self.check_queued(now, routing);
-    }
-
-    /// Handles the timeout of a request's ladder step: the request steps down or fails.
-    fn overdue(&mut self, id: u64, now: Mono) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
-        if flight.missing == 0 {
-            return self.fail_oversized_session(id);
-        }
-        if self.two_phase_overdue(id, now) {
-            return;
-        }
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
-        if now < flight.deadline && flight.ladder_position.has_next() {
-            return self.step_down(id, now);
-        }
-        let level = flight.ladder_position.level();
-        let unanswered = flight.parts.iter().enumerate().filter(|(_, part)| part.outcome.is_none());
-        let mut failed = Vec::with_capacity(flight.missing);
-        for (at, part) in unanswered {
-            let failure = match part.what {
-                PartOperation::Read { id, .. } => {
-                    self.reads.forget(id);
-                    if level < Level::Linearizable { behind() } else { no_quorum() }
-                }
-                PartOperation::Write(number) => self
-                    .channels
-                    .get_mut(&part.group)
-                    .and_then(|channel| channel.expire(number))
-                    .unwrap_or_else(Failure::unknown),
-                PartOperation::Placed(number) => {
-                    self.channels.get_mut(&part.group).and_then(|channel| channel.expire(number));
-                    no_quorum()
-                }
-                PartOperation::Tentative(id) => self.tentative.expire(id),
-            };
-            failed.push((at, failure));
-        }
-        for (part, failure) in failed {
-            self.part_done(PartId { flight: id, part }, Outcome::Failed(failure));
-        }
-    }
-
-    /// Moves a request to its next ladder step and resends all parts, because a reply has a single
-    /// level. If any node may have a part of a write, the request stays at its step until the
-    /// deadline.
-    fn step_down(&mut self, id: u64, now: Mono) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
-        let channels = &mut self.channels;
-        let is_free = flight.parts.iter().all(|part| match part.what {
-            PartOperation::Read { .. } => true,
-            PartOperation::Write(number) => {
-                part.outcome.is_none()
-                    && channels.get(&part.group).is_some_and(|channel| channel.can_withdraw(number))
-            }
-            PartOperation::Tentative(id) => part.outcome.is_none() && self.tentative.can_withdraw(id),
-            // Later writes may already be applied.
-            PartOperation::Placed(_) => false,
-        });
-        let Some(until) = flight.ladder_position.clone().next(now).filter(|_| is_free) else {
-            reached(Mark::LadderIsHeld);
-            flight.until = flight.deadline;
-            self.deadlines.insert((flight.until, id));
-            return;
-        };
-        reached(Mark::LadderStepsDown);
-        flight.ladder_position.next(now);
-        flight.until = until;
-        flight.missing = flight.parts.len();
-        flight.observed = Observed::default();
-        self.deadlines.insert((until, id));
-        let mut writes = Vec::new();
-        for part in &mut flight.parts {
-            match part.what {
-                PartOperation::Read { id, .. } => drop(self.reads.forget(id)),
-                PartOperation::Write(number) => {
-                    let write = channels.get_mut(&part.group).and_then(|channel| channel.withdraw(number));
-                    writes.extend(write.map(EntryAction::Apply));
-                }
-                PartOperation::Tentative(id) => {
-                    writes.extend(self.tentative.withdraw(id).map(EntryAction::Apply))
-                }
-                PartOperation::Placed(_) => {}
-            }
-        }
-        if writes.is_empty() { self.begin_reads(id, 0) } else { self.begin_writes(id, writes) }
     }
 }
 

@@ -47,8 +47,10 @@ impl Coordinator {
     fn may_be_placed(&mut self, read: PartId) -> bool {
         let Some(flight) = self.in_flight.get_mut(&read.flight) else { return false };
         self.watermarks.fold_session(&mut flight.session);
-        // A SCAN visits shards in sequence and has not reached all of them yet.
-        flight.session.dots.is_empty() && !matches!(flight.gather, Gather::Scan { .. })
+        // A SCAN has not reached all its shards yet, and an atomic read may be repeated.
+        flight.session.dots.is_empty()
+            && !matches!(flight.gather, Gather::Scan { .. })
+            && flight.atomic_read.is_none()
     }
 
     fn place(&mut self, id: ConnectionId, group: GroupId, waiter: PartId) {

@@ -1,8 +1,9 @@
 //! Splits a command by shard and combines the replies of the parts.
 //!
 //! These functions are pure. An operation is at most one log entry of one shard, so the parts of a
-//! command are atomic only if they go through `transactions` (`docs/guide/redis-compatibility.md`).
+//! command are atomic only through `transactions` or `atomic_reads`.
 
+use crate::coordinator::transactions::cross_shard::{StepReplies, request_in};
 use crate::coordinator::{invalid, plain, scanning, stream_reads, transactions};
 use bytes::Bytes;
 use metadata::routing::Routing;
@@ -49,10 +50,12 @@ pub enum Gather {
     /// Each part returns its key count and one key. The seed selects a part, weighted by the
     /// counts.
     Draw(u64),
-    /// A cross-shard transaction: each command has its own reply.
+    /// The sequencer returns the replies of the steps of one or more commands.
+    Steps(Box<StepReplies>),
+    /// A cross-shard transaction without a sequencer: each command has its own reply.
     Each(Vec<AnswerFrom>),
-    /// A cross-shard program. No part is sent: the coordinator executes it optimistically
-    /// (`transactions::optimistic`).
+    /// A cross-shard program without a sequencer. No part is sent: the coordinator executes it
+    /// (`transactions::legacy`).
     OnCopies,
     /// The coordinator sends the first part, then more parts until `count` keys have been examined
     /// (`scanning`).
@@ -193,9 +196,12 @@ pub fn plan(
         }
         Command::Across(across) if across.reads_streams() => stream_reads::split(across, routing),
         Command::Across(across) => {
-            // With several groups, `transactions::optimistic` executes it and only the groups
-            // matter here.
-            let groups: BTreeSet<GroupId> = across.keys.iter().map(|key| group_of(slot_of(key))).collect();
+            // With several groups it runs on copies of its keys, and only the groups matter here.
+            let mut groups: BTreeSet<GroupId> =
+                across.keys.iter().map(|key| group_of(slot_of(key))).collect();
+            if across.reads_any_key() {
+                groups.extend(routing.map().shards.iter().take(2).map(|placement| placement.shard.group()));
+            }
             let operation = match across.step.clone().seeded(seed) {
                 Step::Read(read) => Operation::Read(read),
                 Step::Write(write) => Operation::Write(write),
@@ -217,7 +223,7 @@ pub fn plan(
         }
         Command::Transaction { .. } | Command::Script(_) => transactions::plan::plan(command, routing, seed)?,
     };
-    if client.is_some() && (parts.len() > 1 || gather == Gather::OnCopies) {
+    if client.is_some() && (parts.len() > 1 || gather == Gather::OnCopies || request_in(&parts).is_some()) {
         return Err(invalid(
             "a write with a request ID must stay within one shard; nothing was applied: give the keys the same {hash tag}, or write them separately",
         ));
@@ -243,6 +249,14 @@ fn keep_scripts(parts: &mut [(GroupId, Operation)], group_of: impl Fn(Slot) -> G
 pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome {
     if let (Gather::Single, 1) = (&how, outcomes.len()) {
         return outcomes.remove(0);
+    }
+    if let Gather::Steps(steps) = how {
+        return match outcomes.remove(0) {
+            Outcome::Done { reply, certificate } => {
+                Outcome::Done { reply: steps.combine(reply), certificate }
+            }
+            failed => failed,
+        };
     }
     if matches!(how, Gather::Scan { .. }) {
         outcomes = scanning::until_first_failure(outcomes);
@@ -273,7 +287,7 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
         return plain(error.clone());
     }
     let reply = match how {
-        Gather::Single | Gather::Each(_) | Gather::OnCopies => Reply::Nil,
+        Gather::Single | Gather::Steps(_) | Gather::Each(_) | Gather::OnCopies => Reply::Nil,
         Gather::AllOk => Reply::OK,
         Gather::Sum => {
             Reply::Int(replies.iter().map(|reply| if let Reply::Int(n) = reply { *n } else { 0 }).sum())

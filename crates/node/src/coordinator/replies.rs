@@ -29,6 +29,7 @@ use proto::level::Level;
 use proto::outcome::{Achieved, Lookups, Outcome, State};
 use proto::peer::{RejectReason, RejectedRequest};
 use proto::reply::Reply;
+use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
@@ -58,8 +59,13 @@ impl Coordinator {
             flight.observed.lookups.join(lookups);
             let is_read = flight.parts[waiter.part].is_read();
             match &outcome {
+                Outcome::Done { certificate, .. } if group == SEQUENCER_CHANNEL => {
+                    flight.observed.session.see(certificate.as_of);
+                    self.note_written(waiter.flight, certificate.as_of);
+                }
                 Outcome::Done { certificate, .. } => {
                     flight.observed.session.see(certificate.as_of);
+                    self.known_times.note(group, certificate.as_of);
                     if let Some(connection) = self.connections.get_mut(&flight.connection)
                         && !is_read
                     {
@@ -122,6 +128,12 @@ impl Coordinator {
         let Some(flight) = self.in_flight.get_mut(&id.flight) else { return };
         if flight.parts[id.part].outcome.is_some() {
             return;
+        }
+        if let Some(as_of) = as_of(&answered.outcome) {
+            self.known_times.note(flight.parts[id.part].group, as_of);
+        }
+        if let Some(read) = &mut flight.atomic_read {
+            read.shown(id.part, answered.observed.hlc);
         }
         let observed = &mut flight.observed;
         observed.lookups.join(answered.lookups);
@@ -270,10 +282,17 @@ impl Coordinator {
         (part.outcome, part.early) = (Some(outcome), None);
         flight.missing -= 1;
         let (is_last, connection) = (flight.missing == 0, flight.connection);
-        if flight.ordering == OrderingClass::Read {
+        let may_continue =
+            flight.atomic_read.is_some() || flight.program.is_some() || !flight.later.is_empty();
+        if flight.ordering == OrderingClass::Read && flight.atomic_read.is_none() {
             self.advance_read_queue(connection, group, id, as_of);
         }
-        if is_last && !self.continue_scan(id.flight) {
+        let continues = |this: &mut Coordinator| {
+            this.continue_scan(id.flight)
+                || this.repeat_atomic_read(id.flight)
+                || this.follow_script(id.flight)
+        };
+        if is_last && !(may_continue && continues(self)) {
             self.finish(id.flight);
         }
     }
@@ -303,13 +322,14 @@ impl Coordinator {
         // The position of a sequential read depends on what it observed, not on watermarks that
         // arrived in the meantime.
         let place = flight.session_after(&flight.session).hlc;
-        let Some(flight) = self.in_flight.swap_remove(&id) else { return };
+        let Some(mut flight) = self.in_flight.swap_remove(&id) else { return };
         let mut outcomes = Vec::with_capacity(flight.parts.len());
         let mut connection = self.connections.get_mut(&flight.connection);
-        let (mut writes, mut commits) = (false, Vec::new());
+        let (mut writes, mut commits) = (false, std::mem::take(&mut flight.observed.commits));
+        let is_batched = flight.parts.first().is_some_and(|part| part.group == SEQUENCER_CHANNEL);
         for part in flight.parts {
             writes |= !part.is_read();
-            if self.reports_commits && matches!(part.what, PartOperation::Write(_)) {
+            if self.reports_commits && !is_batched && matches!(part.what, PartOperation::Write(_)) {
                 commits.extend(part.outcome.as_ref().and_then(as_of).map(|at| (part.group, at)));
             }
             if let Some(connection) = connection.as_deref_mut() {
@@ -319,16 +339,19 @@ impl Coordinator {
         }
         if let Some(connection) = connection {
             flight.later.iter().for_each(|part| connection.end(part.group, flight.ordering));
+            if let OrderingClass::Sequenced(kind) = flight.ordering {
+                connection.sequenced.end(kind);
+            }
         }
         let mut outcome = plan::gather(flight.gather, writes, outcomes);
         if let Some(scripts) = flight.scripts {
             let is_alone = self.crossings.are_at(flight.connection, flight.request);
-            self.crossings.homes.observe(scripts, &mut outcome, is_alone);
+            self.homes.observe(scripts, &mut outcome, is_alone);
         }
         if let (Outcome::Done { certificate, .. }, false, Level::Sequential) = (&mut outcome, writes, level) {
             certificate.as_of = place;
         }
-        let Observed { session: mut observed, state, dot, age_ms, mut lookups } = flight.observed;
+        let Observed { session: mut observed, state, dot, age_ms, mut lookups, .. } = flight.observed;
         if let (true, Outcome::Done { reply, .. }) = (flight.returns_old_value, &outcome)
             && !reply.is_error()
         {
@@ -346,7 +369,7 @@ impl Coordinator {
             connection: flight.connection,
             request: flight.request,
             outcome,
-            achieved: Achieved { level, state, dot, dots: observed.dots, age_ms, token, commits },
+            achieved: Achieved { level, state, dot, dots: observed.dots, age_ms, token, commits, is_batched },
         });
     }
 
@@ -362,7 +385,9 @@ impl Coordinator {
             let failure = match part.what {
                 PartOperation::Read { .. } if level < Level::Linearizable => behind(),
                 PartOperation::Read { .. } | PartOperation::Placed(_) => no_quorum(),
-                PartOperation::Write(_) | PartOperation::Tentative(_) => Failure::unknown(),
+                PartOperation::Write(_) | PartOperation::Tentative(_) | PartOperation::Postponed(_) => {
+                    Failure::unknown()
+                }
             };
             part.outcome = Some(Outcome::Failed(failure));
         }

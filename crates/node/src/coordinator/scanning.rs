@@ -39,7 +39,7 @@ impl Coordinator {
                 }
             }
             flight.missing = next;
-            self.begin_reads(id, asked);
+            self.begin_reads(id, asked..usize::MAX);
             return true;
         }
         if flight.ordering == OrderingClass::Read {

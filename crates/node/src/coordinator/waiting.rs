@@ -6,15 +6,18 @@
 //! dots. If its ladder step ends first, it moves to the next step. A request also waits if its
 //! session could get more dots than fit in a token.
 //!
-//! Some requests consist of several sub-requests (`blocking`, `transactions::optimistic`). Each
+//! Some requests consist of several sub-requests (`blocking`, `transactions::legacy`). Each
 //! waits for its session in the same way, so it depends on what the previous one observed.
 //!
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
 use crate::coordinator::in_flight::{LadderPosition, behind, unsupported_level};
+use crate::coordinator::pipelining;
 use crate::coordinator::plan::{self, Gather, Operation};
-use crate::coordinator::transactions::optimistic::{ScriptHash, needs_copies};
+use crate::coordinator::transactions::cross_shard;
+use crate::coordinator::transactions::homes::{Homes, ScriptHash};
+use crate::coordinator::transactions::legacy::optimistic::needs_copies;
 use crate::coordinator::write_channel::no_quorum;
 use crate::coordinator::{ClientReply, Coordinator, invalid};
 use crate::marks::{Mark, reached};
@@ -31,6 +34,7 @@ use proto::outcome::Outcome;
 use proto::session::{Session, TokenKey};
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
+use proto::versions::Versions;
 
 /// Whether a request's session allows it to start.
 enum Readiness {
@@ -167,16 +171,20 @@ impl Coordinator {
                 self.place_reads(id, &planned.operations);
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
+            let has_sequencer = routing.protocol() >= Versions::BATCHES;
+            if let Some(scripts) = planned.scripts {
+                route_scripts(connection, &mut planned, scripts, &self.homes, has_sequencer);
+            }
+            let is_in_order = pipelining::may_start(connection, &mut planned, has_sequencer, self.planted);
             let command = &connection.waiting[0].body.command;
-            let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
-            planned.may_cross_shards =
-                planned.scripts.is_some_and(|scripts| is_alone || !self.crossings.homes.stays(scripts));
             let may_begin = match command {
+                _ if !is_in_order => false,
                 // The token must contain everything before it.
                 Command::SessionToken | Command::Blocking(_) | Command::ToSubscribers(_) => {
                     connection.is_quiet()
                 }
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
+                _ if matches!(planned.ordering, OrderingClass::Sequenced(_)) => true,
                 _ if planned.may_cross_shards || needs_copies(command, &planned) => connection.is_quiet(),
                 _ if matches!(planned.gather, Gather::Each(_)) => connection.is_quiet(),
                 _ => connection.may_begin(&planned.operations, planned.ordering),
@@ -254,6 +262,27 @@ impl Coordinator {
     }
 }
 
+/// Decides how to run scripts whose declared keys are in one shard, and that may use others.
+fn route_scripts(
+    connection: &Connection,
+    planned: &mut RequestPlan,
+    scripts: ScriptHash,
+    homes: &Homes,
+    has_sequencer: bool,
+) {
+    let body = &connection.waiting[0].body;
+    let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
+    planned.may_cross_shards = is_alone || !homes.stays(scripts);
+    // A pipelined script that leaves its shard unexpectedly fails, which one server never does.
+    let avoids_surprise = body.orders_writes && !is_alone;
+    if has_sequencer && (homes.has_left_before(scripts) || avoids_surprise) {
+        let direct = (Gather::Single, planned.operations.clone());
+        cross_shard::of_plan(&body.command, direct)
+            .into_iter()
+            .for_each(|plan| planned.send_to_sequencer(plan));
+    }
+}
+
 /// Replaces the dots that watermarks cover in the session of the first queued request. Returns
 /// whether the request may start at its current ladder step, or at the next one if that has
 /// expired.
@@ -317,7 +346,7 @@ fn blocker(session: &Session, ordering: OrderingClass, level: Level) -> Option<F
     if session.dots.is_empty() {
         return None;
     }
-    let is_write = matches!(ordering, OrderingClass::Strong | OrderingClass::Either | OrderingClass::Weak(_));
+    let is_write = !matches!(ordering, OrderingClass::Read | OrderingClass::OrderedRead);
     let is_full = session.dots.len() >= MAX_SESSION_DOTS && level == Level::Causal;
     if session.is_too_wide() || (is_write && is_full) {
         return Some(behind());
@@ -336,7 +365,14 @@ fn unresolved_dependencies() -> Failure {
 /// Plans a request before it starts.
 fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<RequestPlan, Failure> {
     let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
-    let is_read = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
+    let only_reads = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
+    let needs_all_keys = matches!(&body.command, Command::Across(across) if !across.reads_streams());
+    // `atomic_reads` handles the reads that can be split.
+    let spans_shards = operations.len() > 1
+        && (!only_reads || needs_all_keys)
+        && !matches!(body.command, Command::Blocking(_))
+        && routing.protocol() >= Versions::BATCHES;
+    let is_read = only_reads && !spans_shards;
     let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())
         .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;
     let strongest = ladder_position.steps()[0].level;
@@ -368,8 +404,9 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
             OrderingClass::Weak(keeps_order.then_some(strongest))
         }
     };
-    let scripts = ScriptHash::of(body, routing);
-    Ok(RequestPlan {
+    let scripts =
+        cross_shard::request_in(&operations).is_none().then(|| ScriptHash::of(body, routing)).flatten();
+    let mut planned = RequestPlan {
         scripts,
         may_cross_shards: false,
         gather,
@@ -379,5 +416,16 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
         until: None,
         blocker: None,
         unfolded: None,
-    })
+    };
+    let is_for_sequencer = cross_shard::request_in(&planned.operations).is_some();
+    if is_for_sequencer || spans_shards && !strongest.is_weak() {
+        let plan =
+            (std::mem::replace(&mut planned.gather, Gather::Single), std::mem::take(&mut planned.operations));
+        planned.send_to_sequencer(if is_for_sequencer {
+            plan
+        } else {
+            cross_shard::of_plan(&body.command, plan)?
+        });
+    }
+    Ok(planned)
 }

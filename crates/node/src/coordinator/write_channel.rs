@@ -26,8 +26,8 @@ use proto::limits::{
     MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_WRITE_CHANNEL_BYTES, MAX_WRITE_CHANNEL_WINDOW,
 };
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
-use proto::ops::Write;
 use proto::peer::{ForwardedWrite, Message, RejectReason};
+use proto::sequencer::{CrossShardRequest, HOME, SEQUENCER_CHANNEL};
 use proto::time::Mono;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -66,8 +66,20 @@ struct Pending {
 
 impl Pending {
     fn is_script_at(&self, node: NodeId) -> bool {
-        matches!(self.action, EntryAction::Run(_)) && self.sent_to.contains(&node)
+        runs_program(&self.action) && self.sent_to.contains(&node)
     }
+}
+
+fn runs_program(action: &EntryAction) -> bool {
+    match action {
+        EntryAction::Sequence(request) => matches!(**request, CrossShardRequest::Program(_)),
+        other => matches!(other, EntryAction::Run(_)),
+    }
+}
+
+/// Whether an action is one write, or a request for the sequencer.
+fn is_command(action: &EntryAction) -> bool {
+    matches!(action, EntryAction::Apply(_) | EntryAction::Sequence(_))
 }
 
 /// The write channel to one group.
@@ -98,7 +110,7 @@ pub struct WriteChannel {
 }
 
 impl WriteChannel {
-    /// Creates an empty channel to a group.
+    /// Creates an empty channel to a group, or to the sequencer for `SEQUENCER_CHANNEL`.
     pub fn new(group: GroupId) -> WriteChannel {
         WriteChannel {
             group,
@@ -116,6 +128,11 @@ impl WriteChannel {
             withdrawn: BTreeSet::new(),
             abandoned: BTreeMap::new(),
         }
+    }
+
+    /// The group whose leader receives the entries.
+    pub fn destination(&self) -> GroupId {
+        if self.group == SEQUENCER_CHANNEL { HOME } else { self.group }
     }
 
     /// Whether no entry is pending.
@@ -187,9 +204,11 @@ impl WriteChannel {
         }
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
+        let (group, me) = (self.destination(), outbox.coordinator());
+        let coordinator = if self.group == SEQUENCER_CHANNEL { me.to_sequencer() } else { me };
         for pending in self.pending.iter_mut().skip(self.sent) {
             let position = ChannelPosition {
-                coordinator: outbox.coordinator(),
+                coordinator,
                 incarnation,
                 number: pending.number,
                 previous,
@@ -205,7 +224,7 @@ impl WriteChannel {
                 client: pending.client.clone(),
                 action: pending.action.clone(),
             };
-            outbox.send(target, Message::ForwardWrite { group: self.group, forward });
+            outbox.send(target, Message::ForwardWrite { group, forward });
         }
         self.sent = self.pending.len();
     }
@@ -229,7 +248,7 @@ impl WriteChannel {
     /// could take an element that was pushed in between.
     pub(crate) fn abandon(&mut self, number: u64) {
         let pending = self.at(number).map(|at| &self.pending[at]);
-        if let Some(pending) = pending.filter(|pending| matches!(pending.action, EntryAction::Apply(_))) {
+        if let Some(pending) = pending.filter(|pending| is_command(&pending.action)) {
             self.abandoned.insert(number, pending.sent_to.last().copied());
         }
     }
@@ -340,6 +359,12 @@ impl WriteChannel {
         Some(Failure::unknown())
     }
 
+    /// The waiting part and the action of a pending number, unless its client has gone.
+    pub(crate) fn retryable(&self, number: u64) -> Option<(PartId, &EntryAction)> {
+        let pending = &self.pending[self.at(number).filter(|_| !self.abandoned.contains_key(&number))?];
+        pending.waiter.zip(Some(&pending.action).filter(|action| is_command(action)))
+    }
+
     /// Whether this number is a pending read.
     pub fn is_read(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| matches!(self.pending[at].action, EntryAction::Read(_)))
@@ -349,20 +374,18 @@ impl WriteChannel {
     pub fn can_withdraw(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| {
             let pending = &self.pending[at];
-            pending.waiter.is_some()
-                && matches!(pending.action, EntryAction::Apply(_))
-                && pending.sent_to.is_empty()
+            pending.waiter.is_some() && is_command(&pending.action) && pending.sent_to.is_empty()
         })
     }
 
     /// Withdraws a write that no node has, so that it can be retried at another level. Its number
     /// is not reused.
-    pub fn withdraw(&mut self, number: u64) -> Option<Write> {
+    pub fn withdraw(&mut self, number: u64) -> Option<EntryAction> {
         let at = self.at(number).filter(|_| self.can_withdraw(number))?;
         reached(Mark::WriteTakenBack);
         let action = self.pending[at].action.clone();
         self.abandon_entry(at);
-        if let EntryAction::Apply(write) = action { Some(write) } else { None }
+        Some(action)
     }
 
     /// Abandons an entry. Removes it if it was never sent; otherwise keeps its number without the
@@ -393,7 +416,7 @@ impl WriteChannel {
         if !self.abandoned.is_empty() {
             self.abandoned.remove(&pending.number);
         }
-        if matches!(action, EntryAction::Run(_) | EntryAction::Nothing) {
+        if runs_program(&action) || matches!(action, EntryAction::Nothing) {
             self.lost_leaders.remove(&pending.number);
             self.withdrawn.remove(&pending.number);
         }
@@ -430,7 +453,7 @@ pub fn no_quorum() -> Failure {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use proto::ops::StringWrite;
+    use proto::ops::{StringWrite, Write};
 
     #[test]
     fn an_unsent_write_is_withdrawn_without_blocking_its_successors() {
@@ -444,7 +467,7 @@ mod tests {
                 .expect("there is room")
         };
         let (first, second) = (add(0), add(1));
-        assert_eq!(channel.withdraw(first), Some(write.clone()));
+        assert_eq!(channel.withdraw(first), Some(EntryAction::Apply(write.clone())));
         assert_eq!(channel.withdraw(first), None);
         assert_eq!(channel.expire(first), None, "the write was withdrawn");
         channel.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);

@@ -19,6 +19,8 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A replica drops its change history after this long without a request for it.
 const HISTORY_TTL: Duration = Duration::from_secs(5);
+/// The longest time for which a part that waits for its outcome holds back the reports to peers.
+const MAX_REPORT_LAG_MS: u64 = 200;
 
 impl Core {
     /// Starts or stops reporting changed keys to the clients of a worker.
@@ -182,7 +184,11 @@ impl Core {
                 let Some(shard) = self.groups.get(&id).and_then(|group| group.machine.as_shard()) else {
                     return;
                 };
-                let step = self.changed.changes_after(id, after, shard.state.last(), self.now.mono);
+                // A reply may wait for the changes of a batch, so the report ends before its part.
+                // If the outcome is overdue, the changes of other keys must not wait for it.
+                let (safe, last) = (shard.safe_time(), shard.state.last());
+                let up_to = if last.wall_ms() - safe.wall_ms() < MAX_REPORT_LAG_MS { safe } else { last };
+                let step = self.changed.changes_after(id, after, up_to, last, self.now.mono);
                 self.outbox.send(from, Message::ChangedKeys { group: id, step });
             }
             ChangedKeysStep::Reply { after, up_to, changes } => {

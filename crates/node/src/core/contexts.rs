@@ -4,12 +4,13 @@
 //! next to the component (`GroupContext` in `group`, for example).
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::transactions::optimistic::ProgramContext;
+use crate::coordinator::transactions::legacy::optimistic::ProgramContext;
 use crate::core::Core;
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
 use crate::group::state_digests::{DigestContext, Digests};
 use crate::group::{Group, GroupContext};
 use crate::resources::disk_health::{DiskContext, DiskHealth, growth_rejection};
+use crate::sequencer::{Sequencer, SequencerContext};
 use crate::tentative::{Groups, Tentative, TentativeContext};
 use proto::ids::GroupId;
 
@@ -60,6 +61,27 @@ impl Core {
             scripts: &mut self.scripts,
         };
         body(&mut self.coordinator, &mut ctx)
+    }
+
+    /// Runs `body` on the sequencer with its context.
+    pub(super) fn with_sequencer<R>(
+        &mut self,
+        body: impl FnOnce(&mut Sequencer, &mut SequencerContext<'_>) -> R,
+    ) -> R {
+        let mut ctx = SequencerContext {
+            now: self.now,
+            layout: self.layout,
+            routing: &self.routing,
+            groups: &mut self.groups,
+            dirty: &mut self.dirty,
+            clock: &mut self.clock,
+            outbox: &mut self.outbox,
+            scripts: &mut self.scripts,
+            watermarks: &self.coordinator.watermarks,
+            knows_time: self.time.is_known_for_logs(),
+            planted: self.config.planted,
+        };
+        body(&mut self.sequencer, &mut ctx)
     }
 
     /// Runs `body` on the tentative writes with their context, then passes new watermarks to the

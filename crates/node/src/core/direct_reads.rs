@@ -6,8 +6,8 @@
 //! reading, the replies are correct at that moment, however long the process is paused afterwards.
 //!
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
-//! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a prepared
-//! transaction, a large reply.
+//! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a locked key, a
+//! large reply.
 
 use crate::core::Core;
 use crate::group::reading::SMALL_EFFORT;
@@ -102,7 +102,7 @@ impl Core {
             Level::Sequential => true,
             Level::Causal | Level::Eventual => self.tentative.overlay(id, read, shard).is_empty(),
         };
-        if !may_answer || !self.time.is_known_for_logs() || shard.two_phase.prepared().is_some() {
+        if !may_answer || !self.time.is_known_for_logs() || shard.is_locked(read) {
             return None;
         }
         let safe = shard.state.last();

@@ -1,8 +1,8 @@
 //! The core: the deterministic state machine of one worker. `io` has its contract with the driver.
 //!
 //! The core dispatches each input and sequences the flush. Its components do the work: the
-//! `coordinator` (clients), the `group`s (consensus and state), `tentative` writes, and the `mesh`.
-//! For each call the core passes a component the state that it may use (`contexts`). No component
+//! `coordinator` (clients), the `group`s (consensus and state), the `sequencer` (cross-shard
+//! requests), `tentative` writes, and the `mesh`. For each call the core passes a component the state that it may use (`contexts`). No component
 //! sees the core, whose fields are private to this module.
 //!
 //! * `disk`: WAL batches, snapshot files, startup, backup and restore.
@@ -50,6 +50,7 @@ use crate::core::disk::jobs::Purpose;
 use crate::core::disk::point_in_time::PointInTimeLeases;
 use crate::core::disk::sealing::Handovers;
 use crate::core::members::membership::ReplicaChanges;
+use crate::core::network::batch_messages::DelayedOutcomes;
 use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::{CoreState, HeldFrames};
 use crate::core::sibling_reads::SiblingReads;
@@ -69,6 +70,8 @@ use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::resources::peers::Peers;
+use crate::sequencer::Sequencer;
+use crate::sequencer::lending::Lender;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
@@ -151,6 +154,9 @@ pub struct Core {
     arrived: Vec<(ConnectionId, RequestId, Request)>,
     sibling_reads: SiblingReads,
     coordinator: Coordinator,
+    sequencer: Sequencer,
+    lender: Lender,
+    delayed_outcomes: DelayedOutcomes,
     tentative: Tentative,
     scripts: Option<Box<dyn Interpreter>>,
     subscriptions: Subscriptions,
@@ -295,7 +301,9 @@ impl Core {
         }
         let next = self.next_tick.min(self.next_announce);
         let next = if self.remains.is_empty() { next } else { next.min(self.now.mono + FREE_INTERVAL) };
-        let next = self.coordinator.next_deadline().map_or(next, |deadline| deadline.min(next));
+        let others =
+            [self.coordinator.next_deadline(), self.sequencer.next_deadline(), self.delayed_outcomes.due];
+        let next = others.into_iter().flatten().fold(next, Mono::min);
         if self.log.has_queued() && !self.is_syncing() {
             next.min(self.batching.deadline(self.waiters()))
         } else {
@@ -324,6 +332,9 @@ impl Core {
             while let Some(message) = self.outbox.next_loopback() {
                 moved = true;
                 self.message(self.coordinator.me, message);
+            }
+            if self.sequencer.is_active() {
+                moved |= self.with_sequencer(Sequencer::advance);
             }
             self.prefetch_committed();
             for id in std::mem::take(&mut self.dirty) {
@@ -361,6 +372,7 @@ impl Core {
                 break;
             }
         }
+        self.lender.lend(&self.groups, &mut self.outbox);
         self.transfers.send(&mut self.outbox);
         if self.layout.is_first()
             && let Some(ops) = self.log.owned_mut().maintenance()
@@ -371,7 +383,10 @@ impl Core {
 
     /// Whether nothing is in flight that would soon carry the commit index to the followers.
     fn is_idle(&self) -> bool {
-        self.coordinator.is_idle() && !self.is_syncing() && !self.log.has_queued()
+        self.coordinator.is_idle()
+            && !self.sequencer.is_active()
+            && !self.is_syncing()
+            && !self.log.has_queued()
     }
 
     /// Leaders send their followers the commit index if no append has carried it
@@ -474,6 +489,9 @@ impl Core {
         if self.coordinator.next_deadline().is_some_and(|deadline| deadline <= now) {
             self.coordinator.timers(now, &self.routing);
         }
+        if self.delayed_outcomes.due.is_some_and(|due| due <= now) {
+            self.release_outcomes();
+        }
         if now >= self.next_tick {
             // Ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8).
             // Each group gets at most one for each flush.
@@ -518,6 +536,7 @@ impl Core {
         for id in with_transactions {
             self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
         }
+        self.tick_batches();
         self.memory.begin_count();
         self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
         let change = self.memory.end_count().filter(|_| self.layout.is_first());

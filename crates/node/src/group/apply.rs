@@ -4,6 +4,7 @@ use crate::group::applied_entry::{AppliedEntry, Decision};
 use crate::group::state_digests::EVERY_ENTRIES;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
+use crate::state_machine::batch::BatchProgress;
 use crate::state_machine::{Applied, Touched};
 use bytes::Bytes;
 use proto::peer::{ConsensusEntry, EntryKind};
@@ -28,9 +29,15 @@ impl Group {
             let touched = self.machine.take_touched();
             if is_followed {
                 ctx.changed.touched(self.id, self.machine.last(), &touched);
+                ctx.changed.complete(self.id, self.machine.safe_time());
             }
             self.waiting_pops.touched(touched.keys);
             self.count_missing_write(data, &applied);
+            if let Applied::Batch(progress) = applied {
+                // Reads are served between this entry and the next.
+                self.applied = (entry.index, entry.term);
+                self.complete_point_in_time(progress);
+            }
             let published = self.machine.take_published();
             // The leader of an earlier term may already have published the messages of its own
             // entries.
@@ -50,7 +57,9 @@ impl Group {
                     data: Some(Bytes::copy_from_slice(data)),
                     fresh: matches!(
                         applied,
-                        Applied::Write { fresh: true, .. } | Applied::Finished { outcome: Some(_), .. }
+                        Applied::Write { fresh: true, .. }
+                            | Applied::Finished { outcome: Some(_), .. }
+                            | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
                     ),
                     decision: Decision::of(&applied),
                 });

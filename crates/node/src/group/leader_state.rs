@@ -1,28 +1,23 @@
 //! A leader's volatile state, which ends with its leadership: queued proposals, the accepted
 //! position of each coordinator's write channel, and reads.
 //!
-//! The leader accepts a coordinator's writes strictly in order (`ChannelPosition::previous`). So
-//! writes that are resent after a failover cannot reorder a connection's commands. A write past its
-//! deadline is proposed as `EntryAction::Nothing`. That consumes its sequence number, so later
-//! writes need not wait.
-//!
 //! Invariant: accepted writes are proposed in the order of acceptance, or returned to their
 //! coordinator.
 
 use crate::cluster_time::Step;
+use crate::group::admission::Admission;
+use crate::group::channel_order::{Acceptance, AcceptedWrites};
 use crate::group::leader_reads::Reads;
 use crate::group::membership::Leaving;
+use crate::group::proposal::{GrowthRejection, Proposal, into_entry, weight};
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
-use crate::resources::memory::Room;
 use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
-use proto::encoding::appended;
-use proto::error::Failure;
+use proto::batch::{BatchId, BatchPart};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
 use proto::limits::{MAX_BUSY_MS, MAX_UNCOMMITTED_BYTES_PER_GROUP, MAX_WRITE_CHANNEL_WINDOW};
-use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::tentative::{Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
@@ -31,92 +26,6 @@ use std::time::Duration;
 
 /// The maximum size of the entries proposed in one batch.
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
-
-/// Why a write that grows the data is rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GrowthRejection {
-    /// The memory limit is reached.
-    ForMemory,
-    /// The disk is nearly full.
-    ForDisk,
-}
-
-impl GrowthRejection {
-    /// The failure that the client receives.
-    pub fn failure(self) -> Failure {
-        match self {
-            GrowthRejection::ForMemory => Failure::out_of_memory(),
-            GrowthRejection::ForDisk => Failure::disk_full(),
-        }
-    }
-}
-
-/// A queued proposal.
-#[derive(Clone, Debug)]
-#[allow(clippy::large_enum_variant)] // nearly all are of the large kind
-pub enum Proposal {
-    /// A write of a coordinator.
-    Write {
-        /// The write as it was forwarded.
-        forward: ForwardedWrite,
-        /// After this moment the write is proposed as `EntryAction::Nothing`.
-        deadline: Mono,
-        /// If set, a rejection for this reason is proposed instead of the write.
-        refused: Option<GrowthRejection>,
-    },
-    /// Removes up to this many expired items, when very many keys expire together.
-    Expire(u32),
-    /// An empty entry, which advances the safe time.
-    Empty {
-        /// The safe time that is needed.
-        at: Timestamp,
-    },
-    /// A tentative write, to be resolved.
-    Tentative(Box<Operation>),
-    /// A new gc floor.
-    GcFloor {
-        /// The gc floor.
-        gc_floor: Timestamp,
-        /// The newest watermark of each origin.
-        watermarks: Vec<Watermark>,
-    },
-    /// A change of the cluster metadata.
-    Metadata(Bytes),
-    /// Admits a rebuilt replica. Its origin has no unresolved writes in this shard up to the given
-    /// number.
-    Admitted(ReplicaId, Rebuild, u64),
-    /// Closes an origin whose data directory is gone.
-    Closed(Origin),
-    /// An origin leaves the list that it joined at this time.
-    Left(Origin, Timestamp),
-    /// The time was set forward by this many milliseconds.
-    Stepped(u64),
-}
-
-impl Proposal {
-    /// Whether nothing may follow it before it is applied.
-    pub fn prepares(&self) -> bool {
-        matches!(self, Proposal::Write { forward, .. } if matches!(forward.action, EntryAction::Prepare(_)))
-    }
-}
-
-/// The leader's response to a forwarded write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Acceptance {
-    /// The write is queued or already in the log. The reply is sent when it is applied.
-    Accepted,
-    /// A write before it is missing.
-    Gap {
-        /// The newest sequence number that the leader has on this write channel.
-        after: u64,
-    },
-    /// The write is from an earlier incarnation of its coordinator, and no client waits for it.
-    /// Accepting it would reset the position of the newer incarnation's write channel, whose writes
-    /// would then be accepted twice.
-    Stale,
-    /// The proposal queue is full.
-    Busy,
-}
 
 /// The progress of the newest `Expire`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -132,7 +41,9 @@ enum Expiring {
 pub struct LeaderState {
     proposals: VecDeque<Proposal>,
     proposal_bytes: usize,
-    accepted: BTreeMap<CoordinatorId, (Incarnation, u64)>,
+    /// The batch and the attempt of the one part in the queue.
+    queued_part: Option<(BatchId, u32)>,
+    accepted: AcceptedWrites,
     /// For each origin the newest tentative write that waits, or was proposed in this leadership.
     submitted: Dots,
     /// The newest timestamp that was proposed in this leadership.
@@ -155,27 +66,16 @@ pub struct LeaderState {
     pub(crate) began_change: Option<Term>,
     /// By how much the deadlines of the queue were extended since it was last empty.
     extended: Duration,
-    /// Transactions across shards.
+    /// Cross-shard transactions without a sequencer.
     pub(crate) two_phase: TwoPhaseLeader,
     /// Linearizable reads.
     pub reads: Reads,
 }
 
-fn weight(proposal: &Proposal) -> usize {
-    match proposal {
-        Proposal::Write { forward, .. } => forward.action.weight_bytes(),
-        Proposal::Empty { .. } | Proposal::Stepped(_) | Proposal::Expire(_) => 16,
-        Proposal::Tentative(operation) => operation.weight_bytes(),
-        Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
-        Proposal::Metadata(change) => change.len(),
-        Proposal::Admitted(..) | Proposal::Closed(_) | Proposal::Left(..) => 48,
-    }
-}
-
 impl LeaderState {
     /// Resets the state when a leadership begins or ends.
     pub fn begin_leadership(&mut self) {
-        self.accepted.clear();
+        self.accepted = AcceptedWrites::default();
         self.submitted = Dots::NONE;
         self.proposed = Timestamp::ZERO;
         self.behind_since = None;
@@ -208,24 +108,11 @@ impl LeaderState {
         mark: u64,
         now: Mono,
     ) -> Acceptance {
-        let ChannelPosition { coordinator, incarnation, number, previous, .. } = forward.position;
-        let newest = match self.accepted.get(&coordinator) {
-            Some((of, _)) if *of > incarnation => return Acceptance::Stale,
-            Some((of, newest)) if *of == incarnation => (*newest).max(mark),
-            _ => mark,
-        };
-        if number <= newest {
-            return Acceptance::Accepted;
+        let is_full = self.proposals.len() >= 4 * MAX_WRITE_CHANNEL_WINDOW
+            || self.proposal_bytes >= MAX_UNCOMMITTED_BYTES_PER_GROUP;
+        if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
+            return response;
         }
-        if previous != newest {
-            return Acceptance::Gap { after: newest };
-        }
-        if self.proposals.len() >= 4 * MAX_WRITE_CHANNEL_WINDOW
-            || self.proposal_bytes >= MAX_UNCOMMITTED_BYTES_PER_GROUP
-        {
-            return Acceptance::Busy;
-        }
-        self.accepted.insert(coordinator, (incarnation, number));
         let deadline = now + Duration::from_millis(forward.deadline_ms);
         self.push(Proposal::Write { forward, deadline, refused });
         Acceptance::Accepted
@@ -344,10 +231,7 @@ impl LeaderState {
             Expiring::Proposed(at) => at <= last,
         } {
             self.expiring = Expiring::Waits;
-            self.proposal_bytes += weight(&Proposal::Expire(most));
-            // A time step must come first, or this entry would count it as elapsed time.
-            let place = usize::from(matches!(self.proposals.front(), Some(Proposal::Stepped(_))));
-            self.proposals.insert(place, Proposal::Expire(most));
+            self.push_front(Proposal::Expire(most));
         }
     }
 
@@ -380,15 +264,50 @@ impl LeaderState {
         self.proposals.push_back(proposal);
     }
 
+    /// Queues a proposal ahead of all others.
+    pub(super) fn push_front(&mut self, proposal: Proposal) {
+        self.proposal_bytes += weight(&proposal);
+        // A time step must come first, or this entry would count it as elapsed time.
+        let place = usize::from(matches!(self.proposals.front(), Some(Proposal::Stepped(_))));
+        self.proposals.insert(place, proposal);
+    }
+
+    /// Queues the part of a batch, unless it or a later one is queued. It replaces an earlier one,
+    /// whose sequencer has moved on or was deposed.
+    pub(super) fn queue_part(&mut self, part: Box<BatchPart>, goes_first: bool) {
+        if self.queued_part.is_some_and(|queued| queued >= (part.id, part.attempt)) {
+            return;
+        }
+        if let Some((earlier, _)) = self.queued_part {
+            self.drop_part(earlier);
+        }
+        self.queued_part = Some((part.id, part.attempt));
+        if goes_first {
+            self.push_front(Proposal::BatchPart(part))
+        } else {
+            self.push(Proposal::BatchPart(part))
+        }
+    }
+
+    /// Removes the queued part of this batch, if there is one.
+    pub(super) fn drop_part(&mut self, id: BatchId) {
+        if self.queued_part.take_if(|(queued, _)| *queued == id).is_some()
+            && let Some(at) =
+                self.proposals.iter().position(|queued| matches!(queued, Proposal::BatchPart(_)))
+            && let Some(part) = self.proposals.remove(at)
+        {
+            self.proposal_bytes -= weight(&part);
+        }
+    }
+
     /// Returns the next batch of encoded entries, and their proposals for
-    /// [`LeaderState::put_back`]. `check` decides whether a write may grow the data, and runs
-    /// scripts. It receives the number of earlier entries in the batch, and may replace the entry's
-    /// action. The batch ends before a write that it cannot decide yet.
-    pub fn next_batch(
+    /// [`LeaderState::put_back`]. `admit` decides about each proposal, and receives the number of
+    /// earlier entries in the batch. The batch ends before a proposal that must wait.
+    pub(super) fn next_batch(
         &mut self,
         now: Mono,
         mut stamp: impl FnMut() -> Timestamp,
-        mut check: impl FnMut(usize, &ForwardedWrite) -> (Room, Option<EntryAction>),
+        mut admit: impl FnMut(usize, &Proposal) -> Admission,
     ) -> (Vec<Bytes>, Vec<Proposal>) {
         let (mut entries, mut taken, mut bytes) = (Vec::new(), Vec::new(), 0);
         while let Some(next) = self.proposals.front_mut() {
@@ -397,23 +316,27 @@ impl LeaderState {
             if bytes + next_bytes > BATCH_BYTES && !entries.is_empty() {
                 break;
             }
-            if let Proposal::Write { forward, deadline, refused: refused @ None } = next
-                && now < *deadline
-            {
-                let (room, done) = check(entries.len(), forward);
-                program = done.map(|done| std::mem::replace(&mut forward.action, done));
-                match room {
-                    Room::Available => {}
-                    Room::Unknown => break,
-                    Room::Exhausted => {
-                        reached(Mark::WriteRefusedForMemory);
-                        *refused = Some(GrowthRejection::ForMemory);
-                    }
+            let is_void = matches!(next, Proposal::Write { deadline, refused, .. } if refused.is_some() || now >= *deadline);
+            let admission = if is_void { Admission::Propose } else { admit(entries.len(), next) };
+            let is_discarded = matches!(admission, Admission::Discard);
+            match (admission, next) {
+                (Admission::Wait, _) => break,
+                (Admission::Replace(action), Proposal::Write { forward, .. }) => {
+                    program = Some(std::mem::replace(&mut forward.action, action));
                 }
+                (Admission::OutOfMemory, Proposal::Write { refused, .. }) => {
+                    reached(Mark::WriteRefusedForMemory);
+                    *refused = Some(GrowthRejection::ForMemory);
+                }
+                (_, Proposal::BatchPart(_)) => self.queued_part = None,
+                _ => {}
             }
-            bytes += next_bytes;
             self.proposal_bytes -= next_bytes;
             let proposal = self.proposals.pop_front().expect("just seen");
+            if is_discarded {
+                continue;
+            }
+            bytes += next_bytes;
             let proposed = if let Proposal::Empty { at } = proposal { at } else { stamp() };
             self.proposed = self.proposed.max(proposed);
             if matches!(proposal, Proposal::Expire(_)) {
@@ -444,6 +367,9 @@ impl LeaderState {
             if matches!(proposal, Proposal::Expire(_)) {
                 self.expiring = Expiring::Waits;
             }
+            if let Proposal::BatchPart(part) = &proposal {
+                self.queued_part = Some((part.id, part.attempt));
+            }
             self.proposal_bytes += weight(&proposal);
             self.proposals.push_front(proposal);
         }
@@ -463,7 +389,7 @@ impl LeaderState {
                 ));
             }
         }
-        self.proposal_bytes = 0;
+        (self.proposal_bytes, self.queued_part) = (0, None);
         if !back.is_empty() {
             reached(Mark::WorkSentBack);
         }
@@ -477,72 +403,10 @@ impl LeaderState {
     }
 }
 
-/// Encodes a proposal. Also returns the proposal, in case the library does not accept the entry.
-fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Proposal) {
-    // The weight includes the entry's head, so the buffer never grows.
-    let room_bytes = weight(&proposal);
-    let encode = |entry: &LogEntry| Bytes::from(appended(Vec::with_capacity(room_bytes), entry));
-    match proposal {
-        Proposal::Empty { at } => (encode(&LogEntry::Empty { proposed }), Proposal::Empty { at }),
-        Proposal::Expire(most) => (encode(&LogEntry::Expire { proposed, most }), Proposal::Expire(most)),
-        Proposal::Metadata(change) => {
-            (encode(&LogEntry::Metadata { proposed, change: change.clone() }), Proposal::Metadata(change))
-        }
-        Proposal::Admitted(replica, rebuild, base) => {
-            let Rebuild { nonce, data_dir } = rebuild;
-            let entry = LogEntry::Admitted { proposed, replica, nonce, data_dir, base };
-            (encode(&entry), Proposal::Admitted(replica, rebuild, base))
-        }
-        Proposal::Closed(origin) => {
-            (encode(&LogEntry::Closed { proposed, origin }), Proposal::Closed(origin))
-        }
-        Proposal::Left(origin, since) => {
-            (encode(&LogEntry::Left { proposed, origin, since }), Proposal::Left(origin, since))
-        }
-        Proposal::Stepped(by_ms) => {
-            (encode(&LogEntry::Stepped { proposed, by_ms }), Proposal::Stepped(by_ms))
-        }
-        Proposal::Tentative(operation) => {
-            let entry = LogEntry::Tentative { proposed, operation: *operation };
-            let bytes = encode(&entry);
-            let LogEntry::Tentative { operation, .. } = entry else { unreachable!("made above") };
-            (bytes, Proposal::Tentative(Box::new(operation)))
-        }
-        Proposal::GcFloor { gc_floor, watermarks } => {
-            let entry = LogEntry::GcFloor { proposed, gc_floor, watermarks: watermarks.clone() };
-            (encode(&entry), Proposal::GcFloor { gc_floor, watermarks })
-        }
-        Proposal::Write { forward, deadline, refused } => {
-            let ForwardedWrite { position, deadline_ms, session, client, action } = forward;
-            let action = match (refused, action) {
-                (Some(GrowthRejection::ForMemory), _) => EntryAction::RejectOutOfMemory,
-                (Some(GrowthRejection::ForDisk), _) => EntryAction::RejectDiskFull,
-                (
-                    None,
-                    action @ (EntryAction::Apply(_) | EntryAction::Read(_) | EntryAction::Together(_)),
-                ) if now < deadline => action,
-                (None, action @ (EntryAction::Prepare(_) | EntryAction::Commit(_))) if now < deadline => {
-                    action
-                }
-                (None, _) => {
-                    reached(Mark::WritePastDeadline);
-                    EntryAction::Nothing
-                }
-            };
-            let entry = LogEntry::Write { proposed, position, client, action };
-            let bytes = encode(&entry);
-            let LogEntry::Write { client, action, .. } = entry else { unreachable!("made above") };
-            // A rejection or an expired deadline is final, so the original write is not needed
-            // again.
-            let forward = ForwardedWrite { position, deadline_ms, session, client, action };
-            (bytes, Proposal::Write { forward, deadline, refused })
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
     use proto::ops::{StringWrite, Write};
 
     fn forward(number: u64, previous: u64) -> ForwardedWrite {
@@ -569,7 +433,7 @@ mod tests {
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Gap { after: 0 });
         assert_eq!(leader_state.accept(forward(1, 0), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Accepted);
-        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
+        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
         assert_eq!(entries.len(), 2);
         assert_eq!(
             leader_state.accept(forward(2, 1), None, 0, Mono(0)),
@@ -588,7 +452,7 @@ mod tests {
         assert_eq!(leader_state.accept(newer.clone(), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(delayed, None, 0, Mono(0)), Acceptance::Stale);
         assert_eq!(leader_state.accept(newer, None, 0, Mono(0)), Acceptance::Accepted);
-        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
+        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
         assert_eq!(entries.len(), 1, "the duplicate is not proposed again");
     }
 
@@ -598,7 +462,7 @@ mod tests {
         leader_state.want_time(Timestamp(5));
         leader_state.want_time(Timestamp(7));
         let (entries, _) =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| (Room::Available, None));
+            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose);
         assert_eq!(entries.len(), 1);
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!(entry, LogEntry::Empty { proposed: Timestamp(7) });
@@ -618,7 +482,7 @@ mod tests {
         assert!(!leader_state.proposals_wait());
         leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(110), interval);
         let (entries, _) =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| (Room::Available, None));
+            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose);
         assert_eq!(entries.len(), 1);
         for now in [111, 300, 900] {
             leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(now), interval);
@@ -632,16 +496,12 @@ mod tests {
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         leader_state.expire(Timestamp(5), 7);
         leader_state.expire(Timestamp(5), 7);
-        let (entries, taken) =
-            leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None));
+        let (entries, taken) = leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| Admission::Propose);
         let first: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!((entries.len(), first), (2, LogEntry::Expire { proposed: Timestamp(9), most: 7 }));
         leader_state.put_back(taken);
         leader_state.expire(Timestamp(9), 7);
-        assert_eq!(
-            leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| (Room::Available, None)).0.len(),
-            2
-        );
+        assert_eq!(leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| Admission::Propose).0.len(), 2);
         leader_state.expire(Timestamp(8), 7);
         assert!(!leader_state.proposals_wait());
         leader_state.expire(Timestamp(9), 7);
@@ -653,7 +513,7 @@ mod tests {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         let (entries, _) =
-            leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| (Room::Available, None));
+            leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| Admission::Propose);
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert!(matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. }));
     }
@@ -664,7 +524,7 @@ mod tests {
         leader_state.accept(forward(1, 0), Some(GrowthRejection::ForMemory), 0, Mono(0));
         for _ in 0..2 {
             let (entries, taken) =
-                leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
+                leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
             let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
             assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
             leader_state.put_back(taken);
@@ -675,7 +535,7 @@ mod tests {
     fn queued_writes_are_returned_when_leadership_is_lost() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
-        let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::Available, None));
+        let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
         leader_state.put_back(taken);
         assert_eq!(
             leader_state.give_up(),

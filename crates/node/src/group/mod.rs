@@ -5,15 +5,19 @@
 //! (`propose`), starts a read round (`reading`), executes the Raft library's work (`persist`),
 //! applies committed entries (`apply`) and replies to coordinators (`notify`).
 //!
-//! `LeaderState` holds a leader's volatile state. `scripts` runs scripts, `snapshots` takes
-//! snapshots, and `snapshot_transfer` sends and receives them.
+//! `LeaderState` holds a leader's volatile state. `scripts` runs scripts, and `batch` takes part in
+//! cross-shard requests. `snapshots` takes snapshots, and `snapshot_transfer` sends and receives
+//! them.
 
 pub mod applied_entry;
+pub(crate) mod batch;
+pub mod channel_order;
 pub mod leader_reads;
 pub mod leader_state;
 pub mod leadership;
 pub(crate) mod membership;
 pub mod point_in_time;
+pub mod proposal;
 pub mod rebuild;
 pub mod replica_reads;
 pub(crate) mod snapshot_pace;
@@ -22,6 +26,7 @@ pub mod snapshots;
 pub(crate) mod state_digests;
 pub mod waiting_pops;
 
+mod admission;
 mod apply;
 mod notify;
 mod persist;
@@ -38,6 +43,7 @@ use crate::cluster_time::Step;
 use crate::consensus::{Inadmissible, Replica, View};
 use crate::event::Event;
 use crate::group::applied_entry::AppliedEntry;
+use crate::group::batch::BatchLeader;
 use crate::group::leader_reads::LeaseTerms;
 use crate::group::leader_state::LeaderState;
 use crate::group::persist::Unpersisted;
@@ -137,6 +143,7 @@ pub struct Group {
     pub published: Vec<Publication>,
     /// Cross-shard transaction messages for the leaders of other groups.
     pub steps: Vec<(GroupId, TwoPhaseStep)>,
+    batch_leader: BatchLeader,
     growing: GroupGrowth,
     /// Whether large reads wait for the next flush because this one has no effort left.
     pub postponed: bool,
@@ -195,6 +202,7 @@ impl Group {
             waiting_pops: WaitingPops::default(),
             published: Vec::new(),
             steps: Vec::new(),
+            batch_leader: BatchLeader::default(),
             growing: GroupGrowth::default(),
             postponed: false,
             replica: ReplicaBox(replica),
@@ -314,6 +322,7 @@ impl Group {
             ctx.events.push(Event::LeaderElected { group: self.id, term });
         }
         self.leader_state.begin_leadership();
+        self.batch_leader = BatchLeader::default();
         self.waiting_pops.clear();
         self.growing.applied(None, ctx.memory);
         self.led = leads;
@@ -345,6 +354,7 @@ impl Group {
             let (index, term) = self.applied;
             self.replica.0.rebuild(self.durable_hard_state, self.durable_last, index, term);
             self.leader_state.begin_leadership();
+            self.batch_leader = BatchLeader::default();
         }
     }
 }

@@ -5,12 +5,17 @@
 //! few hundred pointers; data that changes afterwards uses memory twice until the snapshot is
 //! released.
 //!
+//! The part of a batch that waits at that moment belongs in the snapshot if the batch was committed
+//! by the requested time. Its keys are locked, so the replica adds them when it has the outcome.
+//!
 //! The server's backup commands read it, and `core/disk/point_in_time.rs` controls its lifetime.
 
 use super::{Group, GroupContext};
 use crate::planted::Planted;
-use crate::state_machine::arbitration::Verdict;
+use crate::state_machine::arbitration::{Verdict, keys_of};
+use crate::state_machine::batch::BatchProgress;
 use crate::state_machine::{Applied, Frozen};
+use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
 use proto::log_entry::LogEntry;
@@ -23,8 +28,19 @@ pub enum PointInTimeSnapshot {
     Wanted(Timestamp),
     /// The group was already past the time, or a received snapshot moved it past.
     Missed(Timestamp),
+    /// The state is captured, except for a part that waits for its outcome.
+    AwaitsOutcome(Box<CapturedState>, PendingPart),
     /// The state as of the time.
     Kept(Box<CapturedState>),
+}
+
+/// The part of a batch that was waiting when a state was captured.
+#[derive(Clone, Debug)]
+pub struct PendingPart {
+    /// The keys that it writes; `None` if it has locked the whole shard.
+    keys: Option<Vec<Bytes>>,
+    /// The time of the captured state.
+    last: Timestamp,
 }
 
 /// The state of a group as of one time.
@@ -45,7 +61,7 @@ impl PointInTimeSnapshot {
     pub fn at(&self) -> Timestamp {
         match self {
             PointInTimeSnapshot::Wanted(at) | PointInTimeSnapshot::Missed(at) => *at,
-            PointInTimeSnapshot::Kept(kept) => kept.at,
+            PointInTimeSnapshot::AwaitsOutcome(kept, _) | PointInTimeSnapshot::Kept(kept) => kept.at,
         }
     }
 }
@@ -75,9 +91,41 @@ impl Group {
                 let index = LogIndex(next.0 - 1);
                 let point = SnapshotPoint { index, ..self.point() };
                 let content = self.machine.freeze();
-                let kept = CapturedState { at, point, content, resolved_later: 0 };
-                self.point_in_time_snapshots[position] = PointInTimeSnapshot::Kept(Box::new(kept));
+                let kept = Box::new(CapturedState { at, point, content, resolved_later: 0 });
+                self.point_in_time_snapshots[position] = match self.pending_part() {
+                    Some(part) => PointInTimeSnapshot::AwaitsOutcome(kept, part),
+                    None => PointInTimeSnapshot::Kept(kept),
+                };
             }
+        }
+    }
+
+    fn pending_part(&self) -> Option<PendingPart> {
+        let prepared = self.machine.as_shard()?.batches.prepared()?;
+        let keys = || prepared.part.writes().flat_map(keys_of).cloned().collect();
+        Some(PendingPart { keys: (!prepared.locks.is_whole_shard()).then(keys), last: self.machine.last() })
+    }
+
+    /// Completes the snapshots that wait for the outcome of the part, if this was it.
+    pub(super) fn complete_point_in_time(&mut self, progress: BatchProgress) {
+        let committed = match progress {
+            BatchProgress::Prepared => return,
+            BatchProgress::Applied(_, committed) => Some(committed),
+            BatchProgress::Dropped(_) => None,
+        };
+        for position in 0..self.point_in_time_snapshots.len() {
+            let PointInTimeSnapshot::AwaitsOutcome(kept, part) = &self.point_in_time_snapshots[position]
+            else {
+                continue;
+            };
+            let mut kept = kept.clone();
+            match (&part.keys, self.machine.as_shard()) {
+                _ if committed.is_none_or(|committed| committed > kept.at) => {}
+                (Some(keys), Some(shard)) => kept.content.copy_keys(&shard.state, keys, part.last),
+                // No other write has passed the lock.
+                _ => (kept.point, kept.content) = (self.point(), self.machine.freeze()),
+            }
+            self.point_in_time_snapshots[position] = PointInTimeSnapshot::Kept(kept);
         }
     }
 
@@ -85,7 +133,7 @@ impl Group {
     /// than the write.
     pub(super) fn count_missing_write(&mut self, data: &[u8], applied: &Applied) {
         for snapshot in &mut self.point_in_time_snapshots {
-            if let PointInTimeSnapshot::Kept(kept) = snapshot
+            if let PointInTimeSnapshot::Kept(kept) | PointInTimeSnapshot::AwaitsOutcome(kept, _) = snapshot
                 && let Applied::Tentative { verdict: Verdict::Applied | Verdict::Superseded(_), .. } = applied
                 && let Ok(LogEntry::Tentative { operation, .. }) = postcard::from_bytes(data)
                 && operation.time <= kept.at
@@ -98,8 +146,8 @@ impl Group {
     /// Marks pending requests as missed, because a received snapshot has replaced the state.
     pub(crate) fn miss_point_in_time(&mut self) {
         for snapshot in &mut self.point_in_time_snapshots {
-            if let PointInTimeSnapshot::Wanted(at) = *snapshot {
-                *snapshot = PointInTimeSnapshot::Missed(at);
+            if !matches!(snapshot, PointInTimeSnapshot::Kept(_)) {
+                *snapshot = PointInTimeSnapshot::Missed(snapshot.at());
             }
         }
     }

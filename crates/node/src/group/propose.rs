@@ -1,15 +1,11 @@
-//! Proposes a leader's queued writes in batches, after checking the memory and work limits and
-//! running scripts.
+//! Proposes a leader's queued writes in batches. `admission` decides which of them may go.
 
-use crate::group::leader_state::Proposal;
-use crate::group::scripts::Sandbox;
-use crate::group::work_limit::{self, Verdict};
+use crate::group::admission::{Admission, Admitter};
+use crate::group::proposal::Proposal;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
-use crate::resources::memory::Room;
-use crate::state_machine::{ShardMachine, StateMachine};
+use crate::state_machine::ShardMachine;
 use proto::key_events::KeyEvents;
-use proto::log_entry::EntryAction;
 
 impl Group {
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
@@ -32,81 +28,67 @@ impl Group {
 
     /// Proposes the queued writes in batches.
     pub(super) fn propose(&mut self, ctx: &mut GroupContext<'_>) {
+        self.inherit_locks(ctx.now.mono, ctx.planted);
         self.propose_outcomes(ctx);
-        if self.awaits_outcome() && !ctx.planted.is(Planted::WriteThroughLock) {
+        let ignores_part =
+            ctx.planted.is(Planted::WriteThroughLock) || ctx.planted.is(Planted::OldPartLocksNothing);
+        if self.awaits_outcome() && !ignores_part {
             return;
         }
-        self.spread_expiry(ctx);
-        while self.leader_state.proposals_wait() {
-            if self.machine.as_shard().is_some() {
-                self.leader_state.keep_step(ctx.step, self.machine.last());
-            }
-            let is_quiet = self.applied.0 == self.view().last;
-            let Group { machine, growing, leader_state, .. } = self;
-            let (now, memory) = (ctx.now, &mut *ctx.memory);
-            let at = ctx.clock.peek(now.wall_ms);
-            let (clock, scripts) = (&mut *ctx.clock, &mut *ctx.scripts);
-            let mut sandbox: Option<Sandbox> = None;
-            let (entries, taken) = leader_state.next_batch(
-                now.mono,
-                || clock.next(now.wall_ms),
-                |entries, forward| {
-                    let StateMachine::Shard(shard) = machine else { return (Room::Available, None) };
-                    let mut room = |action: &EntryAction| match action {
-                        EntryAction::Apply(write) => growing.room_for(self.id, &shard.state, [write], memory),
-                        EntryAction::Together(transaction) => {
-                            growing.room_for(self.id, &shard.state, transaction.writes(), memory)
-                        }
-                        EntryAction::Prepare(part) => {
-                            growing.room_for(self.id, &shard.state, part.transaction.writes(), memory)
-                        }
-                        EntryAction::Commit(part) => {
-                            growing.room_for(self.id, &shard.state, part.transaction.writes(), memory)
-                        }
-                        _ => Room::Available,
-                    };
-                    let copy = sandbox.take().filter(|sandbox| sandbox.is_after(entries));
-                    let is_first = entries == 0 && is_quiet;
-                    let fresh = || Sandbox::new(&shard.state, at, ctx.protocol);
-                    let (done, mut copy) = match &forward.action {
-                        EntryAction::Run(program) => {
-                            let Some(mut copy) = copy.or_else(|| is_first.then(fresh)) else {
-                                return (Room::Unknown, None);
-                            };
-                            let done = copy.run(program, scripts, None);
-                            (Some(EntryAction::Together(Box::new(done))), Some(copy))
-                        }
-                        action => match work_limit::check(&shard.state, action, is_first, fresh) {
-                            Verdict::Propose => (None, copy),
-                            Verdict::Wait => return (Room::Unknown, None),
-                            Verdict::Replace(rejection) => (Some(EntryAction::Together(rejection)), None),
-                        },
-                    };
-                    let room = room(done.as_ref().unwrap_or(&forward.action));
-                    if let (None, Some(copy)) = (&done, &mut copy) {
-                        copy.follow(&forward.action);
-                    }
-                    // Whether an idempotent write is a duplicate, which changes nothing, is known
-                    // only when it is applied, and so is whether a watched key has changed. No
-                    // later script runs until then.
-                    let is_certain = forward.client.is_none() && !forward.action.may_do_nothing();
-                    sandbox = copy.filter(|_| room == Room::Available && is_certain);
-                    (room, done.filter(|_| room == Room::Available))
-                },
-            );
-            if entries.is_empty() {
-                break;
-            }
-            let prepares = taken.last().is_some_and(Proposal::prepares);
-            if !self.replica.0.propose(entries) {
-                self.leader_state.put_back(taken);
-                self.growing.not_proposed(ctx.memory);
-                break;
-            }
-            self.growing.proposed(self.view().last);
-            if prepares {
-                return self.prepares();
-            }
+        if self.outcome_due().is_some() {
+            self.queue_outcome(ctx.now.mono, self.has_waiters());
         }
+        self.spread_expiry(ctx);
+        while self.leader_state.proposals_wait() && self.propose_batch(ctx) {}
+    }
+
+    /// Proposes one batch of entries. Returns whether another may follow.
+    fn propose_batch(&mut self, ctx: &mut GroupContext<'_>) -> bool {
+        let (now, is_quiet) = (ctx.now, self.applied.0 == self.view().last);
+        let mut admitter = self.machine.as_shard().map(|shard| Admitter {
+            group: self.id,
+            shard,
+            now: now.mono,
+            at: ctx.clock.peek(now.wall_ms),
+            is_quiet,
+            protocol: ctx.protocol,
+            growing: &mut self.growing,
+            memory: ctx.memory,
+            scripts: ctx.scripts,
+            outbox: ctx.outbox,
+            planted: ctx.planted,
+            locks: self.batch_leader.locks.clone(),
+            sandbox: None,
+            discarded: Vec::new(),
+        });
+        if admitter.is_some() {
+            self.leader_state.keep_step(ctx.step, self.machine.last());
+        }
+        let (entries, taken) = self.leader_state.next_batch(
+            now.mono,
+            || ctx.clock.next(now.wall_ms),
+            |entries, next| {
+                admitter.as_mut().map_or(Admission::Propose, |admitter| admitter.admit(entries, next))
+            },
+        );
+        let (locks, discarded) = admitter.map(|done| (done.locks, done.discarded)).unwrap_or_default();
+        if !discarded.is_empty() {
+            self.leader_state.forget_submitted();
+        }
+        let Some(prepares) = taken.last().map(Proposal::prepares) else {
+            self.batch_leader.locks = locks;
+            return false;
+        };
+        if !self.replica.0.propose(entries) {
+            self.leader_state.put_back(taken);
+            self.growing.not_proposed(ctx.memory);
+            return false;
+        }
+        self.batch_leader.locks = locks;
+        self.growing.proposed(self.view().last);
+        if prepares {
+            self.prepares();
+        }
+        !prepares
     }
 }

@@ -10,6 +10,7 @@
 use super::{Group, GroupContext};
 use crate::clock::Clock;
 use crate::consensus::View;
+use crate::group::leader_reads::PendingRead;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::types::effort::effort;
@@ -20,7 +21,6 @@ use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::ops::Read;
 use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
-use proto::tentative::Dots;
 use proto::time::Mono;
 
 /// A read that visits at most this many elements is always served immediately.
@@ -91,12 +91,10 @@ impl Group {
         let waits = !ctx.planted.is(Planted::ReadBeforeApplied);
         let applied = if waits { self.applied.0 } else { LogIndex(u64::MAX) };
         let StateMachine::Shard(shard) = &self.machine else { return };
-        if shard.two_phase.prepared().is_some() && !ctx.planted.is(Planted::PreparedKeyRead) {
-            return; // its transaction may be committed already
-        }
         let ready = self.leader_state.reads.take_answerable(applied, |read| {
             shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write
                 && ctx.tentative.is_settled(self.id, &read.dots, shard)
+                && (!shard.is_locked(&read.read) || ctx.planted.is(Planted::PreparedKeyRead))
         });
         for mut proven in ready {
             let safe = shard.state.last();
@@ -161,11 +159,14 @@ impl Group {
             return;
         }
         let StateMachine::Shard(shard) = &self.machine else { return };
-        let (safe, now) = (shard.safe_time(), ctx.now.mono);
-        let by_clock = ctx.planted.is(Planted::SafeTimeByClock);
-        let safe = if by_clock { ctx.clock.peek(ctx.now.wall_ms) } else { safe };
-        let settled = |dots: &Dots| ctx.tentative.is_settled(self.id, dots, shard);
-        for mut waiting in self.safe_reads.take_answerable(safe, now, settled) {
+        let now = ctx.now.mono;
+        let by_clock = ctx.planted.is(Planted::SafeTimeByClock).then(|| ctx.clock.peek(ctx.now.wall_ms));
+        let safe_time = |read: &Read| by_clock.unwrap_or_else(|| shard.safe_time_for_read(read));
+        let is_ready = |read: &PendingRead| {
+            ctx.tentative.is_settled(self.id, &read.dots, shard) && !shard.shows_later_version(&read.read)
+        };
+        for mut waiting in self.safe_reads.take_answerable(safe_time, now, is_ready) {
+            let safe = safe_time(&waiting.read.read);
             let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
             if waiting.expiry.is_none()
                 && safe.wall_ms() < wall_ms
@@ -213,8 +214,13 @@ impl Group {
     /// Advances the safe time to `at` for a reader on any replica. A leader queues an empty entry
     /// and returns `true`. A follower ignores the request, and the reader's replica repeats it.
     pub(crate) fn want_time(&mut self, at: Timestamp, wall_ms: u64, clock: &mut Clock) -> bool {
-        if !self.view().serves || at <= self.machine.last() {
+        if !self.view().serves {
             return false;
+        }
+        // The reader may be waiting for an outcome.
+        self.queue_outcome(Mono::default(), true);
+        if at <= self.machine.last() {
+            return self.leader_state.proposals_wait();
         }
         // If the time is too far ahead, the leader grants the present. Other readers may wait for
         // less.

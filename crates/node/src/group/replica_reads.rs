@@ -1,8 +1,8 @@
 //! Sequential reads at any replica of a group. They need sufficiently new committed state, and no
 //! quorum round.
 //!
-//! A replica's *safe time* is the timestamp of its last applied entry, or just before a prepared
-//! part that waits for its transaction's outcome. Nothing will ever be committed at or below it,
+//! A replica's *safe time* is the timestamp of its last applied entry. For a locked key it is just
+//! before the part that waits for its outcome. Nothing will ever be committed at or below it,
 //! because log order is timestamp order. So a read that needs every write up to some time waits
 //! until the safe time has reached it, and is then served from the local state. Its position in the
 //! cluster's total order is the later of its session's time and the version that it read
@@ -20,7 +20,7 @@
 use crate::group::leader_reads::PendingRead;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_WAITING_READS;
-use proto::tentative::Dots;
+use proto::ops::Read;
 use proto::time::Mono;
 use std::time::Duration;
 
@@ -99,16 +99,17 @@ impl SafeReads {
         self.waiting.len()
     }
 
-    /// Takes the reads that a state with this safe time may serve. `is_settled` checks whether the
-    /// writes that a session's dots cover are resolved and applied.
+    /// Takes the reads that the state may serve. `safe_time` gives the safe time of a read's keys,
+    /// and `is_ready` checks its other conditions.
     pub fn take_answerable(
         &mut self,
-        safe: Timestamp,
+        safe_time: impl Fn(&Read) -> Timestamp,
         now: Mono,
-        is_settled: impl Fn(&Dots) -> bool,
+        is_ready: impl Fn(&PendingRead) -> bool,
     ) -> Vec<WaitingRead> {
-        let may =
-            |waiting: &mut WaitingRead| waiting.may_be_answered(safe, now) && is_settled(&waiting.read.dots);
+        let may = |waiting: &mut WaitingRead| {
+            waiting.may_be_answered(safe_time(&waiting.read.read), now) && is_ready(&waiting.read)
+        };
         self.waiting.extract_if(.., may).collect()
     }
 
@@ -143,7 +144,8 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use proto::ids::{CoordinatorId, Incarnation};
-    use proto::ops::{Read, StringRead};
+    use proto::ops::StringRead;
+    use proto::tentative::Dots;
 
     const MS: u64 = 1_000_000;
 
@@ -165,8 +167,8 @@ mod tests {
     fn a_read_waits_for_its_time_and_no_longer() {
         let mut reads = SafeReads::default();
         assert!(reads.add(read(1), Timestamp(5), Timestamp::ZERO, Timestamp::ZERO));
-        assert!(reads.take_answerable(Timestamp(4), Mono(0), |_| true).is_empty());
-        assert_eq!(reads.take_answerable(Timestamp(5), Mono(0), |_| true).len(), 1);
+        assert!(reads.take_answerable(|_| Timestamp(4), Mono(0), |_| true).is_empty());
+        assert_eq!(reads.take_answerable(|_| Timestamp(5), Mono(0), |_| true).len(), 1);
         assert!(reads.is_empty());
     }
 
@@ -181,7 +183,7 @@ mod tests {
         assert_eq!(reads.len(), MAX_WAITING_READS);
         assert!(!reads.add(read(u64::MAX), late, late, safe));
         assert!(reads.add(read(u64::MAX), Timestamp(5), late, safe));
-        assert_eq!(reads.take_answerable(safe, Mono(0), |_| true).len(), 1);
+        assert_eq!(reads.take_answerable(|_| safe, Mono(0), |_| true).len(), 1);
         reads.drop_overdue(Mono(1_000 * MS));
         assert!(reads.is_empty());
     }

@@ -4,8 +4,8 @@
 //! run in order, each seeing the writes of those before it, and enter the log as one batch. The log
 //! contains their writes and replies, so no replica runs a script.
 //!
-//! A script that accesses a key of another shard has no effect here. The client's node then runs it
-//! optimistically in its own sandbox, on copies of the keys.
+//! A script that accesses a key of another shard has no effect here. The sequencer then runs it in
+//! a sandbox of its own, on copies of the keys.
 //!
 //! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
 //! program that exceeds a limit has no effect.
@@ -13,19 +13,23 @@
 //! See `proto::script::Interpreter` for the language, and `script_costs` for the cost of commands.
 
 use super::{script_costs, script_replies};
+use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::apply_split;
-use crate::state_machine::types::work;
+use crate::state_machine::types::keys::too_large;
+use crate::state_machine::types::{sort, work};
 use crate::state_machine::{apply, arbitration, query};
 use bytes::Bytes;
+use proto::batch::Effect;
 use proto::commands::{Family, lookup, parse_in};
+use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{
-    MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES, MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES,
-    MAX_SCRIPT_REPLY_BYTES, SLOT_COUNT,
+    MAX_COPIED_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES, MAX_SCRIPT_KEY_BYTES,
+    MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, SLOT_COUNT,
 };
 use proto::log_entry::EntryAction;
-use proto::ops::{KeyWrite, NewId, ScriptResult, SelectionWrite, Step, StreamWrite, Transaction, Write};
+use proto::ops::{KeyRead, KeyWrite, NewId, Read, ScriptResult, Step, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Part, Program, Script};
 use proto::stream_id::StreamId;
@@ -40,6 +44,8 @@ use storage::state::{Item, ShardState};
 pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
 /// The error for a command that does not name its keys, in a sandbox that lacks some shards.
 const KEY_SPACE: &str = "this command reads all shards and cannot run in a script; send it outside the script, or use a numbered database (SELECT 1)";
+/// The error for a command on all keys of a numbered database, in a program that spans shards.
+const OTHER_KEY_SPACE: &str = "ERR a command on all keys of a numbered database cannot share a transaction with a script of another database; send it separately";
 
 /// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
@@ -49,8 +55,27 @@ const PANICKED: &str = "ERR internal error while running the script; nothing was
 const BATCH_UNITS: u64 = 10_000_000;
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
 
-/// Gives a sandbox the value of a key when a program first uses it.
-pub(crate) type Originals<'a> = &'a mut dyn FnMut(&Bytes) -> Option<Item>;
+/// Supplies the keys of a sandbox that spans shards.
+pub(crate) trait Originals {
+    /// Called when a program first uses a key. Returns the item to put into the sandbox, if any.
+    fn load(&mut self, key: &Bytes) -> Option<Item>;
+
+    /// Whether one shard has all these keys, and so can apply a write of them itself.
+    fn share_a_shard(&self, keys: &[&Bytes]) -> bool;
+}
+
+/// The result of a program.
+#[derive(Debug)]
+pub(crate) struct Ran {
+    /// Its writes, messages and reply.
+    pub(crate) transaction: Transaction,
+    /// For the steps that store the result of a cross-shard command: the index, and that command.
+    pub(crate) causes: Vec<(usize, Box<Write>)>,
+    /// Whether a command has accessed keys that it does not name, or has tried to.
+    pub(crate) uses_unnamed_keys: bool,
+    /// Whether it has no effect although the sandbox may contain its writes.
+    pub(crate) is_rejected: bool,
+}
 
 /// A copy of the shard, on which the scripts of one batch run.
 #[derive(Debug)]
@@ -83,9 +108,17 @@ impl Sandbox {
 
     /// An empty sandbox for keys of any shard.
     pub(crate) fn empty(at: Timestamp, protocol: u8) -> Sandbox {
-        let mut state = ShardState::new(Slot(0), SLOT_COUNT);
-        state.advance(at);
-        Sandbox { protocol, state, at, entries: 0, units: 0, bytes: 0 }
+        Sandbox::on(ShardState::sparse(at), protocol)
+    }
+
+    /// A sandbox on this state, at its time.
+    pub(crate) fn on(state: ShardState, protocol: u8) -> Sandbox {
+        Sandbox { protocol, at: state.last(), state, entries: 0, units: 0, bytes: 0 }
+    }
+
+    /// The work units that its programs have used, and the bytes of their writes and replies.
+    pub(crate) fn used(&self) -> (u64, usize) {
+        (self.units, self.bytes)
     }
 
     /// The keys, as programs have left them.
@@ -112,29 +145,29 @@ impl Sandbox {
 
     /// Applies a write to the copy.
     pub(super) fn write(&mut self, write: &Write) -> Reply {
-        if let Write::Key(KeyWrite::FlushDatabase { database }) = write {
-            let keys = self.state.iter_database(*database).map(|(key, _)| key.to_vec());
-            for key in keys.collect::<Vec<_>>() {
-                self.state.remove(&key, self.at);
-            }
+        if let Write::Key(KeyWrite::FlushDatabase { .. }) = write {
+            apply::flush_copy(&mut self.state, self.at, write);
             return Reply::OK;
         }
         apply::apply(&mut self.state, self.at, write).reply
     }
 
-    /// Runs a program and returns the transaction for its log entry. With `originals`, each write
-    /// in it affects a single key.
+    /// Runs a program. With `originals`, each write of the result stays within one shard.
     pub(crate) fn run<'a>(
         &'a mut self,
         program: &Program,
         interpreter: &mut Option<Box<dyn Interpreter>>,
-        originals: Option<Originals<'a>>,
-    ) -> Transaction {
+        originals: Option<&'a mut dyn Originals>,
+    ) -> Ran {
         self.entries += 1;
         let mut run = Run {
             sandbox: self,
             originals,
             is_elsewhere: false,
+            uses_unnamed_keys: false,
+            is_too_large: false,
+            split_bytes: 0,
+            causes: Vec::new(),
             steps: Vec::new(),
             budget: Budget::new(interpreter.as_ref().map_or(0, |interpreter| interpreter.budget_units())),
             work: 0,
@@ -166,12 +199,16 @@ impl Sandbox {
                         return Err(Reply::error("ERR scripting is not enabled on this node"));
                     }
                 };
+                if run.is_too_large {
+                    return Err(too_large());
+                }
                 if has_script { run.admit(reply) } else { Ok(reply) }
             })
             .collect();
         run.sandbox.units = run.sandbox.units.saturating_add(run.budget.used);
-        run.sandbox.bytes += run.effect_bytes + run.reply_bytes + run.key_bytes;
+        run.sandbox.bytes += run.effect_bytes + run.split_bytes + run.reply_bytes + run.key_bytes;
         let replies = if run.is_elsewhere { Err(Reply::error(ELSEWHERE)) } else { replies };
+        let (is_rejected, uses_unnamed_keys) = (replies.is_err(), run.uses_unnamed_keys && !run.is_elsewhere);
         let (steps, looked_at) = (run.steps, run.looked_at.into_iter().collect());
         let (steps, script) = match replies {
             Ok(mut replies) => {
@@ -186,16 +223,23 @@ impl Sandbox {
                 (Vec::new(), ScriptResult { reply: rejection, looked_at: Vec::new() })
             }
         };
-        Transaction { watches: program.watches.clone(), steps, script: Some(script) }
+        let transaction = Transaction { watches: program.watches.clone(), steps, script: Some(script) };
+        Ran { transaction, causes: run.causes, uses_unnamed_keys, is_rejected }
     }
 }
 
 /// A running program.
 struct Run<'a> {
     sandbox: &'a mut Sandbox,
-    originals: Option<Originals<'a>>,
+    originals: Option<&'a mut dyn Originals>,
     /// Whether it has accessed a key of another shard.
     is_elsewhere: bool,
+    uses_unnamed_keys: bool,
+    /// Whether a command would pass more data between shards than is allowed.
+    is_too_large: bool,
+    /// The writes that store the results of cross-shard commands.
+    split_bytes: usize,
+    causes: Vec<(usize, Box<Write>)>,
     steps: Vec<Step>,
     budget: Budget,
     /// The estimated work of its commands outside of scripts (`state_machine::types::work`).
@@ -256,23 +300,23 @@ impl Run<'_> {
         reply
     }
 
+    /// Whether the sandbox can have the keys of these slots. `None` stands for all slots.
     fn has(&self, slots: Option<Vec<Slot>>) -> bool {
         let state = &self.sandbox.state;
-        let (first, count) = (state.first_slot().0, state.slot_count());
         match slots {
-            Some(slots) => slots.iter().all(|slot| slot.0.wrapping_sub(first) < count),
-            None => count == SLOT_COUNT && self.originals.is_none(),
+            Some(slots) => slots.iter().all(|slot| state.covers(*slot)),
+            None => state.slot_count() == SLOT_COUNT || self.originals.is_some(),
         }
     }
 
-    fn look_at(&mut self, keys: Vec<&Bytes>) {
+    fn look_at<'k>(&mut self, keys: impl IntoIterator<Item = &'k Bytes>) {
         for key in keys {
             if !self.looked_at.insert(key.clone()) {
                 continue;
             }
             self.key_bytes += key.len() + 16;
-            if let Some(item) = self.originals.as_mut().and_then(|original| original(key)) {
-                self.sandbox.state.put(key, item);
+            if let Some(item) = self.originals.as_mut().and_then(|originals| originals.load(key)) {
+                self.sandbox.state.load(key, item);
             }
         }
     }
@@ -283,13 +327,34 @@ impl Run<'_> {
 
     /// Brings the keys of a step into the sandbox.
     fn prepare(&mut self, step: &Step) -> Result<(), Reply> {
-        match step {
-            _ if self.originals.is_some() && !names_its_keys(step) => {
-                return Err(Reply::error(format!("ERR {KEY_SPACE}")));
+        if let Some(keys) = keys_of_step(step) {
+            self.look_at(keys);
+            return Ok(());
+        }
+        if let Step::Write(write) = step {
+            self.look_at(arbitration::keys_of(write));
+        }
+        match step.sort_with_lookups() {
+            _ if self.originals.is_none() => self.uses_unnamed_keys = true,
+            Some((key, query)) => {
+                self.look_at([key]);
+                let mut left = MAX_SCRIPT_KEY_BYTES;
+                let counted = |name: Bytes| {
+                    left = left.checked_sub(name.len() + 16)?;
+                    Some(name)
+                };
+                let names: Option<Vec<Bytes>> =
+                    sort::named_keys(&self.sandbox.state, key, query).map(counted).collect();
+                self.is_too_large |= names.is_none();
+                self.look_at(&names.ok_or_else(too_large)?);
             }
-            Step::Publish(_) => {}
-            Step::Read(read) => self.look_at(query::keys_of(read).unwrap_or_default()),
-            Step::Write(write) => self.look_at(arbitration::keys_of(write)),
+            None if is_on_numbered_database(step) => return Err(Reply::error(OTHER_KEY_SPACE)),
+            None => {
+                self.uses_unnamed_keys = true;
+                if self.sandbox.state.slot_count() < SLOT_COUNT {
+                    return Err(Reply::error(format!("ERR {KEY_SPACE}")));
+                }
+            }
         }
         Ok(())
     }
@@ -308,11 +373,8 @@ impl Run<'_> {
             }
             Step::Read(read) => query::read(&self.sandbox.state, self.sandbox.at.wall_ms(), &read).reply,
             Step::Write(write) => {
-                if self.originals.is_some() {
-                    let (reply, writes) = apply_split(&mut self.sandbox.state, self.sandbox.at, &write);
-                    self.steps
-                        .extend(writes.into_iter().map(|write| Step::Write(with_assigned_id(write, &reply))));
-                    return reply;
+                if self.originals.as_ref().is_some_and(|originals| spans_shards(&write, *originals)) {
+                    return self.execute_split(&write);
                 }
                 let reply = self.sandbox.write(&write);
                 if !reply.is_error() {
@@ -322,14 +384,38 @@ impl Run<'_> {
             }
         }
     }
+
+    /// Executes a write whose keys are in several shards.
+    fn execute_split(&mut self, write: &Write) -> Reply {
+        let Some((reply, effects)) = apply_split(&mut self.sandbox.state, self.sandbox.at, write) else {
+            self.is_too_large = true;
+            return too_large();
+        };
+        for Effect { write, cause } in effects {
+            self.split_bytes += write.weight_bytes();
+            self.causes.extend(cause.map(|cause| (self.steps.len(), cause)));
+            self.steps.push(Step::Write(write));
+        }
+        // A value of the largest size still fits, with its encoding.
+        self.is_too_large |= self.split_bytes > 2 * MAX_COPIED_BYTES;
+        if self.is_too_large { too_large() } else { reply }
+    }
 }
 
-fn names_its_keys(step: &Step) -> bool {
+/// Whether no single shard can apply a write by itself.
+fn spans_shards(write: &Write, originals: &dyn Originals) -> bool {
+    match keys_of_write(write) {
+        Some(keys) => keys.len() > 1 && !originals.share_a_shard(&keys),
+        None => matches!(write, Write::Selection(_)),
+    }
+}
+
+/// Whether an operation lists, counts or deletes the keys of a database other than 0.
+fn is_on_numbered_database(step: &Step) -> bool {
     match step {
-        Step::Read(read) => query::keys_of(read).is_some(),
-        Step::Write(Write::Selection(SelectionWrite::Sorted { query, .. })) => !query.reads_other_keys(),
-        Step::Write(write) => !arbitration::keys_of(write).is_empty(),
-        Step::Publish(_) => true,
+        Step::Read(Read::Key(KeyRead::Database { database, .. }))
+        | Step::Write(Write::Key(KeyWrite::FlushDatabase { database })) => *database != Database::MAIN,
+        _ => false,
     }
 }
 
@@ -414,7 +500,7 @@ impl Data for ScriptData<'_, '_> {
             return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
         if !self.run.has(command.slots()) {
-            if command.slots().is_none() {
+            if command.slots().is_none() && self.run.sandbox.protocol < Versions::BATCHES {
                 return Reply::error(format!("ERR {KEY_SPACE}"));
             }
             self.run.is_elsewhere = true;
@@ -442,7 +528,6 @@ impl Data for ScriptData<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::database::Database;
 
     /// Uses this many work units, and returns this many bytes.
     struct Costly(u64, usize);

@@ -1,4 +1,5 @@
-//! The leader's role in cross-shard transactions (`docs/internals/decisions/0056`).
+//! The leader's role in cross-shard transactions without a sequencer, which clusters below
+//! `Versions::BATCHES` use. `batch` is its successor.
 //!
 //! Between the entry that prepares a part and the entry with its outcome, the leader proposes
 //! nothing else. Writes wait in order, and so do linearizable reads. If the outcome does not

@@ -8,7 +8,8 @@ use super::scripts::Sandbox;
 use crate::state_machine::types::work;
 use proto::limits::MAX_COMMAND_WORK;
 use proto::log_entry::EntryAction;
-use proto::ops::{ScriptResult, Step, Transaction};
+use proto::ops::Step;
+use proto::reply::Reply;
 use storage::state::ShardState;
 
 /// A write with more work than this waits until all earlier entries are applied. So its estimate
@@ -21,41 +22,49 @@ pub(super) enum Verdict {
     Propose,
     /// It is proposed as the first entry of a later batch.
     Wait,
-    /// This entry takes its place. It changes nothing and returns an error.
-    Replace(Box<Transaction>),
+    /// It changes nothing, and this is its error.
+    Reject(Reply),
 }
 
 /// Checks a write. `is_first`: all entries before it are applied. `copy` makes a copy of `state`.
-pub(super) fn check(
+pub(super) fn check_action(
     state: &ShardState,
     action: &EntryAction,
     is_first: bool,
     copy: impl FnOnce() -> Sandbox,
 ) -> Verdict {
-    let steps: &[Step] = match action {
-        EntryAction::Together(transaction) => &transaction.steps,
-        EntryAction::Prepare(part) => &part.transaction.steps,
-        EntryAction::Commit(part) => &part.transaction.steps,
-        _ => &[],
-    };
-    let (mut work, potential) = match action {
-        EntryAction::Apply(write) => (work::of_write(state, write), work::potential_of_write(write)),
-        _ => (
-            work::of_steps(state, steps),
-            steps.iter().map(work::potential_of_step).fold(0, u64::saturating_add),
-        ),
-    };
+    match action {
+        EntryAction::Apply(write) => {
+            let work = work::of_write(state, write);
+            verdict(work, work::potential_of_write(write), is_first, || work)
+        }
+        EntryAction::Together(transaction) => check_steps(state, &transaction.steps, is_first, copy),
+        EntryAction::Prepare(part) => check_steps(state, &part.transaction.steps, is_first, copy),
+        EntryAction::Commit(part) => check_steps(state, &part.transaction.steps, is_first, copy),
+        _ => Verdict::Propose,
+    }
+}
+
+/// Like `check_action`, for the steps of one entry.
+pub(super) fn check_steps(
+    state: &ShardState,
+    steps: &[Step],
+    is_first: bool,
+    copy: impl FnOnce() -> Sandbox,
+) -> Verdict {
+    let work = work::of_steps(state, steps);
+    let potential = steps.iter().map(work::potential_of_step).fold(0, u64::saturating_add);
+    verdict(work, potential, is_first, || if steps.len() > 1 { work_in_trial(copy(), steps) } else { work })
+}
+
+/// `potential` is the work with the largest possible values, and `exact` computes the real work.
+fn verdict(work: u64, potential: u64, is_first: bool, exact: impl FnOnce() -> u64) -> Verdict {
     let could_exceed = potential > MAX_COMMAND_WORK;
     if (work > HEAVY || could_exceed) && !is_first {
         return Verdict::Wait;
     }
-    if could_exceed && work <= MAX_COMMAND_WORK && steps.len() > 1 {
-        work = work_in_trial(copy(), steps);
-    }
-    work::rejection(work).map_or(Verdict::Propose, |reply| {
-        let script = Some(ScriptResult { reply, looked_at: Vec::new() });
-        Verdict::Replace(Box::new(Transaction { script, ..Transaction::default() }))
-    })
+    let work = if could_exceed && work <= MAX_COMMAND_WORK { exact() } else { work };
+    work::rejection(work).map_or(Verdict::Propose, Verdict::Reject)
 }
 
 /// The work of a transaction, with each step estimated on the state that the earlier ones leave.

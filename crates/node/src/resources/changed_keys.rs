@@ -65,7 +65,6 @@ impl ChangedKeys {
 
     /// An entry of this time has touched these keys.
     pub(crate) fn touched(&mut self, id: GroupId, at: Timestamp, touched: &Touched) {
-        self.complete(id, at);
         if touched.is_everything {
             self.note(id, all_keys_changed(at));
         }
@@ -101,11 +100,13 @@ impl ChangedKeys {
         }
     }
 
-    /// Returns the changes after this time, for another node. The local state is as of `last`.
+    /// Returns the changes between `after` and `up_to`, for another node. The local state is as of
+    /// `last`.
     pub(crate) fn changes_after(
         &mut self,
         id: GroupId,
         after: Timestamp,
+        up_to: Timestamp,
         last: Timestamp,
         now: Mono,
     ) -> ChangedKeysStep {
@@ -114,8 +115,10 @@ impl ChangedKeys {
         remembered.asked = now;
         let is_lost = after < remembered.since;
         let lost = is_lost.then_some(all_keys_changed(remembered.since));
-        let later = remembered.changes.iter().filter(|change| change.at > after).cloned();
-        ChangedKeysStep::Reply { after, up_to: last, changes: lost.into_iter().chain(later).collect() }
+        let up_to = up_to.max(remembered.since);
+        let later =
+            remembered.changes.iter().filter(|change| after < change.at && change.at <= up_to).cloned();
+        ChangedKeysStep::Reply { after, up_to, changes: lost.into_iter().chain(later).collect() }
     }
 }
 
@@ -144,18 +147,24 @@ mod tests {
     fn timely_poll_gets_all_changes_and_late_poll_invalidates_all() {
         let mut changed = ChangedKeys::default();
         let named = |key: &'static str| Some(Bytes::from_static(key.as_bytes()));
-        assert_eq!(keys(changed.changes_after(SHARD, Timestamp(0), Timestamp(10), Mono(1))), [None]);
+        assert_eq!(
+            keys(changed.changes_after(SHARD, Timestamp(0), Timestamp(10), Timestamp(10), Mono(1))),
+            [None]
+        );
         changed.touched(SHARD, Timestamp(11), &touched("a"));
         changed.touched(SHARD, Timestamp(12), &touched("b"));
-        let mut changes_after =
-            |after, last| keys(changed.changes_after(SHARD, Timestamp(after), Timestamp(last), Mono(1)));
+        let mut changes_after = |after, last| {
+            keys(changed.changes_after(SHARD, Timestamp(after), Timestamp(last), Timestamp(last), Mono(1)))
+        };
         assert_eq!(changes_after(10, 12), [named("a"), named("b")]);
+        assert_eq!(changes_after(10, 11), [named("a")]);
         assert_eq!(changes_after(11, 12), [named("b")]);
         assert_eq!(changes_after(12, 12), []);
         for at in 0..MAX_REMEMBERED_CHANGES as u64 {
             changed.touched(SHARD, Timestamp(20 + at), &touched("c"));
         }
-        let first = keys(changed.changes_after(SHARD, Timestamp(11), Timestamp(99_999), Mono(1)));
+        let first =
+            keys(changed.changes_after(SHARD, Timestamp(11), Timestamp(99_999), Timestamp(99_999), Mono(1)));
         assert_eq!((first[0].clone(), first.len()), (None, MAX_REMEMBERED_CHANGES + 1));
     }
 }

@@ -19,7 +19,7 @@
 
 use crate::config::Config;
 use crate::event::Event;
-use crate::group::leader_state::GrowthRejection;
+use crate::group::proposal::GrowthRejection;
 use proto::error::{ErrorKind, Failure};
 use proto::time::Mono;
 use std::time::Duration;

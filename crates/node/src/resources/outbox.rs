@@ -334,5 +334,9 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 outcome_bytes(outcome)
             }
             Message::TwoPhase { .. } => 0,
+            Message::Batch { message, .. } => message.weight_bytes(),
+            Message::SequencerReplies { replies, .. } => {
+                replies.iter().map(|reply| SMALL + outcome_bytes(&reply.outcome)).sum()
+            }
         }
 }

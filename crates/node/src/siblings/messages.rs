@@ -3,11 +3,12 @@
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
-use crate::coordinator::transactions::optimistic::ProgramLetter;
+use crate::coordinator::transactions::legacy::optimistic::ProgramLetter;
 use crate::io::{Input, Output};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::outbox::{Routes, weight_bytes};
 use crate::resources::peers::Peers;
+use crate::sequencer::lending::LendingMessage;
 use crate::shared_log::LogStats;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
 use crate::subscriptions::Requester;
@@ -70,7 +71,9 @@ pub(crate) enum WorkerMessage {
     Reads(Vec<(DirectRead, Read)>),
     /// The result of each such read, or `None` if it was declined.
     ReadResults(Vec<Option<DirectReadResult>>),
-    /// About a script across shards.
+    /// Between the sequencer and a worker whose replica it needs.
+    Lending(LendingMessage),
+    /// About a script across shards, before `Versions::BATCHES`.
     Program(ProgramLetter),
     /// An input for the receiver.
     Input(Box<Input>),

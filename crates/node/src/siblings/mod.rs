@@ -77,6 +77,7 @@ impl Layout {
     pub(crate) fn recipient(self, message: &Message) -> Option<CoreId> {
         match message {
             Message::WriteReply { .. }
+            | Message::SequencerReplies { .. }
             | Message::NotTaken { .. }
             | Message::ReadReply { .. }
             | Message::TentativeReply { .. }
@@ -117,6 +118,7 @@ impl Layout {
             | Message::OriginState { group, .. }
             | Message::Waiting { group, .. }
             | Message::TwoPhase { group, .. }
+            | Message::Batch { group, .. }
             | Message::ResolvedWanted { group, .. }
             | Message::ChangedKeys { group, .. } => Some(self.core_of(*group)),
         }

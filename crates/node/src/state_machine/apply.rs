@@ -51,6 +51,16 @@ pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
     Applied { reply, version }
 }
 
+/// Applies FLUSHALL or FLUSHDB to a copy of a state, which has no arbitration.
+pub(crate) fn flush_copy(state: &mut ShardState, ts: Timestamp, flush: &Write) {
+    let Write::Key(KeyWrite::FlushDatabase { database }) = flush else { return state.flush(ts) };
+    if state.len_in(*database) == state.len() {
+        return state.flush(ts);
+    }
+    let keys: Vec<Vec<u8>> = state.iter_database(*database).map(|(key, _)| key.to_vec()).collect();
+    keys.iter().for_each(|key| drop(state.remove(key, ts)));
+}
+
 /// The key and value of a SET without options. This is the most common write, and its result does
 /// not depend on the old value.
 pub(crate) fn plain_set(write: &Write) -> Option<(&Bytes, &Bytes)> {

@@ -19,6 +19,7 @@ impl ShardMachine {
     /// Advances the time to an entry's timestamp. From then on every expired key is absent.
     pub(super) fn expire(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         let before_ms = self.state.last().wall_ms();
+        self.batches.before_expiry(&self.state, at);
         self.expire_keys(at, entry);
         if let Some(due_ms) = self.state.next_field_expiry_ms().filter(|due_ms| *due_ms <= at.wall_ms()) {
             // The backlog of earlier entries is removed by dedicated entries, between those of
@@ -49,7 +50,7 @@ impl ShardMachine {
         if are_left {
             reached(Mark::ExpirySpread);
         }
-        let written = entry.map_or_else(Vec::new, |entry| written_by(entry, &self.two_phase));
+        let written = entry.map_or_else(Vec::new, |entry| written_by(entry, &self.two_phase, &self.batches));
         let mut expired: Vec<Expired> =
             written.into_iter().filter_map(|key| self.state.settle(key)).collect();
         expired.extend(self.state.sweep(match entry {

@@ -4,6 +4,7 @@
 
 use super::StateMachine;
 use super::arbitration::Arbitration;
+use super::batch::Batches;
 use super::dedup::DedupTable;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
@@ -13,14 +14,16 @@ use bytes::Bytes;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::slots::slot_of;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use storage::state::{ShardState, SlotState};
+use storage::state::{Item, ShardState, SlotState};
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
-/// origins, and then by the cross-shard transactions, if any. Tables of earlier versions end before
-/// those.
+/// origins, the transactions without a sequencer, and the batches. Trailing parts that a shard has
+/// never used are omitted, so tables of earlier versions end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -51,6 +54,20 @@ impl Frozen {
         let tables = postcard::take_from_bytes::<Timestamp>(&self.tables);
         hash.update(tables.map_or(&self.tables[..], |(_, rest)| rest));
         hash.digest128()
+    }
+
+    /// Gives these keys the values that they have in `state`, with versions up to `last`.
+    pub(crate) fn copy_keys(&mut self, state: &ShardState, keys: &[Bytes], last: Timestamp) {
+        for key in keys {
+            let Ok(at) = self.slots.binary_search_by_key(&slot_of(key), |(slot, _)| *slot) else { continue };
+            let slot = Arc::make_mut(&mut self.slots[at].1);
+            match state.get(key) {
+                Some(item) => {
+                    slot.put(key, Item::new(item.value.clone(), item.version.min(last), item.expires_at_ms()))
+                }
+                None => slot.remove(key),
+            };
+        }
     }
 
     /// The number of keys.
@@ -89,10 +106,11 @@ impl StateMachine {
                     rebuilds: &shard.rebuilds,
                     origins: &shard.origins,
                 };
-                match shard.two_phase.is_empty() || shard.arbitration.planted.is(Planted::LocksNotInSnapshot)
-                {
-                    true => encode(&tables),
-                    false => encode(&(tables, &shard.two_phase)),
+                match (shard.two_phase.is_empty(), shard.batches.is_unused()) {
+                    _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
+                    (true, true) => encode(&tables),
+                    (false, true) => encode(&(tables, &shard.two_phase)),
+                    (_, false) => encode(&(tables, &shard.two_phase, &shard.batches)),
                 }
             }
             StateMachine::Metadata(metadata) => {
@@ -127,9 +145,8 @@ impl StateMachine {
                     let Ok(found) = postcard::take_from_bytes(rest) else { return false };
                     found
                 };
-                let two_phase =
-                    if rest.is_empty() { Ok(TwoPhase::default()) } else { postcard::from_bytes(rest) };
-                let Ok(two_phase) = two_phase else { return false };
+                let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
+                let Some((batches, _)) = optional::<Batches>(rest) else { return false };
                 let mut state = ShardState::new(shard.first, shard.count);
                 for (slot, content) in slots {
                     state.replace_slot(slot, content);
@@ -141,6 +158,7 @@ impl StateMachine {
                 shard.rebuilds = decoded.rebuilds;
                 shard.origins = origins;
                 shard.two_phase = two_phase;
+                shard.batches = batches;
                 let planted = shard.arbitration.planted;
                 shard.arbitration = decoded.arbitration;
                 shard.arbitration.planted = planted;
@@ -189,6 +207,11 @@ impl StateMachine {
         }
         hash.digest128()
     }
+}
+
+/// Decodes a trailing part of the tables, which may be omitted. `None` if it is malformed.
+fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
+    if bytes.is_empty() { Some((T::default(), bytes)) } else { postcard::take_from_bytes(bytes).ok() }
 }
 
 fn encode<T: Serialize>(value: &T) -> Bytes {

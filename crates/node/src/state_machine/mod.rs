@@ -14,6 +14,7 @@
 
 pub mod apply;
 pub mod arbitration;
+pub mod batch;
 pub mod dedup;
 mod expiring;
 mod frozen;
@@ -22,33 +23,37 @@ mod key_events;
 pub mod origins;
 pub mod query;
 pub mod rebuilds;
+mod safe_time;
 pub(crate) mod split;
 mod together;
 pub mod two_phase;
 pub mod types;
+mod written;
 
 pub use frozen::Frozen;
 
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::arbitration::{Arbitration, Verdict};
+use crate::state_machine::batch::{BatchProgress, Batches};
 use crate::state_machine::dedup::{ChannelOrder, DedupTable};
 use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
 use bytes::Bytes;
 use metadata::state::{Change, MetadataState};
-use proto::error::Failure;
+use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, NodeId, ReplicaId, Slot};
 use proto::key_events::KeyEvents;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
-use proto::ops::{KeyWrite, Write};
 use proto::outcome::{Certificate, Outcome};
+use proto::stored_errors;
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots, Origin};
 use proto::two_phase::TransactionId;
 use storage::state::ShardState;
+use written::{empties, written_by};
 
 /// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq)]
@@ -89,7 +94,9 @@ pub enum Applied {
         /// The outcome of the write.
         verdict: Verdict,
     },
-    /// A transaction over several shards has its outcome here.
+    /// The shard's part of a batch has changed.
+    Batch(BatchProgress),
+    /// A transaction without a sequencer has its outcome here.
     Finished {
         /// The transaction.
         id: TransactionId,
@@ -137,8 +144,10 @@ pub struct ShardMachine {
     pub rebuilds: Rebuilds,
     /// The origins that may have accepted tentative writes of this shard.
     pub origins: Origins,
-    /// Transactions over several shards.
+    /// Cross-shard transactions without a sequencer.
     pub two_phase: TwoPhase,
+    /// Batches of cross-shard requests.
+    pub batches: Batches,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
@@ -175,6 +184,7 @@ impl StateMachine {
             rebuilds: Rebuilds::default(),
             origins: Origins::default(),
             two_phase: TwoPhase::default(),
+            batches: Batches::default(),
             initial_members: Vec::new(),
             expired_keys: 0,
             touched: None,
@@ -209,7 +219,7 @@ impl StateMachine {
         }
     }
 
-    /// The time up to which the state is known.
+    /// The time up to which the state of all keys is final.
     pub fn safe_time(&self) -> Timestamp {
         self.as_shard().map_or(self.last(), ShardMachine::safe_time)
     }
@@ -256,8 +266,10 @@ impl StateMachine {
                     && (!shard.arbitration.planted.is(Planted::WokenByPushesOnly)
                         || matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }))
                 {
-                    touched.keys.extend(written_by(entry, &shard.two_phase).into_iter().cloned());
-                    touched.is_everything |= empties(entry, &shard.two_phase);
+                    touched
+                        .keys
+                        .extend(written_by(entry, &shard.two_phase, &shard.batches).into_iter().cloned());
+                    touched.is_everything |= empties(entry, &shard.two_phase, &shard.batches);
                 }
                 if let Some(LogEntry::Stepped { by_ms, .. }) = entry {
                     shard.dedup.keep_longer(by_ms);
@@ -292,6 +304,15 @@ impl StateMachine {
                     Some(LogEntry::Finished { ids, .. }) => {
                         shard.two_phase.forget(&ids);
                         Applied::Quietly
+                    }
+                    Some(LogEntry::BatchPrepare { part, .. }) => {
+                        shard.prepare_batch(at, *part).map_or(Applied::Quietly, Applied::Batch)
+                    }
+                    Some(LogEntry::BatchCommit { commit, .. }) => {
+                        shard.commit_batch(at, *commit).map_or(Applied::Quietly, Applied::Batch)
+                    }
+                    Some(LogEntry::BatchOutcome { id, committed, .. }) => {
+                        shard.finish_batch(at, id, committed).map_or(Applied::Quietly, Applied::Batch)
                     }
                     Some(LogEntry::Left { origin, since, .. }) => {
                         shard.origins.leave(origin, since);
@@ -491,9 +512,13 @@ impl ShardMachine {
                 dots = self.arbitration.all_dots();
                 outcome
             }
-            // No leader puts a script into the log.
-            (None, EntryAction::Nothing | EntryAction::Read(_) | EntryAction::Run(_)) => {
-                Outcome::Failed(Failure::unknown())
+            // No leader puts a script or a request for the sequencer into the log.
+            (
+                None,
+                EntryAction::Nothing | EntryAction::Read(_) | EntryAction::Run(_) | EntryAction::Sequence(_),
+            ) => Outcome::Failed(Failure::unknown()),
+            (None, EntryAction::RejectLocked) => {
+                Outcome::Failed(Failure::new(ErrorKind::NoQuorum, stored_errors::KEY_LOCKED))
             }
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
@@ -538,33 +563,6 @@ impl MetadataMachine {
         }
         Applied::Metadata
     }
-}
-
-/// The writes of an entry.
-fn writes_of<'a>(entry: &'a LogEntry, two_phase: &'a TwoPhase) -> Vec<&'a Write> {
-    match entry {
-        LogEntry::Write { action: EntryAction::Commit(part), .. } => part.transaction.writes().collect(),
-        LogEntry::Decided { committed: Some(_), id, .. } => two_phase
-            .prepared()
-            .filter(|part| part.id == *id)
-            .map_or_else(Vec::new, |part| part.transaction.writes().collect()),
-        LogEntry::Write { action: EntryAction::Apply(write), .. } => vec![write],
-        LogEntry::Write { action: EntryAction::Together(transaction), .. } => transaction.writes().collect(),
-        LogEntry::Tentative { operation, .. } => vec![&operation.write],
-        _ => Vec::new(),
-    }
-}
-
-/// The keys that an entry writes.
-fn written_by<'a>(entry: &'a LogEntry, two_phase: &'a TwoPhase) -> Vec<&'a Bytes> {
-    writes_of(entry, two_phase).into_iter().flat_map(arbitration::keys_of).collect()
-}
-
-/// Whether an entry empties the shard, or a database in it.
-fn empties(entry: &LogEntry, two_phase: &TwoPhase) -> bool {
-    let is_flush =
-        |write: &&Write| matches!(write, Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }));
-    writes_of(entry, two_phase).iter().any(is_flush)
 }
 
 /// The entry in these bytes, if they are one.

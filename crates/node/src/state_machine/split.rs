@@ -1,20 +1,25 @@
-//! Executes a write on a read set whose keys may be in several shards, and expresses the result as
-//! single-key writes. Each shard can apply its own writes if the keys have not changed since.
-//!
-//! `coordinator::transactions::optimistic` builds and validates the read set.
+//! Executes a write on copies of keys from several shards, and expresses the result as writes of
+//! one key each. Each shard can apply its own writes if the keys have not changed since.
 
 use super::apply::{apply, single_key};
 use super::arbitration::keys_of;
 use bytes::Bytes;
+use proto::batch::Effect;
 use proto::database::plain;
 use proto::hlc::Timestamp;
+use proto::limits::MAX_COPIED_BYTES;
 use proto::ops::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write};
 use proto::reply::Reply;
 use std::collections::BTreeMap;
 use storage::state::{ShardState, encode_item};
 
-/// Applies the write to the read set. Returns its reply and the writes to commit.
-pub(crate) fn apply_split(copies: &mut ShardState, at: Timestamp, write: &Write) -> (Reply, Vec<Write>) {
+/// Applies the write to the copies. Returns its reply and the writes to commit; `None` if those
+/// would contain a value above `MAX_COPIED_BYTES`.
+pub(crate) fn apply_split(
+    copies: &mut ShardState,
+    at: Timestamp,
+    write: &Write,
+) -> Option<(Reply, Vec<Effect>)> {
     let digest = |copies: &ShardState, key: &Bytes| copies.get(key).map(|item| item.digest(key));
     let mut changed: BTreeMap<&Bytes, _> =
         keys_of(write).into_iter().map(|key| (key, digest(copies, key))).collect();
@@ -36,22 +41,29 @@ pub(crate) fn apply_split(copies: &mut ShardState, at: Timestamp, write: &Write)
         }
         (Write::List(ListWrite::Move { .. }), Reply::Bulk(_)) => vec![write.clone()],
         (Write::List(ListWrite::Move { .. }) | Write::Set(SetWrite::Move { .. }), _) => Vec::new(),
-        (Write::String(StringWrite::MSet { pairs }), _) => {
+        (Write::String(StringWrite::MSetNx { .. }), Reply::Int(0)) => Vec::new(),
+        (Write::String(StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs }), _) => {
             pairs.iter().map(|pair| Write::String(StringWrite::MSet { pairs: vec![pair.clone()] })).collect()
         }
-        _ => changed
-            .into_keys()
-            .map(|key| {
-                pop_of(write, key)
-                    .or_else(|| delivery_of(write, &reply, key))
-                    .unwrap_or_else(|| assignment(copies, key))
-            })
-            .collect(),
+        (Write::Key(KeyWrite::Del { .. }), _) => {
+            changed.into_keys().map(|key| assignment(copies, key)).collect()
+        }
+        _ => {
+            let effect = |key: &Bytes| {
+                if let Some(write) = pop_of(write, key).or_else(|| delivery_of(write, &reply, key)) {
+                    return Some(Effect { write, cause: None });
+                }
+                let fits = copies.bytes_of(key).is_none_or(|bytes| bytes <= MAX_COPIED_BYTES as u64);
+                fits.then(|| Effect { write: assignment(copies, key), cause: Some(Box::new(write.clone())) })
+            };
+            let effects = changed.into_keys().map(effect).collect::<Option<_>>()?;
+            return Some((reply, effects));
+        }
     };
-    (reply, writes)
+    Some((reply, writes.into_iter().map(|write| Effect { write, cause: None }).collect()))
 }
 
-/// The write that sets a key to its value in the read set.
+/// The write that sets a key to the value of its copy.
 pub(crate) fn assignment(copies: &ShardState, key: &Bytes) -> Write {
     Write::Key(match copies.get(key) {
         Some(item) => KeyWrite::Restore { key: key.clone(), item: encode_item(key, item) },

@@ -1,5 +1,5 @@
-//! A shard's side of two-phase commit for cross-shard transactions
-//! (`docs/internals/decisions/0056`).
+//! A shard's side of two-phase commit without a sequencer. Clusters below `Versions::BATCHES` use
+//! it, and their logs and snapshots contain it. `batch` is its successor.
 //!
 //! A shard that has prepared its part applies nothing else until the entry with the outcome,
 //! because its leader proposes nothing else (`group::two_phase`). No locks are needed, and the part
@@ -115,15 +115,6 @@ fn done(reply: Reply, version: Timestamp, at: Timestamp) -> Outcome {
 }
 
 impl ShardMachine {
-    /// The time up to which the state is known. A part that waits for its outcome may change what
-    /// is true from its own time on.
-    pub fn safe_time(&self) -> Timestamp {
-        let before = |prepared: &Prepared| Timestamp(prepared.at.0 - 1);
-        let prepared =
-            self.two_phase.prepared().filter(|_| !self.arbitration.planted.is(Planted::SafeTimeShowsHalf));
-        prepared.map_or(self.state.last(), before)
-    }
-
     /// Why no part of this transaction may be carried out here any more, if so.
     fn hindrance(&self, at: Timestamp, id: &TransactionId) -> Option<&'static str> {
         let is_late = at > id.latest && !self.arbitration.planted.is(Planted::PreparesTooLate)
@@ -132,7 +123,8 @@ impl ShardMachine {
             return Some(stored_errors::TRANSACTION_TOO_LATE);
         }
         // No leader proposes one meanwhile.
-        self.two_phase.prepared.is_some().then_some(stored_errors::TRANSACTION_IN_PROGRESS)
+        (self.two_phase.prepared.is_some() || self.batches.prepared().is_some())
+            .then_some(stored_errors::TRANSACTION_IN_PROGRESS)
     }
 
     /// Prepares a part. The answer is 1, nil if something that was watched has changed, or a

@@ -158,7 +158,8 @@ impl Tentative {
                 // This origin's earlier writes count even if they are not durable yet, because the
                 // reply is sent only after they are.
                 let own = Dot { origin: self.origin, number: self.newest };
-                self.check_dependencies(id, machine, own, false, &mut estimate.seen, &mut estimate.dots)?;
+                let safe = Some(machine.safe_time_for_write(write));
+                self.check_dependencies(id, machine, own, safe, &mut estimate.seen, &mut estimate.dots)?;
                 session.see(estimate.seen);
                 session.dots.join(&estimate.dots);
             }

@@ -159,7 +159,7 @@ impl Tentative {
                 ctx.outbox.send(peer, Message::TentativeWanted { group: id, covered: covered.clone() });
             }
         }
-        let is_behind = ctx.groups.shard(id).is_some_and(|machine| wanted > machine.state.last());
+        let is_behind = ctx.groups.shard(id).is_some_and(|machine| wanted > machine.safe_time());
         let Some(view) = ctx.groups.view(id).filter(|_| is_behind) else { return };
         if view.serves {
             ctx.want_time(id, wanted);

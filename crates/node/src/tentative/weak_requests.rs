@@ -221,7 +221,10 @@ impl Tentative {
             not_taken(ctx, id, request, RejectReason::NotLeader { leader: NodeId(0) });
             return Ok(());
         };
-        let safe = machine.safe_time();
+        let safe = match &request.what {
+            Weak::Read(read) => machine.safe_time_for_read(read),
+            Weak::Write { write, .. } => machine.safe_time_for_write(write),
+        };
         if let Some(session) = &mut request.session {
             self.watermarks.fold_session(session);
             let waits = matches!(request.what, Weak::Read(_))
@@ -255,7 +258,10 @@ impl Tentative {
     ) -> Result<(), MissingDependency> {
         let Weak::Read(read) = &request.what else { return Ok(()) };
         let Some(machine) = ctx.groups.shard(id) else { return Ok(()) };
-        let safe = machine.safe_time();
+        let safe = machine.safe_time_for_read(read);
+        if request.session.is_some() && machine.shows_later_version(read) {
+            return Err(MissingDependency::Time(machine.state.last()));
+        }
         let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
         let operations = self.overlay(id, read, machine);
         if request.session.is_some()
@@ -272,7 +278,8 @@ impl Tentative {
                 .iter()
                 .all(|operation| operation.write.weak_semantics() == Some(WeakSemantics::Assigns));
             let own = self.own();
-            self.check_dependencies(id, machine, own, is_plain, &mut shown.seen, &mut shown.dots)?;
+            let needed = Some(safe).filter(|_| !is_plain);
+            self.check_dependencies(id, machine, own, needed, &mut shown.seen, &mut shown.dots)?;
         }
         let certificate = Certificate { version: shown.version, as_of: safe, served_by: ctx.outbox.me() };
         let message = Message::ReadReply {
@@ -351,21 +358,20 @@ impl Tentative {
     }
 
     /// Replaces the dots of a result by times where watermarks cover them, then checks that this
-    /// replica has all the result's dependencies in this shard.
+    /// replica has all the result's dependencies in this shard. `safe` is the safe time of its
+    /// keys; `None` if the result depends on nothing else.
     pub(super) fn check_dependencies(
         &self,
         id: GroupId,
         machine: &ShardMachine,
         own: Dot,
-        is_plain: bool,
+        safe: Option<Timestamp>,
         seen: &mut Timestamp,
         dots: &mut Dots,
     ) -> Result<(), MissingDependency> {
         *seen = self.watermarks.fold(dots).max(*seen);
-        if is_plain {
-            return Ok(());
-        }
-        if *seen > machine.safe_time() {
+        let Some(safe) = safe else { return Ok(()) };
+        if *seen > safe {
             return Err(MissingDependency::Time(*seen));
         }
         if self.has_all(id, dots, machine, own) { Ok(()) } else { Err(MissingDependency::Operations) }

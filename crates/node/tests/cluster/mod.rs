@@ -139,6 +139,17 @@ impl Cluster {
         Cluster::with(nodes, shards, None, planted)
     }
 
+    /// The same cluster, before its first round, with nodes that speak at most this protocol version.
+    pub(crate) fn speaking(mut self, newest: u8) -> Cluster {
+        self.speaks.fill(newest);
+        self.inputs.clear();
+        self.cores.iter_mut().for_each(|core| *core = None);
+        self.data_dirs.fill(MemoryDisk::default());
+        self.starts.fill(0);
+        (0..self.cores.len()).for_each(|at| self.start(at));
+        self
+    }
+
     pub(crate) fn with_memory(nodes: u16, shards: u32, memory_limit_bytes: Option<u64>) -> Cluster {
         Cluster::with(nodes, shards, memory_limit_bytes, Planted::Nothing)
     }
@@ -381,11 +392,12 @@ impl Cluster {
         self.until("every node is ready", |cluster| cluster.cores.iter().flatten().all(Core::is_ready));
     }
 
-    /// The same cluster, ready and at the newest version of the protocol.
+    /// The same cluster, ready and at the newest protocol version that all its nodes speak.
     pub(crate) fn upgraded(mut self) -> Cluster {
         self.ready();
+        let newest = self.speaks.iter().copied().min().expect("there are nodes");
         self.until("the newest protocol", |cluster| {
-            cluster.cores.iter().flatten().all(|core| core.metadata().protocol() == Versions::OURS.newest)
+            cluster.cores.iter().flatten().all(|core| core.metadata().protocol() == newest)
         });
         self
     }

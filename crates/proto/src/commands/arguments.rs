@@ -28,10 +28,6 @@ pub(crate) fn not_an_integer() -> Reply {
     Reply::error("ERR value is not an integer or out of range")
 }
 
-pub(crate) fn cross_slot() -> Reply {
-    Reply::error("CROSSSLOT Keys in request don't hash to the same slot")
-}
-
 pub(crate) fn invalid_expire(name: &str) -> Reply {
     Reply::error(format!("ERR invalid expire time in '{name}' command"))
 }

@@ -1,11 +1,10 @@
 //! Rows and parsers of SORT and SORT_RO.
 
-use super::arguments::{cross_slot, integer, is, one_slot, read, syntax};
-use super::sets::write_to_keys;
+use super::arguments::{integer, is, syntax};
 use super::{Family, Levels, Row};
-use crate::command::Command;
+use crate::command::{Across, Command};
 use crate::database::Database;
-use crate::ops::{Read, SelectionRead, SelectionWrite, SortQuery, Write};
+use crate::ops::{Read, SelectionRead, SelectionWrite, SortQuery, Step, Write};
 use crate::reply::Reply;
 use crate::slots::slot_of;
 use bytes::Bytes;
@@ -28,21 +27,14 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
 ];
 
-/// Checks a BY or GET pattern. It can name other keys, which in database 0 must be in the slot of
-/// `key`.
-fn check_pattern(key: &Bytes, pattern: &Bytes, option: &str) -> Result<(), Reply> {
-    let is_plain = !pattern.contains(&b'*');
-    let has_tag = || {
-        let tag = pattern.iter().position(|byte| *byte == b'{');
-        let star = pattern.iter().position(|byte| *byte == b'*');
-        tag < star && tag.is_some() && slot_of(pattern) == slot_of(key)
-    };
-    if is_plain || Database::of(key) != Database::MAIN || has_tag() {
-        return Ok(());
-    }
-    Err(Reply::error(format!(
-        "ERR {option} option of SORT needs a pattern that begins with the {{hash tag}} of the key, or a numbered database (SELECT 1)"
-    )))
+/// Whether all keys that a BY or GET pattern can name are in the slot of `key`.
+fn stays_in_slot(key: &Bytes, pattern: &Bytes) -> bool {
+    let Some(star) = pattern.iter().position(|byte| *byte == b'*') else { return true };
+    let (open, close) = (b'{', b'}');
+    let prefix = &pattern[..star];
+    let tag = prefix.iter().position(|byte| *byte == open).map(|at| &prefix[at + 1..]);
+    let has_tag = tag.and_then(|tag| tag.iter().position(|byte| *byte == close)).is_some_and(|len| len > 0);
+    Database::of(key) != Database::MAIN || has_tag && slot_of(prefix) == slot_of(key)
 }
 
 fn sort_of(argv: &[Bytes], may_store: bool) -> ParseResult {
@@ -68,27 +60,24 @@ fn sort_of(argv: &[Bytes], may_store: bool) -> ParseResult {
                 after
             }
             [pattern, after @ ..] if is(word, "BY") => {
-                check_pattern(key, pattern, "BY")?;
                 query.by = Some(pattern.clone());
                 after
             }
             [pattern, after @ ..] if is(word, "GET") => {
-                check_pattern(key, pattern, "GET")?;
                 query.get.push(pattern.clone());
                 after
             }
             _ => return Err(syntax()),
         };
     }
-    let query = Box::new(query);
-    let Some(to) = to else {
-        return read(key, Read::Selection(SelectionRead::Sorted { key: key.clone(), query }));
+    let is_local = query.by.iter().chain(&query.get).all(|pattern| stays_in_slot(key, pattern));
+    let (from, query) = (key.clone(), Box::new(query));
+    let keys: Vec<Bytes> = std::iter::once(key).chain(&to).cloned().collect();
+    let step = match to {
+        Some(to) => Step::Write(Write::Selection(SelectionWrite::Sorted { to, from, query })),
+        None => Step::Read(Read::Selection(SelectionRead::Sorted { key: from, query })),
     };
-    if query.reads_other_keys() && one_slot([key, &to].into_iter()).is_none() {
-        return Err(cross_slot());
-    }
-    let sorted = SelectionWrite::Sorted { to: to.clone(), from: key.clone(), query };
-    write_to_keys([key, &to].into_iter(), Write::Selection(sorted))
+    Ok(if is_local { Command::of_keys(keys, step) } else { Command::Across(Box::new(Across { keys, step })) })
 }
 
 fn sort(_: &Row, argv: &[Bytes]) -> ParseResult {

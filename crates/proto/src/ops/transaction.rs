@@ -3,7 +3,7 @@
 //! A client's transaction replies with the results of its steps. A script runs once, on the shard
 //! leader, and its entry holds the script's writes and reply.
 
-use super::{Read, Write};
+use super::{Read, SelectionRead, SelectionWrite, SortQuery, Write};
 use crate::hlc::Timestamp;
 use crate::reply::Reply;
 use crate::subscribers::Publication;
@@ -67,6 +67,17 @@ impl Step {
             Step::Read(read) => read.weight_bytes(),
             Step::Write(write) => write.weight_bytes(),
             Step::Publish(publication) => 64 + publication.channel.len() + publication.message.len(),
+        }
+    }
+
+    /// The key and the query of a SORT whose BY or GET patterns read other keys.
+    pub fn sort_with_lookups(&self) -> Option<(&Bytes, &SortQuery)> {
+        match self {
+            Step::Read(Read::Selection(SelectionRead::Sorted { key, query }))
+            | Step::Write(Write::Selection(SelectionWrite::Sorted { from: key, query, .. })) => {
+                query.reads_other_keys().then_some((key, query))
+            }
+            _ => None,
         }
     }
 

@@ -26,6 +26,7 @@ use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
 use crate::log_entry::ClientRequestId;
 use crate::ops::{Read, Write};
 use crate::outcome::{Lookups, Outcome, State};
+use crate::sequencer::{BatchMessage, SequencerReply};
 use crate::session::Session;
 use crate::subscribers::SubscribersStep;
 use crate::tentative::{Dot, Dots, Operation, Origin, PendingWatermark, Watermark};
@@ -363,7 +364,7 @@ pub enum Message {
         /// The request or the reply.
         step: SubscribersStep,
     },
-    /// A step of a cross-shard transaction.
+    /// A step of a cross-shard transaction, before `Versions::BATCHES`.
     TwoPhase {
         /// The shard to whose leader it goes; for the coordinator, the one that decides.
         group: GroupId,
@@ -402,4 +403,18 @@ pub enum Message {
     Admin(AdminMessage),
     /// The sender's limits and the sizes of the shards that it leads. Sent with each announcement.
     Usage(Usage),
+    /// A message between the sequencer and a shard's leader.
+    Batch {
+        /// The shard that it is for; the home shard if it is for the sequencer.
+        group: GroupId,
+        /// The message.
+        message: BatchMessage,
+    },
+    /// The sequencer's replies to one coordinator's requests in a batch.
+    SequencerReplies {
+        /// The incarnation of the coordinator.
+        incarnation: Incarnation,
+        /// The replies, in the order of the write channel.
+        replies: Vec<SequencerReply>,
+    },
 }

@@ -17,7 +17,7 @@ use node::group::applied_entry::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
-use proto::ops::{ListWrite, Read, StreamRead, StreamWrite, Transaction, Write};
+use proto::ops::{ListWrite, Read, Step, StreamRead, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,7 +118,15 @@ impl Contents {
                 shard.prepared = Some(part.transaction);
                 Ok(())
             }
-            (Some(LogEntry::Decided { .. }), _) if entry.fresh => {
+            (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh => {
+                let steps = part.writes().cloned().map(Step::Write).collect();
+                shard.prepared = Some(Transaction { steps, ..Transaction::default() });
+                Ok(())
+            }
+            (
+                Some(LogEntry::Decided { .. } | LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }),
+                _,
+            ) if entry.fresh => {
                 shard.outcomes.insert(entry.index);
                 let transaction = shard.prepared.take().unwrap_or_default();
                 shard.together(None, &transaction);

@@ -124,6 +124,16 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Decided { committed: Some(_), .. } => Some("applies the prepared writes".to_owned()),
         LogEntry::Decided { committed: None, .. } => Some("drops the prepared writes".to_owned()),
         LogEntry::Finished { .. } => None,
+        LogEntry::BatchPrepare { part, .. } => {
+            Some(format!("prepares {}", part.writes().map(write).collect::<Vec<_>>().join(", ")))
+        }
+        LogEntry::BatchCommit { .. } => Some("commits a batch".to_owned()),
+        LogEntry::BatchOutcome { committed: Some(_), .. } => Some("applies the prepared writes".to_owned()),
+        LogEntry::BatchOutcome { committed: None, .. } => Some("aborts a batch".to_owned()),
+        LogEntry::Write { action: EntryAction::RejectLocked, .. } => {
+            Some("a locked-key rejection".to_owned())
+        }
+        LogEntry::Write { action: EntryAction::Sequence(_), .. } => Some("an unexecuted request".to_owned()),
         LogEntry::Write { action: EntryAction::Run(_), .. } => Some("an unexecuted script".to_owned()),
         LogEntry::Write { action: EntryAction::Read(_), .. } => None,
         LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. } => {

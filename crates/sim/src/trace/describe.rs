@@ -96,6 +96,7 @@ fn message(message: &Message) -> String {
         | Message::OriginLeaving { group, .. }
         | Message::Waiting { group, .. }
         | Message::TwoPhase { group, .. }
+        | Message::Batch { group, .. }
         | Message::ResolvedWanted { group, .. }
         | Message::Resolved { group, .. }
         | Message::ChangedKeys { group, .. }
@@ -111,6 +112,7 @@ fn message(message: &Message) -> String {
         | Message::MetadataWanted { .. }
         | Message::Subscribers { .. }
         | Message::Usage(_)
+        | Message::SequencerReplies { .. }
         | Message::MetadataCopy { .. } => name.to_owned(),
     }
 }

@@ -108,7 +108,7 @@ impl Item {
     }
 
     /// The heap memory that the value owns.
-    pub(super) fn heap_bytes(&self) -> usize {
+    pub fn heap_bytes(&self) -> usize {
         self.value.heap_bytes()
     }
 

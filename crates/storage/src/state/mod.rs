@@ -83,6 +83,8 @@ pub struct ShardState {
     len: usize,
     bytes: u64,
     lazy_free: LazyFree,
+    /// Whether the only element of `slots` holds the keys of all slots.
+    is_sparse: bool,
 }
 
 impl ShardState {
@@ -98,7 +100,29 @@ impl ShardState {
             len: 0,
             bytes: 0,
             lazy_free: LazyFree::default(),
+            is_sparse: false,
         }
+    }
+
+    /// An empty state at this time, for copies of keys of any slots. It is cheap to create, and
+    /// supports only operations that name their keys.
+    pub fn sparse(at: Timestamp) -> ShardState {
+        let mut state = ShardState { is_sparse: true, ..ShardState::new(Slot(0), 1) };
+        state.advance(at);
+        state
+    }
+
+    /// Stores a copy of an item as it is at this state's time, that is, without what has expired.
+    pub fn load(&mut self, key: &[u8], item: Item) {
+        if !self.is_overdue(&item) {
+            self.put(key, item);
+            self.sweep_fields(usize::MAX);
+        }
+    }
+
+    /// Whether the keys of this slot belong here.
+    pub fn covers(&self, slot: Slot) -> bool {
+        self.is_sparse || usize::from(slot.0.wrapping_sub(self.first.0)) < self.slots.len()
     }
 
     /// Its first slot.
@@ -156,8 +180,11 @@ impl ShardState {
 
     fn index(&self, slot: Slot) -> usize {
         let index = usize::from(slot.0.wrapping_sub(self.first.0));
-        assert!(index < self.slots.len(), "slot {slot} does not belong to this shard");
-        index
+        if index < self.slots.len() {
+            return index;
+        }
+        assert!(self.is_sparse, "slot {slot} does not belong to this shard");
+        0
     }
 
     /// The item of a key, as of the last applied entry.

@@ -1,10 +1,13 @@
 //! Transactions, scripts and commands whose keys may span shards.
 //!
-//! * `plan` turns a `MULTI` block or a script into one program for each shard that it touches.
-//! * `two_phase` commits the programs of several shards atomically, with two-phase commit.
-//! * `optimistic` runs a script or command that passes data between shards: it reads the keys,
-//!   executes locally, and commits the writes in a transaction that validates the read set.
+//! * `plan` determines whether one shard can execute a `MULTI` block or a script.
+//! * `cross_shard` builds the request for the sequencer otherwise, and `sequenced` sends it and
+//!   handles the reply.
+//! * `homes` tracks which scripts stay in the shard of their declared keys.
+//! * `legacy` executes cross-shard requests while the cluster is below `Versions::BATCHES`.
 
-pub(crate) mod optimistic;
+pub(super) mod cross_shard;
+pub(super) mod homes;
+pub(crate) mod legacy;
 pub(super) mod plan;
-pub(super) mod two_phase;
+pub(super) mod sequenced;

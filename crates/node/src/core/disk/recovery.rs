@@ -21,6 +21,7 @@ use crate::core::disk::sealing::Handovers;
 use crate::core::members::forced_recovery::{self, force_recover};
 use crate::core::members::local_metadata::{key_events, outdated};
 use crate::core::members::membership::ReplicaChanges;
+use crate::core::network::batch_messages::DelayedOutcomes;
 use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::CoreState;
 use crate::core::sibling_reads::SiblingReads;
@@ -40,6 +41,8 @@ use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::resources::peers::Peers;
+use crate::sequencer::Sequencer;
+use crate::sequencer::lending::Lender;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
 use crate::state_machine::StateMachine;
@@ -184,6 +187,7 @@ impl Core {
         let seed = config.seed.wrapping_add(layout.me.0.into());
         let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
         coordinator.planted = config.planted;
+        coordinator.shards = layout.shards;
         let snapshots = Snapshots::new(marks, &groups, now.mono);
         Core {
             tentative,
@@ -212,6 +216,9 @@ impl Core {
             busy: BusyReports::default(),
             outbox,
             coordinator,
+            sequencer: Sequencer::default(),
+            lender: Lender::default(),
+            delayed_outcomes: DelayedOutcomes::default(),
             scripts: None,
             subscriptions: Subscriptions::default(),
             changed: ChangedKeys::default(),

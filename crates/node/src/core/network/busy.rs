@@ -96,7 +96,11 @@ impl Core {
         let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
         let span = (now - credited_until).min(gap.max(REPORT_SPAN));
         self.coordinator.extend_deadlines(span);
-        self.groups.values_mut().for_each(|group| group.leader_state.extend_deadlines(span));
+        self.sequencer.extend_deadlines(span);
+        for group in self.groups.values_mut() {
+            group.leader_state.extend_deadlines(span);
+            group.extend_lock_timeout(span, now);
+        }
         // This worker checked neither its peers nor its disk during the gap.
         if std::mem::take(&mut self.busy.is_own_new) && gap > REPORT_SPAN {
             self.time.ignore_echoes_before(now);

@@ -9,12 +9,14 @@
 use crate::core::Core;
 use crate::state_machine::StateMachine;
 use crate::state_machine::arbitration;
+use crate::state_machine::batch::locks::keys_of_step;
 use crate::state_machine::query;
 use bytes::Bytes;
 use proto::ids::GroupId;
 use proto::log_entry::EntryAction;
 use proto::ops::{Step, Transaction, Write};
 use proto::peer::Message;
+use proto::sequencer::{BatchMessage, CrossShardRequest};
 use proto::slots::slot_of;
 
 impl Core {
@@ -32,11 +34,13 @@ impl Core {
                 EntryAction::Together(transaction) => self.takes_all(*group, transaction),
                 EntryAction::Prepare(part) => self.takes_all(*group, &part.transaction),
                 EntryAction::Commit(part) => self.takes_all(*group, &part.transaction),
+                EntryAction::Sequence(request) => self.is_split_by_shard(request),
                 // A script's keys are checked when it runs.
                 EntryAction::Run(_)
                 | EntryAction::Nothing
                 | EntryAction::RejectOutOfMemory
-                | EntryAction::RejectDiskFull => true,
+                | EntryAction::RejectDiskFull
+                | EntryAction::RejectLocked => true,
             },
             Message::ForwardTentative { group, write, .. } => self.takes(*group, [write]),
             Message::ReplicateTentative { group, operations, .. }
@@ -44,18 +48,41 @@ impl Core {
             | Message::HandOffHints { group, operations } => {
                 self.takes(*group, operations.iter().map(|operation| &operation.write))
             }
+            Message::Batch { group, message: BatchMessage::Prepare(part) } => {
+                let watched = part.watches.iter().map(|watch| &watch.key);
+                self.holds(*group, &part.reads.iter().chain(watched).collect::<Vec<_>>())
+                    && self.takes(*group, part.effects.iter().map(|effect| &effect.write))
+                    && self.takes_steps(*group, &part.steps)
+            }
+            Message::Batch { group, message: BatchMessage::ItemsWanted { keys, .. } } => {
+                self.holds(*group, &keys.iter().map(|(key, _)| key).collect::<Vec<_>>())
+            }
             _ => true,
         }
     }
 
+    /// Whether each step of a request for the sequencer names the shard of its keys.
+    fn is_split_by_shard(&self, request: &CrossShardRequest) -> bool {
+        let CrossShardRequest::Steps { steps, .. } = request else { return true };
+        steps.iter().all(|(group, step)| {
+            let is_there = |key: &Bytes| self.routing.shard_of(slot_of(key)).group() == *group;
+            group.shard().is_some_and(|shard| self.routing.placement(shard).is_some())
+                && step.sort_with_lookups().is_none()
+                && keys_of_step(step).into_iter().flatten().all(is_there)
+        })
+    }
+
     fn takes_all(&self, group: GroupId, transaction: &Transaction) -> bool {
         let watched: Vec<&Bytes> = transaction.watches.iter().map(|watch| &watch.key).collect();
-        self.holds(group, &watched)
-            && transaction.steps.iter().all(|step| match step {
-                Step::Write(write) => self.takes(group, [write]),
-                Step::Read(read) => self.holds(group, &query::keys_of(read).unwrap_or_default()),
-                Step::Publish(_) => true,
-            })
+        self.holds(group, &watched) && self.takes_steps(group, &transaction.steps)
+    }
+
+    fn takes_steps(&self, group: GroupId, steps: &[Step]) -> bool {
+        steps.iter().all(|step| match step {
+            Step::Write(write) => self.takes(group, [write]),
+            Step::Read(read) => self.holds(group, &query::keys_of(read).unwrap_or_default()),
+            Step::Publish(_) => true,
+        })
     }
 
     fn takes<'a>(&self, group: GroupId, writes: impl IntoIterator<Item = &'a Write>) -> bool {

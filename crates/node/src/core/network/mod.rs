@@ -1,6 +1,8 @@
 //! Messages between this core and other nodes or workers.
 //!
 //! * `peer_messages`, `key_ownership`: dispatch and validation of peer messages.
+//! * `forwarded_writes`: strong writes, for a leader or the sequencer.
+//! * `batch_messages`: messages between the sequencer and the shards.
 //! * `worker_messages`: dispatch of messages from the node's other workers.
 //! * `announce`: periodic announcements to all peers.
 //! * `relay`: link states, and relaying of frames around broken links.
@@ -9,7 +11,9 @@
 
 mod admin;
 mod announce;
+pub(super) mod batch_messages;
 pub(super) mod busy;
+mod forwarded_writes;
 mod key_ownership;
 mod peer_messages;
 mod relay;

@@ -10,29 +10,20 @@ use crate::core::Core;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::PendingRead;
-use crate::group::leader_state::Acceptance;
 use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use crate::resources::disk_health::growth_rejection;
 use crate::siblings::messages::WorkerMessage;
-use crate::state_machine::ShardMachine;
-use crate::state_machine::apply::grows;
-use crate::state_machine::dedup::ChannelOrder;
 use crate::state_machine::rebuilds::Rebuild;
 use crate::tentative::{Weak, WeakRequest, WriteBatch};
 use bytes::Bytes;
 use proto::blocking::WaitingStep;
-use proto::error::Failure;
 use proto::frame::{Addresses, Frame};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::log_entry::{ChannelPosition, EntryAction};
-use proto::outcome::{Lookups, Outcome};
-use proto::peer::{
-    Announce, ConsensusMessage, ForwardedWrite, Message, ReadRequirement, RejectReason, RejectedRequest,
-};
+use proto::outcome::Outcome;
+use proto::peer::{Announce, ConsensusMessage, Message, ReadRequirement, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::Dots;
 use proto::time::Mono;
@@ -227,6 +218,10 @@ impl Core {
             Message::MetadataCopy { index, state } => self.metadata_copied(from, index, &state),
             Message::Waiting { group, step } => self.waiting_step(sender, group, step),
             Message::TwoPhase { group, step } => self.two_phase_step(from, group, step),
+            Message::Batch { group, message } => self.batch_message(from, group, message),
+            Message::SequencerReplies { incarnation, replies } => {
+                self.coordinator.handle_sequencer_replies(incarnation, replies, now);
+            }
             Message::Subscribers { incarnation, number, step } => {
                 self.subscribers_step(from, incarnation, number, step);
             }
@@ -246,7 +241,7 @@ impl Core {
         self.dirty.insert(id);
     }
 
-    /// A step of a transaction across shards.
+    /// A step of a cross-shard transaction without a sequencer.
     fn two_phase_step(&mut self, from: NodeId, id: GroupId, step: TwoPhaseStep) {
         if let TwoPhaseStep::Answered { id, participant, outcome, dots } = step {
             if (id.coordinator, id.incarnation) == (self.coordinator.me, self.config.identity.incarnation) {
@@ -330,79 +325,6 @@ impl Core {
             self.with_tentative(|tentative, ctx| tentative.folded(ctx, from, vec![watermark]));
         }
         self.peers.announced(from, announce);
-    }
-
-    /// Handles a write that a coordinator has forwarded to the group's leader.
-    fn forwarded_write(&mut self, id: GroupId, forward: ForwardedWrite) {
-        let ChannelPosition { coordinator, incarnation, number, .. } = forward.position;
-        if let Err(why) = self.take_write(id, forward) {
-            let what = RejectedRequest::Write(number);
-            self.outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
-        }
-    }
-
-    /// Queues a write for proposal, if this node is the serving leader.
-    fn take_write(&mut self, id: GroupId, mut forward: ForwardedWrite) -> Result<(), RejectReason> {
-        let position = forward.position;
-        let group = self.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
-        let view = group.view();
-        if !view.leads {
-            reached(Mark::WriteAtFollower);
-            return Err(RejectReason::NotLeader { leader: view.leader.node() });
-        }
-        // A rejection needs WAL space too, because only a logged rejection is final.
-        if !view.serves || self.disk_health.is_out() {
-            reached(Mark::WriteAtNewLeader);
-            return Err(RejectReason::Busy);
-        }
-        let is_merged = !self.config.planted.is(Planted::SessionNotMerged);
-        let session = if is_merged { forward.session } else { Timestamp::ZERO };
-        if !self.clock.merge_session(session, self.now.wall_ms) {
-            reached(Mark::SessionAheadOfClock);
-            return Err(RejectReason::Busy);
-        }
-        let Some(shard) = group.machine.as_shard() else { return Ok(()) };
-        if shard.dedup.is_stale(position.coordinator, position.incarnation) {
-            reached(Mark::WriteOfEarlierStart);
-            return Ok(());
-        }
-        let mark = shard.dedup.mark(position.coordinator, position.incarnation);
-        if position.number <= mark {
-            if let Some(answer) = answer_from_table(id, shard, &position) {
-                self.outbox.answer(position.coordinator, answer);
-            }
-            return Ok(());
-        }
-        // A rejection goes through the log and consumes the sequence number. An earlier attempt may
-        // still be in flight, and only one of the two may take effect. A known request ID still
-        // gets its reply from the dedup table. The memory limit is checked when the leader proposes
-        // the write (`memory`).
-        let grows = match &forward.action {
-            EntryAction::Apply(write) => grows(write),
-            EntryAction::Together(transaction) => transaction.writes().any(grows),
-            EntryAction::Run(program) => program.may_write(),
-            EntryAction::Prepare(part) => part.transaction.writes().any(grows),
-            EntryAction::Commit(part) => part.transaction.writes().any(grows),
-            EntryAction::Nothing
-            | EntryAction::Read(_)
-            | EntryAction::RejectOutOfMemory
-            | EntryAction::RejectDiskFull => false,
-        };
-        let refused = growth_rejection(false, &self.disk_health).filter(|_| grows);
-        if refused.is_some() {
-            reached(Mark::WriteRefusedForMemory);
-        }
-        group.machine.renew_watches(&mut forward.action);
-        match group.leader_state.accept(forward, refused, mark, self.now.mono) {
-            Acceptance::Accepted => self.dirty.insert(id),
-            Acceptance::Gap { after } => {
-                reached(Mark::WriteAfterGap);
-                return Err(RejectReason::Gap { after });
-            }
-            Acceptance::Stale => reached(Mark::WriteOfEarlierStart),
-            Acceptance::Busy => return Err(RejectReason::Busy),
-        }
-        Ok(())
     }
 
     /// Routes a read to the component that can meet its `demand`.
@@ -504,7 +426,8 @@ impl Core {
         let Some(group) = self.groups.get_mut(&id) else {
             return self.read_not_taken(id, requester, RejectReason::NotLeader { leader: NodeId(0) });
         };
-        let safe = group.machine.safe_time();
+        let safe =
+            group.machine.as_shard().map_or(Timestamp::ZERO, |shard| shard.safe_time_for_read(&read.read));
         if group.safe_reads.add(read, at, ask_for, safe) {
             self.dirty.insert(id);
         } else {
@@ -520,19 +443,4 @@ impl Core {
             self.dirty.insert(id);
         }
     }
-}
-
-/// The reply to a write that was already applied. Any replica can give it, because the dedup table
-/// is committed state.
-fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &ChannelPosition) -> Option<Message> {
-    let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };
-    reached(Mark::WriteAnsweredFromTable);
-    Some(Message::WriteReply {
-        group,
-        incarnation: position.incarnation,
-        number: position.number,
-        outcome: kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown())),
-        dots: shard.arbitration.all_dots(),
-        lookups: Lookups::default(),
-    })
 }

@@ -48,6 +48,7 @@ impl Core {
                 WorkerMessage::Program(worker_message) => self.with_coordinator(|coordinator, ctx| {
                     coordinator.program_letter(from, worker_message, ctx)
                 }),
+                WorkerMessage::Lending(message) => self.lending_message(from, message),
                 WorkerMessage::Input(input) => self.step(now, *input),
                 WorkerMessage::Leader(group, term, node) if self.layout.is_first() => {
                     self.learn_leader(group, term, node)

@@ -259,6 +259,19 @@ impl Arbitration {
         }
     }
 
+    /// Like `made_from`, for dots that may come from other shards.
+    pub(crate) fn inherit(&mut self, dots: &Dots, keys: &[&Bytes], state: &ShardState, at: Timestamp) {
+        self.kept.join(dots);
+        self.made_from(&(dots.clone(), Timestamp::ZERO), keys, state, at);
+    }
+
+    /// Records that a key's whole value was replaced strongly at this time.
+    pub(crate) fn note_replaced(&mut self, key: &[u8], at: Timestamp) {
+        if let Some(KeyHistory { dots, folded, .. }) = self.keys.take(key) {
+            self.keys.put(key, KeyHistory { dots, folded, ..KeyHistory::strongly(at) });
+        }
+    }
+
     /// Whether a key that is absent, and was absent at this time, may have been there in between.
     pub(crate) fn was_there_since(&self, state: &ShardState, key: &[u8], as_of: Timestamp) -> bool {
         match self.keys.get(key) {

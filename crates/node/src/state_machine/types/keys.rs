@@ -9,6 +9,7 @@ use proto::hlc::Timestamp;
 use proto::limits::MAX_COPIED_BYTES;
 use proto::ops::{ItemPart, KeyRead, KeyWrite};
 use proto::reply::Reply;
+use proto::sequencer::Excerpt;
 use proto::slots::slot_of;
 use std::borrow::Cow;
 use storage::state::{
@@ -140,29 +141,38 @@ fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
     Reply::Array(all)
 }
 
-/// The item with as much of its value as a command needs. If it needs a list or a set, an empty
-/// string represents every other type, since the command rejects them all alike.
 fn part_of<'a>(item: &'a Item, part: &ItemPart) -> Cow<'a, Item> {
-    let with = |value| Cow::Owned(Item::new(value, item.version, item.expires_at_ms()));
-    match (part, &item.value) {
-        (ItemPart::Whole, _) => Cow::Borrowed(item),
-        (ItemPart::Ends, Value::List(list)) if list.len() <= 2 => Cow::Borrowed(item),
-        (ItemPart::Ends, Value::List(list)) => {
-            let mut ends = List::default();
-            let last = list.len() - 1;
-            let both = list.range(0..1).chain(list.range(last..last + 1));
-            both.for_each(|element| ends.push(ListEnd::Back, element.clone()));
-            with(ends.into_value())
-        }
-        (ItemPart::Member(member), Value::Set(set)) => {
-            let mut only = Elements::<Member>::default();
-            // A set is never empty. Another member shows that there is one.
-            let found = set.get(member).or_else(|| set.iter().next());
-            found.into_iter().for_each(|member| drop(only.insert(member.clone())));
-            with(only.into_value())
-        }
-        _ => with(Value::String(Blob::from(&b""[..]))),
+    match part {
+        ItemPart::Whole => Cow::Borrowed(item),
+        ItemPart::Member(member) => excerpt_of(item, &Excerpt { ends: 1, members: vec![member.clone()] }),
+        ItemPart::Ends | ItemPart::Nothing => excerpt_of(item, &Excerpt { ends: 1, members: Vec::new() }),
     }
+}
+
+/// The item with as much of its value as LMOVE, SMOVE and MSETNX need. An empty string represents
+/// every type but lists and sets, because these commands treat them all alike.
+pub(crate) fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt) -> Cow<'a, Item> {
+    let ends = (*ends as usize).max(1);
+    let value = match &item.value {
+        Value::List(list) if list.len() <= 2 * ends => return Cow::Borrowed(item),
+        Value::List(list) => {
+            let mut both = List::default();
+            let elements = list.range(0..ends).chain(list.range(list.len() - ends..list.len()));
+            elements.for_each(|element| both.push(ListEnd::Back, element.clone()));
+            both.into_value()
+        }
+        Value::Set(set) => {
+            let mut some = Elements::<Member>::default();
+            // With one member more than are named, the set cannot become empty too early.
+            let named = members.iter().filter_map(|member| set.get(member));
+            named
+                .chain(set.iter().take(members.len() + 1))
+                .for_each(|member| drop(some.insert(member.clone())));
+            some.into_value()
+        }
+        _ => Value::String(Blob::from(&b""[..])),
+    };
+    Cow::Owned(Item::new(value, item.version, item.expires_at_ms()))
 }
 
 /// OBJECT. The encodings are those that Redis would choose. Access times and frequencies are not

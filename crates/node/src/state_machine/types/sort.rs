@@ -1,13 +1,14 @@
 //! SORT, for lists, sets and sorted sets.
 //!
-//! BY and GET patterns can refer to other keys, which are looked up in this shard. The parser
-//! rejects patterns that could refer to other shards.
+//! BY and GET patterns can refer to other keys, which are looked up in the same state. If they may
+//! be in other shards, the sequencer first copies them there ([`named_keys`]).
 
 use super::collection::{bounded, check_combination_size, store};
 use super::strings::content;
 use bytes::Bytes;
 use proto::database::Database;
 use proto::hlc::Timestamp;
+use proto::limits::MAX_KEY_BYTES;
 use proto::ops::{SetOperation, SortQuery};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -28,11 +29,8 @@ fn compare(one: &Weight<'_>, other: &Weight<'_>) -> Ordering {
     }
 }
 
-/// The value that a pattern names for an element: a string, or a field of a hash (`key->field`).
-fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: &'a [u8]) -> Option<&'a [u8]> {
-    if pattern == b"#" {
-        return Some(element);
-    }
+/// The key that a pattern names for an element of `of`, and the field (`key->field`), if any.
+fn lookup<'a>(of: &[u8], pattern: &'a [u8], element: &[u8]) -> Option<(Bytes, Option<&'a [u8]>)> {
     let star = pattern.iter().position(|byte| *byte == b'*')?;
     let arrow = pattern[star..].windows(2).position(|pair| pair == b"->").map(|at| star + at);
     let (pattern, field) = match arrow.filter(|at| at + 2 < pattern.len()) {
@@ -40,10 +38,34 @@ fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: &'a [u8]
         None => (pattern, None),
     };
     let name = Bytes::from([&pattern[..star], element, &pattern[star + 1..]].concat());
-    let key = Database::of(of).stored(&name);
-    if slot_of(&key).0.wrapping_sub(state.first_slot().0) >= state.slot_count() {
-        return None;
+    Some((Database::of(of).stored(&name), field))
+}
+
+/// The keys that the patterns of a query name. Empty if the command is rejected for its size.
+pub(crate) fn named_keys<'a>(
+    state: &'a ShardState,
+    key: &'a [u8],
+    query: &'a SortQuery,
+) -> impl Iterator<Item = Bytes> + 'a {
+    let mut all = elements(state, key).unwrap_or_default();
+    if check_combination_size(&[all.len().saturating_mul(1 + query.get.len())], SetOperation::Union).is_err()
+    {
+        all.clear();
     }
+    let of_element = move |element: &'a Blob| {
+        query.by.iter().chain(&query.get).filter_map(move |pattern| lookup(key, pattern, element.as_slice()))
+    };
+    let can_exist =
+        move |name: &Bytes| name.len() <= MAX_KEY_BYTES && Database::of(name) == Database::of(key);
+    all.into_iter().flat_map(of_element).map(|(name, _)| name).filter(can_exist)
+}
+
+/// The value that a pattern names for an element: a string, or a field of a hash.
+fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: &'a [u8]) -> Option<&'a [u8]> {
+    if pattern == b"#" {
+        return Some(element);
+    }
+    let (key, field) = lookup(of, pattern, element).filter(|(key, _)| state.covers(slot_of(key)))?;
     let item = state.get(&key)?;
     match (&item.value, field) {
         (Value::Hash(hash), Some(field)) => hash.get(field).map(|field| field.value.as_slice()),

@@ -147,7 +147,7 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
             "last_slot": place.last_slot.0,
             "at": at.0,
             "state": match cut {
-                PointInTimeSnapshot::Wanted(_) => "waits",
+                PointInTimeSnapshot::Wanted(_) | PointInTimeSnapshot::AwaitsOutcome(..) => "waits",
                 PointInTimeSnapshot::Missed(_) => "missed",
                 PointInTimeSnapshot::Kept(_) => "kept",
             },

@@ -119,6 +119,7 @@ mod tests {
             age_ms: 7,
             token: Some("t".to_owned()),
             commits: Vec::new(),
+            is_batched: false,
         };
         assert_eq!(reply_to(done(), &achieved, ReplyShape::default()), (Reply::OK, OutcomeClass::Ok));
         let (reply, _) = reply_to(done(), &achieved, ReplyShape { meta: true, level_chosen: true });

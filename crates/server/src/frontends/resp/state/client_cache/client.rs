@@ -146,7 +146,8 @@ impl Client {
             Outcome::Failed(failure) => (None, failure.kind == ErrorKind::Unknown),
         };
         let (level, commits) = (achieved.level, achieved.commits.clone());
-        if self.mode.skips_own {
+        // The changes of a batch have other times, and are not those of one client.
+        if self.mode.skips_own && !achieved.is_batched {
             self.own.extend(&commits);
             self.own.drain(..self.own.len().saturating_sub(MAX_TRACKED_OWN_WRITES));
         }

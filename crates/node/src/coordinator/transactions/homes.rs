@@ -3,7 +3,8 @@
 //! A script that accesses another shard must restart, so no later request of its connection may
 //! have started. Running every script alone for that reason would make script pipelines slow. A
 //! script that has always stayed at home may therefore run concurrently with other requests. If it
-//! does access another shard, its client gets TRYAGAIN, and from then on the script runs alone.
+//! does access another shard, its client gets TRYAGAIN, and from then on the script goes straight
+//! to the sequencer.
 
 use crate::coordinator::transactions::plan;
 use crate::group::scripts::ELSEWHERE;
@@ -48,6 +49,10 @@ impl Homes {
         self.0.get(&script) == Some(&true)
     }
 
+    pub(crate) fn has_left_before(&self, script: ScriptHash) -> bool {
+        self.0.get(&script) == Some(&false)
+    }
+
     /// A leader has run the script.
     pub(crate) fn observe(&mut self, script: ScriptHash, outcome: &mut Outcome, is_alone: bool) {
         let Outcome::Done { reply, .. } = outcome else { return };
@@ -62,6 +67,6 @@ impl Homes {
 }
 
 /// Whether a leader says by this answer that the script needs other shards.
-pub(super) fn has_left(reply: &Reply) -> bool {
+pub(in crate::coordinator) fn has_left(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(text) if text == ELSEWHERE)
 }

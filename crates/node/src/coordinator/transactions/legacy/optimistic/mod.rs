@@ -11,28 +11,25 @@
 //! this node that name the same key take `turns`, because only one of them could succeed.
 //!
 //! A script need not declare its keys. A script that appears to use one shard therefore also passes
-//! through here and is first tried on that shard, unless it is known to stay there (`homes`).
+//! through here and is first tried on that shard, unless it is known to stay there.
 
 mod command;
 mod copies;
-mod homes;
 mod program;
 mod siblings;
 mod turns;
 
-pub(crate) use homes::ScriptHash;
 pub(crate) use program::ProgramContext;
 pub(crate) use siblings::ProgramLetter;
 
 use crate::coordinator::connections::RequestPlan;
 use crate::coordinator::plan::Gather;
-use crate::coordinator::transactions::plan;
+use crate::coordinator::transactions::{homes, plan};
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
 use command::CommandRun;
-use homes::Homes;
 use metadata::routing::Routing;
 use program::ProgramRun;
 use proto::command::{Command, Request};
@@ -95,7 +92,6 @@ pub(crate) struct Crossings {
     answered: Vec<ClientReply>,
     turns: Turns,
     letters: VecDeque<(CoreId, ProgramLetter)>,
-    pub(in crate::coordinator) homes: Homes,
 }
 
 impl Crossings {

@@ -1,55 +1,35 @@
-//! One story for each rule of transactions, scripts and blocking commands. Each must pass, and with
-//! the feature `planted` it must fail with the bug that breaks the rule.
+//! The rules of cross-shard transactions without a sequencer, which a cluster uses during an
+//! upgrade.
 //!
-//! Three nodes lead the shards of `b`, `c` and `a`. The client is at the leader of `c`. So `b`
-//! prepares, `a` decides, and every step is a message that can be lost.
+//! The client is at the leader of `c`. So `b` prepares, `a` decides, and every step is a message
+//! that can be lost.
 
+use super::{
+    A, B, CLIENT, after, each_leads_its_shard, group, in_the_end, is_news, only_without, send_losing,
+};
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use node::planted::Planted;
-use node::state_machine::StateMachine;
 use proto::command::Request;
 use proto::commands::parse;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
-use proto::ids::{CoordinatorId, GroupId, Incarnation, ShardId, Slot};
+use proto::ids::{CoordinatorId, Incarnation};
 use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::ops::{Transaction, Watch};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::two_phase::{Commit, Prepare, TransactionId};
+use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// The nodes, and the shards that they lead.
-const B: usize = 0;
-const CLIENT: usize = 1;
-const A: usize = 2;
 const BOTH: [&str; 2] = ["INCR b", "INCR a"];
-
-fn group(node: usize) -> GroupId {
-    ShardId(node as u32).group()
-}
-
-#[track_caller]
-fn only_without(bug: Planted, ends_well: impl Fn(Planted) -> bool) {
-    assert!(ends_well(Planted::Nothing), "the rule is broken");
-    assert!(!bug.is(bug) || !ends_well(bug), "{bug:?} is not caught");
-}
 
 #[track_caller]
 fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
-    only_without(bug, |planted| ends_well(&mut each_leads_its_shard(planted)));
-}
-
-fn each_leads_its_shard(planted: Planted) -> Cluster {
-    let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
-    cluster.until("each leads its shard", |cluster| {
-        let routing = cluster.cores[CLIENT].as_ref().expect("the node is running").routing();
-        (0..3).all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))
-    });
-    cluster
+    only_without(bug, |planted| ends_well(&mut each_leads_its_shard(planted, Versions::BATCHES - 1)));
 }
 
 fn is_step(message: &Message) -> bool {
@@ -58,27 +38,6 @@ fn is_step(message: &Message) -> bool {
 
 fn is_commit(message: &Message) -> bool {
     matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.action, EntryAction::Commit(_)))
-}
-
-/// Whether a message tells node `at` the entries or the clock of node `of`.
-fn is_news(message: &Message, of: usize, at: usize) -> bool {
-    match message {
-        Message::Consensus { group: id, to, .. } => *id == group(of) && to.node().0 == at as u64 + 1,
-        other => matches!(other, Message::Announce(_)),
-    }
-}
-
-/// Sends a request, and lets so much time pass in which such messages are lost.
-fn send_losing(cluster: &mut Cluster, body: Request, lost: fn(&Message) -> bool, ms: u64) {
-    cluster.lost = Some(Box::new(lost));
-    cluster.send_request(CLIENT, body);
-    cluster.pass(ms);
-    cluster.lost = None;
-}
-
-fn in_the_end(cluster: &mut Cluster, line: &str) -> Reply {
-    cluster.pass(2_000);
-    cluster.call(A, line)
 }
 
 fn is_whole(cluster: &mut Cluster) -> bool {
@@ -169,25 +128,17 @@ fn writes_wait_for_the_outcome_of_a_prepared_part() {
 
 #[test]
 fn linearizable_reads_wait_for_it_too() {
-    story(Planted::PreparedKeyRead, |cluster| {
-        send_losing(cluster, transaction(vec![], &BOTH), is_step, 30);
-        cluster.call(A, "GET a") == cluster.call(B, "GET b")
-    });
-}
-
-#[test]
-fn two_deadlocked_transactions_soon_proceed() {
-    story(Planted::WaitsInAnyOrder, |cluster| {
-        let body = transaction(vec![], &["INCR b", "INCR c", "INCR a"]);
-        let sent = [B, CLIENT].map(|at| (at, cluster.send_request(at, body.clone())));
-        cluster.pass(250);
-        sent.iter().all(|request| matches!(cluster.answers.get(request), Some(Outcome::Done { .. })))
-    });
+    for bug in [Planted::PreparedKeyRead, Planted::OldPartLocksNothing] {
+        story(bug, |cluster| {
+            send_losing(cluster, transaction(vec![], &BOTH), is_step, 30);
+            cluster.call(A, "GET a") == cluster.call(B, "GET b")
+        });
+    }
 }
 
 #[test]
 fn transactions_that_have_held_each_others_shards_do_not_do_so_again() {
-    let mut cluster = each_leads_its_shard(Planted::Nothing);
+    let mut cluster = each_leads_its_shard(Planted::Nothing, Versions::BATCHES - 1);
     let body = transaction(vec![], &["INCR b", "INCR c", "INCR a"]);
     for within_ms in [250, 80, 80] {
         let sent = [B, CLIENT].map(|at| (at, cluster.send_request(at, body.clone())));
@@ -259,46 +210,6 @@ fn a_script_does_not_answer_from_a_replica_that_is_behind() {
     });
 }
 
-/// How many of the lists `a` and `b` are left, if this happens while a client waits at both.
-fn left_after(cluster: &mut Cluster, happens: impl Fn(&mut Cluster)) -> Reply {
-    cluster.send(CLIENT, "BLPOP a b 0");
-    cluster.pass(100);
-    happens(cluster);
-    in_the_end(cluster, "EXISTS a b")
-}
-
-#[test]
-fn blocked_clients_register_with_a_new_leader() {
-    story(Planted::WaitersLostOnFailover, |cluster| {
-        Reply::Int(0)
-            == left_after(cluster, |cluster| {
-                cluster.kill(B);
-                cluster.call(A, "RPUSH b element");
-            })
-    });
-}
-
-#[test]
-fn an_element_of_a_transaction_wakes() {
-    story(Planted::WokenByPushesOnly, |cluster| {
-        Reply::Int(0)
-            == left_after(cluster, |cluster| {
-                cluster.send_request(A, transaction(vec![], &["RPUSH b element", "INCR c"]));
-            })
-    });
-}
-
-#[test]
-fn a_client_that_two_shards_wake_takes_one_element() {
-    story(Planted::TwoPopsAtOnce, |cluster| {
-        Reply::Int(1)
-            == left_after(cluster, |cluster| {
-                cluster.send(A, "RPUSH a one");
-                cluster.send(B, "RPUSH b other");
-            })
-    });
-}
-
 // The other rules are those of one state machine.
 
 fn id() -> TransactionId {
@@ -327,17 +238,6 @@ fn prepared() -> LogEntry {
 
 fn decided(committed: Option<Timestamp>) -> LogEntry {
     LogEntry::Decided { proposed: Timestamp(30), id: id(), committed }
-}
-
-/// The state after these entries. Between them it travels in a snapshot.
-fn after(planted: Planted, entries: &[LogEntry]) -> StateMachine {
-    let mut machine = StateMachine::shard(Slot(0), 16_384).with_planted(planted);
-    for entry in entries {
-        let frozen = machine.freeze();
-        assert!(machine.restore(frozen.slots.into_iter().collect(), &frozen.tables));
-        machine.apply(&postcard::to_stdvec(entry).expect("in-memory operations cannot fail"));
-    }
-    machine
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! The coordinator's side of two-phase commit for cross-shard transactions
-//! (`docs/internals/decisions/0056`).
+//! The coordinator's side of two-phase commit for one cross-shard transaction.
 //!
 //! 1. All participants prepare their parts.
 //! 2. The last shard commits: its log entry decides the transaction and applies its own part.
@@ -305,10 +304,7 @@ impl Coordinator {
         if now < flight.deadline {
             flight.until = flight.deadline;
             self.deadlines.insert((flight.until, flight_id));
-            if transacting.stage == Stage::Prepares
-                && !transacting.is_in_order
-                && !self.planted.is(Planted::WaitsInAnyOrder)
-            {
+            if transacting.stage == Stage::Prepares && !transacting.is_in_order {
                 self.attempt_in_order(flight_id, now);
             }
             return true;

@@ -5,6 +5,7 @@ use super::Next;
 use super::copies::{Copy, Seen, transaction};
 use crate::state_machine::query;
 use crate::state_machine::split::apply_split;
+use crate::state_machine::types::keys::too_large;
 use crate::state_machine::types::work;
 use proto::command::{Across, Command};
 use proto::hlc::Timestamp;
@@ -81,7 +82,9 @@ impl CommandRun {
                 state.advance(at);
                 (query::read(&state, at.wall_ms(), read).reply, Vec::new())
             }
-            Step::Write(write) => apply_split(&mut state, at, write),
+            Step::Write(write) => {
+                apply_split(&mut state, at, write).unwrap_or_else(|| (too_large(), Vec::new()))
+            }
             Step::Publish(_) => (Reply::Int(0), Vec::new()),
         };
         if writes.is_empty() {
@@ -90,6 +93,6 @@ impl CommandRun {
         }
         self.stage = Stage::Writes(reply);
         let watches = keys.iter().zip(copies).map(|(key, copy)| copy.watch(key));
-        transaction(watches.collect(), writes.into_iter().map(Step::Write))
+        transaction(watches.collect(), writes.into_iter().map(|effect| Step::Write(effect.write)))
     }
 }

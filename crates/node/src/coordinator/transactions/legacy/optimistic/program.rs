@@ -1,5 +1,4 @@
-//! Optimistic execution of a script, or of a transaction that contains one
-//! (`docs/internals/decisions/0059`).
+//! Optimistic execution of a script, or of a transaction that contains one.
 //!
 //! The keys are not known in advance, so the script runs on the local replicas, however stale they
 //! are. Keys without a local replica are fetched, and the script runs again. The leaders then
@@ -12,7 +11,7 @@ use super::Next;
 use super::copies::{Copy, Seen, transaction};
 use crate::by_group::GroupMap;
 use crate::group::Group;
-use crate::group::scripts::Sandbox;
+use crate::group::scripts::{Originals, Sandbox};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
@@ -32,7 +31,7 @@ use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use storage::state::ShardState;
+use storage::state::{Item, ShardState};
 
 /// A larger value is not fetched while the replica here may be about to get it.
 const SMALL_BYTES: u64 = 64 * 1024;
@@ -67,6 +66,19 @@ impl ProgramContext<'_> {
 pub(super) fn copy_here(groups: &GroupMap<Group>, routing: &Routing, key: &[u8]) -> Option<(Copy, u64)> {
     let state = &groups.get(&routing.shard_of(slot_of(key)).group())?.machine.as_shard()?.state;
     Some((Copy::of(state, key), state.bytes_of(key).unwrap_or(0)))
+}
+
+/// Supplies a sandbox from a function. Each write of the result then has one key.
+struct ByKey<'a>(&'a mut dyn FnMut(&Bytes) -> Option<Item>);
+
+impl Originals for ByKey<'_> {
+    fn load(&mut self, key: &Bytes) -> Option<Item> {
+        self.0(key)
+    }
+
+    fn share_a_shard(&self, _: &[&Bytes]) -> bool {
+        false
+    }
 }
 
 /// What the shards were asked.
@@ -184,7 +196,7 @@ impl ProgramRun {
         };
         let at_ms = self.run_at_ms.take().unwrap_or(ctx.now.wall_ms);
         let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(at_ms), ctx.routing.protocol());
-        let mut done = sandbox.run(&self.program, ctx.scripts, Some(&mut original));
+        let mut done = sandbox.run(&self.program, ctx.scripts, Some(&mut ByKey(&mut original))).transaction;
         self.lags_since = None;
         if !missing.is_empty() {
             self.run_at_ms = Some(at_ms);

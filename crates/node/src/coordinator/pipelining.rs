@@ -1,0 +1,207 @@
+//! The order of a connection's pipelined requests across shards.
+//!
+//! A request for the sequencer waits until the connection's plain requests have completed, and the
+//! other way round. Requests for the sequencer follow each other without waiting, because a batch
+//! keeps their order. The exception is a program behind steps: a batch runs its programs first.
+//!
+//! A strong write may have to follow the connection's writes in other shards. With
+//! `Request::orders_writes` it follows all of them. Otherwise only an announcement does
+//! (`Write::announces`), and only those that are not announcements, so that a bulk load of one kind
+//! of command never waits.
+//!
+//! Waiting costs a consensus round at each switch. So a request within one shard *joins* the
+//! sequencer's batches if that spares its pipeline the wait.
+
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
+use crate::coordinator::plan::{Gather, Operation};
+use crate::coordinator::transactions::cross_shard;
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
+use crate::state_machine::query;
+use proto::command::{Command, InSession, Request};
+use proto::ids::GroupId;
+use proto::log_entry::EntryAction;
+use proto::sequencer::CrossShardRequest;
+
+/// After this many requests in a row that joined without needing the sequencer themselves, the next
+/// one waits instead. The connection then returns to the direct path.
+const MAX_PASSENGERS: u32 = 16;
+/// The queued requests that are examined to decide whether a pipeline should use the sequencer.
+const LOOKAHEAD: usize = 16;
+
+/// How a request that may reach the sequencer is ordered with others of its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SequencedKind {
+    /// `CrossShardRequest::Steps`.
+    Steps,
+    /// `CrossShardRequest::Program`.
+    Program,
+    /// It may change its path while it is in flight, so it runs alone.
+    Exclusive,
+}
+
+impl SequencedKind {
+    pub(crate) fn of(request: &CrossShardRequest) -> SequencedKind {
+        match request {
+            CrossShardRequest::Steps { .. } => SequencedKind::Steps,
+            CrossShardRequest::Program(_) => SequencedKind::Program,
+        }
+    }
+}
+
+/// A connection's requests of class `OrderingClass::Sequenced` in flight.
+#[derive(Debug, Default)]
+pub(crate) struct SequencedActivity {
+    /// Their number, by `SequencedKind`.
+    counts: [usize; 3],
+    /// Whether one of them waits to be sent again.
+    is_postponed: bool,
+    /// The requests that have joined since the last one that needed the sequencer.
+    passengers: u32,
+    /// The shard of the last write that has joined, and whether any of them was no announcement.
+    last_write: Option<(GroupId, bool)>,
+    /// Whether the first queued request has had to wait for writes in other shards.
+    has_waited: bool,
+}
+
+impl SequencedActivity {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.counts == [0; 3]
+    }
+
+    pub(crate) fn begin(&mut self, kind: SequencedKind) {
+        self.counts[kind as usize] += 1;
+    }
+
+    pub(crate) fn end(&mut self, kind: SequencedKind) {
+        self.counts[kind as usize] -= 1;
+        if self.is_empty() {
+            *self = SequencedActivity::default();
+        }
+    }
+
+    /// Holds back later requests while one waits for its retry. Returns `false` if others are in
+    /// flight.
+    pub(crate) fn postpone(&mut self) -> bool {
+        self.is_postponed = self.counts.iter().sum::<usize>() == 1;
+        self.is_postponed
+    }
+
+    pub(crate) fn resume(&mut self) {
+        self.is_postponed = false;
+    }
+
+    /// Whether a request of this kind may follow those in flight.
+    fn admits(&self, kind: SequencedKind) -> bool {
+        let [steps, _, exclusive] = self.counts;
+        match kind {
+            _ if exclusive > 0 || self.is_postponed => false,
+            SequencedKind::Steps => true,
+            SequencedKind::Program => steps == 0,
+            SequencedKind::Exclusive => self.is_empty(),
+        }
+    }
+}
+
+/// Whether the first queued request may start now, as far as other shards and the sequencer are
+/// concerned. It may change the plan so that the request joins the batches.
+pub(super) fn may_start(
+    connection: &mut Connection,
+    planned: &mut RequestPlan,
+    has_sequencer: bool,
+    planted: Planted,
+) -> bool {
+    if let OrderingClass::Sequenced(kind) = planned.ordering {
+        connection.sequenced.passengers = 0;
+        return !connection.has_direct_requests() && connection.sequenced.admits(kind);
+    }
+    if !connection.sequenced.is_empty() {
+        return planted.is(Planted::PipelineOvertakes) || join_behind_others(connection, planned);
+    }
+    if planned.ordering != OrderingClass::Strong {
+        return true;
+    }
+    let body = &connection.waiting[0].body;
+    if connection.has_direct_requests() {
+        let follows_all = body.orders_writes;
+        let must_wait = (follows_all || announces(&planned.operations))
+            && connection.has_writes_elsewhere(&planned.operations, follows_all);
+        connection.sequenced.has_waited |= must_wait;
+        return !must_wait;
+    }
+    if std::mem::take(&mut connection.sequenced.has_waited) && has_sequencer && will_wait_again(connection) {
+        join(&connection.waiting[0].body, planned);
+    }
+    true
+}
+
+/// Lets a request join behind the connection's requests at the sequencer. Returns whether it has.
+fn join_behind_others(connection: &mut Connection, planned: &mut RequestPlan) -> bool {
+    let (body, activity) = (&connection.waiting[0].body, &mut connection.sequenced);
+    let (is_write, is_announcement) =
+        (planned.ordering == OrderingClass::Strong, announces(&planned.operations));
+    let group = planned.operations.first().map(|(group, _)| *group).filter(|_| is_write);
+    let would_wait = group.zip(activity.last_write).is_some_and(|(group, (last, has_record))| {
+        if body.orders_writes { group != last } else { is_announcement && has_record }
+    });
+    let is_script = matches!(planned.operations[..], [(_, Operation::Together(EntryAction::Run(_)))]);
+    let kind = if is_script { SequencedKind::Program } else { SequencedKind::Steps };
+    if !activity.admits(kind) || !would_wait && activity.passengers >= MAX_PASSENGERS || !join(body, planned)
+    {
+        return false;
+    }
+    activity.passengers = if would_wait { 0 } else { activity.passengers + 1 };
+    activity.last_write = group.map(|group| (group, !is_announcement)).or(activity.last_write);
+    true
+}
+
+/// Changes a plan so that the request goes to the sequencer, if it can. Returns whether it does.
+fn join(body: &Request, planned: &mut RequestPlan) -> bool {
+    let names_its_keys = |(_, operation): &(GroupId, Operation)| match operation {
+        Operation::Read(read) => query::keys_of(read).is_some(),
+        Operation::Write(write) => keys_of_write(write).is_some(),
+        Operation::Together(EntryAction::Together(several)) => {
+            several.steps.iter().all(|step| keys_of_step(step).is_some())
+        }
+        // A script of a numbered database may list its keys, which the sequencer cannot do.
+        Operation::Together(_) => planned.scripts.is_some(),
+    };
+    // A batch does not report the version of a key, and has no table of request IDs.
+    let is_plain = !body.wants_token && body.client.is_none() && body.session == InSession::Connection;
+    let can_join = is_plain
+        && matches!(planned.ordering, OrderingClass::Strong | OrderingClass::Read)
+        && !matches!(body.command, Command::Blocking(_) | Command::Across(_))
+        && !planned.operations.is_empty()
+        && planned.operations.iter().all(names_its_keys);
+    if !can_join {
+        return false;
+    }
+    let direct =
+        (std::mem::replace(&mut planned.gather, Gather::Single), std::mem::take(&mut planned.operations));
+    let plan = cross_shard::of_plan(&body.command, direct).expect("the operations name their keys");
+    planned.send_to_sequencer(plan);
+    reached(Mark::RequestJoinsBatch);
+    true
+}
+
+/// Whether the requests behind the first one would have to wait for each other too.
+fn will_wait_again(connection: &Connection) -> bool {
+    let follows_others = |queued: &&QueuedRequest| match &queued.body.command {
+        Command::Write { write, .. } => queued.body.orders_writes || write.announces(),
+        Command::Read { .. } => false,
+        _ => queued.body.orders_writes,
+    };
+    connection.waiting.iter().skip(1).take(LOOKAHEAD).filter(follows_others).count() >= 2
+}
+
+/// Whether a plan contains a write that announces data.
+pub(super) fn announces(operations: &[(GroupId, Operation)]) -> bool {
+    operations.iter().any(|(_, operation)| match operation {
+        Operation::Write(write) => write.announces(),
+        Operation::Together(EntryAction::Together(transaction)) => {
+            transaction.writes().any(|write| write.announces())
+        }
+        Operation::Read(_) | Operation::Together(_) => false,
+    })
+}

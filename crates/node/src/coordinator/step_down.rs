@@ -1,0 +1,106 @@
+//! Acts when the current ladder step of a request times out: the request moves to the next step, or
+//! fails.
+
+use crate::coordinator::Coordinator;
+use crate::coordinator::in_flight::{Observed, PartOperation, behind};
+use crate::coordinator::write_channel::{PartId, no_quorum};
+use crate::marks::{Mark, reached};
+use proto::error::Failure;
+use proto::level::Level;
+use proto::log_entry::EntryAction;
+use proto::outcome::Outcome;
+use proto::time::Mono;
+
+impl Coordinator {
+    /// Handles the timeout of a request's ladder step: the request steps down or fails.
+    pub(super) fn overdue(&mut self, id: u64, now: Mono) {
+        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        if flight.missing == 0 {
+            return self.fail_oversized_session(id);
+        }
+        if self.two_phase_overdue(id, now) {
+            return;
+        }
+        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        if now < flight.deadline && flight.ladder_position.has_next() {
+            return self.step_down(id, now);
+        }
+        let level = flight.ladder_position.level();
+        let unanswered = flight.parts.iter().enumerate().filter(|(_, part)| part.outcome.is_none());
+        let mut failed = Vec::with_capacity(flight.missing);
+        for (at, part) in unanswered {
+            let failure = match part.what {
+                PartOperation::Read { id, .. } => {
+                    self.reads.forget(id);
+                    if level < Level::Linearizable { behind() } else { no_quorum() }
+                }
+                PartOperation::Write(number) => self
+                    .channels
+                    .get_mut(&part.group)
+                    .and_then(|channel| channel.expire(number))
+                    .unwrap_or_else(Failure::unknown),
+                PartOperation::Placed(number) => {
+                    self.channels.get_mut(&part.group).and_then(|channel| channel.expire(number));
+                    no_quorum()
+                }
+                PartOperation::Tentative(id) => self.tentative.expire(id),
+                PartOperation::Postponed(_) => no_quorum(),
+            };
+            failed.push((at, failure));
+        }
+        for (part, failure) in failed {
+            self.part_done(PartId { flight: id, part }, Outcome::Failed(failure));
+        }
+    }
+
+    /// Moves a request to its next ladder step and resends all parts, because a reply has a single
+    /// level. If any node may have a part of a write, the request stays at its step until the
+    /// deadline.
+    fn step_down(&mut self, id: u64, now: Mono) {
+        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let channels = &mut self.channels;
+        let is_free = flight.parts.iter().all(|part| match part.what {
+            PartOperation::Read { .. } | PartOperation::Postponed(_) => true,
+            PartOperation::Write(number) => {
+                part.outcome.is_none()
+                    && channels.get(&part.group).is_some_and(|channel| channel.can_withdraw(number))
+            }
+            PartOperation::Tentative(id) => part.outcome.is_none() && self.tentative.can_withdraw(id),
+            // Later writes may already be applied.
+            PartOperation::Placed(_) => false,
+        });
+        let Some(until) = flight.ladder_position.clone().next(now).filter(|_| is_free) else {
+            reached(Mark::LadderIsHeld);
+            flight.until = flight.deadline;
+            self.deadlines.insert((flight.until, id));
+            return;
+        };
+        reached(Mark::LadderStepsDown);
+        flight.ladder_position.next(now);
+        flight.until = until;
+        flight.missing = flight.parts.len();
+        flight.observed = Observed::default();
+        self.deadlines.insert((until, id));
+        let mut writes = Vec::new();
+        for part in &mut flight.parts {
+            match part.what {
+                PartOperation::Read { id, .. } => drop(self.reads.forget(id)),
+                PartOperation::Write(number) => {
+                    writes.extend(channels.get_mut(&part.group).and_then(|channel| channel.withdraw(number)));
+                }
+                PartOperation::Tentative(id) => {
+                    writes.extend(self.tentative.withdraw(id).map(EntryAction::Apply))
+                }
+                PartOperation::Placed(_) | PartOperation::Postponed(_) => {}
+            }
+        }
+        flight.atomic_read.iter_mut().for_each(|read| read.restart());
+        writes.extend(self.take_postponed(PartId { flight: id, part: 0 }));
+        if let Some(EntryAction::Sequence(request)) =
+            writes.pop_if(|write| matches!(write, EntryAction::Sequence(_)))
+        {
+            writes = self.split_for_weak_step(id, *request);
+        }
+        if writes.is_empty() { self.begin_reads(id, 0..usize::MAX) } else { self.begin_writes(id, writes) }
+    }
+}

@@ -1,0 +1,181 @@
+//! Requests in flight at the sequencer (`crate::sequencer`).
+//!
+//! They travel in a write channel of their own, so plain writes to the home shard do not wait
+//! behind them. The channel resends them after a failover, and the home shard's dedup table makes
+//! each take effect once.
+//!
+//! If the sequencer rejects a request because one of its shards does not respond, the coordinator
+//! sends it again until its deadline. It does so only if no later request of the connection is in
+//! flight, which the retry would follow.
+
+use super::cross_shard;
+use super::homes::has_left;
+use crate::coordinator::Coordinator;
+use crate::coordinator::in_flight::{Part, PartOperation};
+use crate::coordinator::plan::{Gather, Operation};
+use crate::coordinator::write_channel::{PartId, WriteChannel};
+use crate::resources::disk_health::no_room;
+use proto::error::ErrorKind;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, Incarnation};
+use proto::log_entry::EntryAction;
+use proto::ops::Step;
+use proto::outcome::{Lookups, Outcome};
+use proto::sequencer::{CrossShardRequest, HOME, SEQUENCER_CHANNEL, SequencerReply};
+use proto::time::Mono;
+use std::time::Duration;
+
+/// The delay before a rejected request is sent again.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// A request with less time left is not sent again. Its outcome would be unknown at its deadline.
+const MIN_TIME_FOR_RETRY: Duration = Duration::from_millis(250);
+
+impl Coordinator {
+    /// Handles the sequencer's replies to a batch.
+    pub fn handle_sequencer_replies(
+        &mut self,
+        incarnation: Incarnation,
+        replies: Vec<SequencerReply>,
+        now: Mono,
+    ) {
+        for SequencerReply { number, outcome, dots, written } in replies {
+            if incarnation != self.incarnation || self.postpone(number, &outcome, now) {
+                continue;
+            }
+            self.written_by_reply = Some(written);
+            self.handle_write_reply(
+                SEQUENCER_CHANNEL,
+                incarnation,
+                number,
+                outcome,
+                (&dots, Lookups::default()),
+                now,
+            );
+            self.written_by_reply = None;
+        }
+    }
+
+    /// Records the shards that a request has written at the sequencer. A reply from the dedup table
+    /// does not name them, so any shard may be among them.
+    pub(in crate::coordinator) fn note_written(&mut self, flight: u64, committed: Timestamp) {
+        let Some(flight) = self.in_flight.get_mut(&flight) else { return };
+        let mut written =
+            self.written_by_reply.take().unwrap_or_else(|| (1..=self.shards).map(GroupId).collect());
+        if let Some(connection) = self.connections.get_mut(&flight.connection).filter(|_| !written.is_empty())
+        {
+            written.iter().chain([&HOME]).for_each(|group| connection.written.committed(*group, committed));
+        }
+        if self.reports_commits {
+            flight.observed.commits = written.drain(..).map(|group| (group, committed)).collect();
+        }
+    }
+
+    /// Keeps a rejected request for a retry. Returns whether it did.
+    fn postpone(&mut self, number: u64, outcome: &Outcome, now: Mono) -> bool {
+        if !matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::NoQuorum) {
+            return false;
+        }
+        let Some(channel) = self.channels.get_mut(&SEQUENCER_CHANNEL) else { return false };
+        let Some((waiter, action)) = channel.retryable(number) else { return false };
+        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return false };
+        let Some(connection) = self.connections.get_mut(&flight.connection) else { return false };
+        let may_step_down = flight.ladder_position.has_next();
+        if flight.deadline - now < MIN_TIME_FOR_RETRY && !may_step_down || !connection.sequenced.postpone() {
+            return false;
+        }
+        flight.parts[waiter.part].what = PartOperation::Postponed(Box::new(action.clone()));
+        channel.answered(number, now);
+        self.postponed.push((now + RETRY_DELAY, waiter));
+        true
+    }
+
+    /// Sends the postponed requests whose delay is over.
+    pub(in crate::coordinator) fn retry_postponed(&mut self, now: Mono) {
+        for (_, waiter) in self.postponed.extract_if(.., |(at, _)| now >= *at).collect::<Vec<_>>() {
+            if let Some(action) = self.take_postponed(waiter) {
+                self.send_to_sequencer(waiter, action);
+            }
+        }
+    }
+
+    /// Ends the postponement of a part. Returns its request, unless it was not postponed.
+    pub(in crate::coordinator) fn take_postponed(&mut self, waiter: PartId) -> Option<EntryAction> {
+        let flight = self.in_flight.get_mut(&waiter.flight)?;
+        let what = &mut flight.parts.get_mut(waiter.part).filter(|part| part.outcome.is_none())?.what;
+        let PartOperation::Postponed(action) = what else { return None };
+        let action = std::mem::replace(&mut **action, EntryAction::Nothing);
+        *what = PartOperation::Write(0);
+        if let Some(connection) = self.connections.get_mut(&flight.connection) {
+            connection.sequenced.resume();
+        }
+        Some(action)
+    }
+
+    /// Makes this request for the sequencer the only part of a request in flight, and sends it.
+    pub(in crate::coordinator) fn redirect_to_sequencer(
+        &mut self,
+        id: u64,
+        (gather, mut operations): cross_shard::Plan,
+    ) {
+        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let Some((group, Operation::Together(action))) = operations.pop() else { return };
+        flight.parts = vec![Part { group, what: PartOperation::Write(0), outcome: None, early: None }];
+        (flight.gather, flight.missing) = (gather, 1);
+        self.send_to_sequencer(PartId { flight: id, part: 0 }, action);
+    }
+
+    fn send_to_sequencer(&mut self, waiter: PartId, action: EntryAction) {
+        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
+        self.unsent.insert(SEQUENCER_CHANNEL);
+        let channel =
+            self.channels.get_or_insert_with(SEQUENCER_CHANNEL, || WriteChannel::new(SEQUENCER_CHANNEL));
+        let added = match self.has_no_room {
+            true => Err(no_room()),
+            false => channel.add(waiter, action, None, flight.session.hlc, flight.deadline),
+        };
+        match added {
+            Ok(number) => flight.parts[waiter.part].what = PartOperation::Write(number),
+            Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),
+        }
+    }
+
+    /// Sends a script to the sequencer if the shard of its declared keys has found that it needs
+    /// others. Returns whether it did.
+    pub(in crate::coordinator) fn follow_script(&mut self, id: u64) -> bool {
+        let Some(flight) = self.in_flight.get_mut(&id) else { return false };
+        let (Some(program), Some(scripts)) = (flight.program.take(), flight.scripts) else { return false };
+        let Some(outcome) = flight.parts[0].outcome.as_mut() else { return false };
+        if !matches!(outcome, Outcome::Done { reply, .. } if has_left(reply)) {
+            return false;
+        }
+        self.homes.observe(scripts, outcome, true);
+        flight.scripts = None;
+        self.redirect_to_sequencer(id, cross_shard::of_program(*program));
+        true
+    }
+
+    /// Splits a command that was meant for the sequencer by shard again, for a weak ladder step.
+    /// Returns the writes of its new parts.
+    pub(in crate::coordinator) fn split_for_weak_step(
+        &mut self,
+        id: u64,
+        request: CrossShardRequest,
+    ) -> Vec<EntryAction> {
+        let (Some(flight), CrossShardRequest::Steps { steps, .. }) = (self.in_flight.get_mut(&id), request)
+        else {
+            return Vec::new();
+        };
+        if let Gather::Steps(replies) = &mut flight.gather {
+            flight.gather = replies.take_only();
+        }
+        let (mut parts, mut writes) = (Vec::new(), Vec::new());
+        for (group, step) in steps {
+            if let Step::Write(write) = step {
+                parts.push(Part { group, what: PartOperation::Write(0), outcome: None, early: None });
+                writes.push(EntryAction::Apply(write));
+            }
+        }
+        (flight.missing, flight.parts) = (parts.len(), parts);
+        writes
+    }
+}

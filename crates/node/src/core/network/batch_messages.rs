@@ -1,0 +1,133 @@
+//! Dispatches the messages between the sequencer and the shards' leaders, and runs their timers.
+
+use crate::by_group::GroupSet;
+use crate::core::Core;
+use crate::group::Group;
+use crate::group::batch::vote_message;
+use crate::resources::disk_health::growth_rejection;
+use crate::sequencer::lending::{self, LendingMessage};
+use crate::state_machine::apply::grows;
+use proto::batch::{BatchId, BatchPart, PartRejection};
+use proto::hlc::Timestamp;
+use proto::ids::{CoreId, GroupId, NodeId};
+use proto::peer::Message;
+use proto::sequencer::{BatchMessage, HOME};
+use proto::time::Mono;
+
+/// The groups whose leader here delays an outcome, and the earliest time at which one is due.
+#[derive(Debug, Default)]
+pub(in crate::core) struct DelayedOutcomes {
+    groups: GroupSet,
+    pub(in crate::core) due: Option<Mono>,
+}
+
+impl DelayedOutcomes {
+    fn add(&mut self, id: GroupId, due: Mono) {
+        self.groups.insert(id);
+        self.due = Some(self.due.map_or(due, |earliest| earliest.min(due)));
+    }
+}
+
+impl Core {
+    /// Handles a message for the sequencer or for a shard's leader. A node that is not the serving
+    /// leader drops it, and the sender repeats it.
+    pub(in crate::core) fn batch_message(&mut self, from: NodeId, id: GroupId, message: BatchMessage) {
+        if matches!(
+            message,
+            BatchMessage::Vote { .. } | BatchMessage::Items { .. } | BatchMessage::Page { .. }
+        ) {
+            return self.sequencer.receive(message);
+        }
+        let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
+        let at_least =
+            |since: Timestamp| group.machine.as_shard().filter(|shard| shard.state.last() >= since);
+        let reply = match message {
+            BatchMessage::Prepare(part) => return self.part_received(id, part),
+            BatchMessage::Outcome { id: batch, committed } => {
+                return self.outcome_received(id, batch, committed);
+            }
+            BatchMessage::OutcomeWanted { shard, id: batch } if id == HOME => {
+                return self.outcome_wanted(from, shard, batch);
+            }
+            BatchMessage::Running(batch) => return group.batch_is_running(batch, self.now.mono),
+            BatchMessage::CommitIndexWanted => {
+                group.replica().broadcast_commit();
+                return self.dirty.insert(id);
+            }
+            BatchMessage::ItemsWanted { since, keys } => {
+                at_least(since).map(|shard| lending::items(id, shard, keys))
+            }
+            BatchMessage::PageWanted { since, cursor } => {
+                at_least(since).and_then(|shard| lending::page(id, shard, cursor))
+            }
+            _ => None,
+        };
+        if let Some(message) = reply {
+            self.outbox.send(from, Message::Batch { group: HOME, message });
+        }
+    }
+
+    fn part_received(&mut self, id: GroupId, part: Box<BatchPart>) {
+        if self.disk_health.is_out() {
+            return;
+        }
+        if growth_rejection(false, &self.disk_health).is_some() && part.writes().any(grows) {
+            let (to, message) = vote_message(id, &part, Err(PartRejection::DiskFull));
+            return self.outbox.send(to, message);
+        }
+        self.with_group(id, |group, ctx| group.part_received(part, ctx));
+        self.dirty.insert(id);
+    }
+
+    fn outcome_received(&mut self, id: GroupId, batch: BatchId, committed: Option<Timestamp>) {
+        self.with_group(id, |group, ctx| group.outcome_received(batch, committed, ctx));
+        let Some(group) = self.groups.get(&id) else { return };
+        match group.outcome_due() {
+            Some(due) if due > self.now.mono && !group.has_waiters() => self.delayed_outcomes.add(id, due),
+            _ => self.dirty.insert(id),
+        }
+    }
+
+    fn outcome_wanted(&mut self, from: NodeId, shard: GroupId, batch: BatchId) {
+        match self.sequencer.is_running(batch) {
+            Some(true) => {
+                self.outbox.send(from, Message::Batch { group: shard, message: BatchMessage::Running(batch) })
+            }
+            // The commit is in flight.
+            Some(false) => {}
+            None => {
+                self.with_group(HOME, |home, ctx| home.outcome_wanted(from, shard, batch, ctx));
+                self.dirty.insert(HOME);
+            }
+        }
+    }
+
+    /// Handles a message between the sequencer and another worker.
+    pub(in crate::core) fn lending_message(&mut self, from: CoreId, message: LendingMessage) {
+        match message {
+            LendingMessage::Wanted { group, since } => self.lender.want(from, group, since),
+            LendingMessage::Lent { group, image } => self.sequencer.image_lent(group, image),
+        }
+    }
+
+    /// Lets the leaders propose the delayed outcomes that are due.
+    pub(in crate::core) fn release_outcomes(&mut self) {
+        for id in std::mem::take(&mut self.delayed_outcomes).groups {
+            match self.groups.get(&id).and_then(Group::outcome_due) {
+                Some(due) if due > self.now.mono => self.delayed_outcomes.add(id, due),
+                Some(_) => self.dirty.insert(id),
+                None => {}
+            }
+        }
+    }
+
+    /// Runs the sequencer's timers, and asks for overdue outcomes. Called once per tick.
+    pub(in crate::core) fn tick_batches(&mut self) {
+        let tick = self.config.tick;
+        self.with_sequencer(|sequencer, ctx| sequencer.tick(tick, ctx));
+        let Some((_, home_leader)) = self.routing.group_leader(HOME) else { return };
+        for message in self.groups.values().filter_map(|group| group.overdue_outcome(self.now.mono)) {
+            self.outbox.send(home_leader, Message::Batch { group: HOME, message });
+        }
+    }
+}

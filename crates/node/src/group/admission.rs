@@ -1,0 +1,251 @@
+//! Decides for each queued proposal whether it enters the log now: it checks the locks of batches
+//! and the memory and work limits, and runs scripts.
+//!
+//! The queue stops at the first proposal that must wait, so the order of a write channel holds.
+//!
+//! Invariant: between a batch's part and its outcome, no entry accesses a locked key.
+
+use super::batch::{HeldLocks, ProposedLocks, vote_message};
+use super::proposal::Proposal;
+use super::scripts::Sandbox;
+use super::work_limit::{self, Verdict};
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::resources::memory::{GroupGrowth, Memory, Room};
+use crate::resources::outbox::Outbox;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::batch::locks::{KeyLocks, keys_of_step};
+use proto::batch::{BatchId, BatchPart, PartRejection};
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::log_entry::EntryAction;
+use proto::ops::{ScriptResult, Transaction, Write};
+use proto::peer::ForwardedWrite;
+use proto::script::{Interpreter, Program};
+use proto::tentative::{Operation, Origin};
+use proto::time::Mono;
+
+/// The decision about one proposal.
+pub(super) enum Admission {
+    /// It enters the log.
+    Propose,
+    /// This action enters the log in place of the write's own.
+    Replace(EntryAction),
+    /// The write is rejected, because the memory limit is reached.
+    OutOfMemory,
+    /// It stays first in the queue.
+    Wait,
+    /// It leaves the queue without an entry.
+    Discard,
+}
+
+/// The state with which one batch of entries is built.
+pub(super) struct Admitter<'a> {
+    pub(super) group: GroupId,
+    pub(super) shard: &'a ShardMachine,
+    pub(super) now: Mono,
+    /// The time of the next entry.
+    pub(super) at: Timestamp,
+    /// Whether all entries before this batch are applied.
+    pub(super) is_quiet: bool,
+    pub(super) protocol: u8,
+    pub(super) growing: &'a mut GroupGrowth,
+    pub(super) memory: &'a mut Memory,
+    pub(super) scripts: &'a mut Option<Box<dyn Interpreter>>,
+    pub(super) outbox: &'a mut Outbox,
+    pub(super) planted: Planted,
+    /// The locks after the entries so far.
+    pub(super) locks: ProposedLocks,
+    /// The state after the entries so far, if a script has run.
+    pub(super) sandbox: Option<Sandbox>,
+    /// The origins with a discarded tentative write.
+    pub(super) discarded: Vec<Origin>,
+}
+
+impl Admitter<'_> {
+    /// Decides about the next proposal. The batch has `entries` entries so far.
+    pub(super) fn admit(&mut self, entries: usize, proposal: &Proposal) -> Admission {
+        match proposal {
+            Proposal::Write { forward, .. } => self.admit_write(entries, forward),
+            Proposal::Tentative(operation) => self.admit_tentative(operation),
+            Proposal::BatchPart(part) => self.admit_part(entries, part),
+            Proposal::BatchCommit(commit) if self.planted.is(Planted::HomePartAfterCommit) => {
+                self.locks.decided = commit.id;
+                Admission::Propose
+            }
+            Proposal::BatchCommit(commit) => self.release(commit.id),
+            Proposal::BatchOutcome { id, .. } => self.release(*id),
+            _ => Admission::Propose,
+        }
+    }
+
+    fn release(&mut self, id: BatchId) -> Admission {
+        self.locks.decided = self.locks.decided.max(id);
+        if self
+            .locks
+            .held
+            .take_if(|held| held.id == id || self.planted.is(Planted::AnyOutcomeUnlocks))
+            .is_some()
+        {
+            self.locks.blocked_script = None;
+        }
+        Admission::Propose
+    }
+
+    /// The locks that a proposal must respect.
+    fn held(&self) -> Option<&HeldLocks> {
+        self.locks.held.as_ref().filter(|_| !self.planted.is(Planted::WriteThroughLock))
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.held().is_some_and(|held| held.is_stuck(self.now))
+            && !self.planted.is(Planted::StuckLockStopsQueue)
+    }
+
+    /// The decision about a write that accesses a locked key.
+    fn blocked(&self) -> Admission {
+        if self.is_stuck() {
+            reached(Mark::StuckLockRejects);
+            return Admission::Replace(EntryAction::RejectLocked);
+        }
+        reached(Mark::WriteAwaitsLock);
+        Admission::Wait
+    }
+
+    fn admit_write(&mut self, entries: usize, forward: &ForwardedWrite) -> Admission {
+        let copy = self.sandbox.take().filter(|sandbox| sandbox.is_after(entries));
+        if self.held().is_some_and(|held| {
+            accesses_locked_key(&forward.action, &held.keys)
+                || self.locks.blocked_script == Some(forward.position)
+        }) {
+            return self.blocked();
+        }
+        let is_first = entries == 0 && self.is_quiet;
+        let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
+        let (replacement, mut copy) = match &forward.action {
+            EntryAction::Run(program) => {
+                let Some(mut copy) = copy.or_else(|| is_first.then(fresh)) else { return Admission::Wait };
+                let Some(transaction) = self.run(program, &mut copy) else {
+                    self.locks.blocked_script = Some(forward.position);
+                    return self.blocked();
+                };
+                (Some(transaction), Some(copy))
+            }
+            action => match work_limit::check_action(&self.shard.state, action, is_first, fresh) {
+                Verdict::Propose => (None, copy),
+                Verdict::Wait => return Admission::Wait,
+                Verdict::Reject(reply) => {
+                    let script = Some(ScriptResult { reply, looked_at: Vec::new() });
+                    (Some(Transaction { script, ..Transaction::default() }), None)
+                }
+            },
+        };
+        let room = match (&replacement, &forward.action) {
+            (Some(transaction), _) => self.room_for(transaction.writes()),
+            (None, EntryAction::Apply(write)) => self.room_for([write]),
+            (None, EntryAction::Together(transaction)) => self.room_for(transaction.writes()),
+            (None, EntryAction::Prepare(part)) => self.room_for(part.transaction.writes()),
+            (None, EntryAction::Commit(part)) => self.room_for(part.transaction.writes()),
+            (None, _) => Room::Available,
+        };
+        match room {
+            Room::Available => {}
+            Room::Unknown => return Admission::Wait,
+            Room::Exhausted => return Admission::OutOfMemory,
+        }
+        if let (None, Some(copy)) = (&replacement, &mut copy) {
+            copy.follow(&forward.action);
+        }
+        // Whether an idempotent write is a duplicate, which changes nothing, is known only when it
+        // is applied, and so is whether a watched key has changed. No later script runs until then.
+        self.sandbox = copy.filter(|_| forward.client.is_none() && !forward.action.may_do_nothing());
+        replacement
+            .map_or(Admission::Propose, |done| Admission::Replace(EntryAction::Together(Box::new(done))))
+    }
+
+    /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
+    fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Transaction> {
+        let ran = sandbox.run(program, self.scripts, None);
+        let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
+        let keys = Some(looked_at).filter(|_| !ran.uses_unnamed_keys);
+        let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));
+        (!is_blocked).then_some(ran.transaction)
+    }
+
+    fn room_for<'w>(&mut self, writes: impl IntoIterator<Item = &'w Write>) -> Room {
+        self.growing.room_for(self.group, &self.shard.state, writes, self.memory)
+    }
+
+    /// A discarded write is proposed again by its holders, and so are the later ones of its origin.
+    fn admit_tentative(&mut self, operation: &Operation) -> Admission {
+        let origin = operation.dot.origin;
+        if self.discarded.contains(&origin) {
+            return Admission::Discard;
+        }
+        match self.held().is_some_and(|held| held.keys.block_write(&operation.write)) {
+            false => Admission::Propose,
+            true if self.is_stuck() => {
+                self.discarded.push(origin);
+                Admission::Discard
+            }
+            true => Admission::Wait,
+        }
+    }
+
+    fn admit_part(&mut self, entries: usize, part: &BatchPart) -> Admission {
+        let mut keys = match &self.locks.held {
+            Some(held) if held.id == part.id && held.attempt < part.attempt => KeyLocks::clone(&held.keys),
+            Some(held) if held.id == part.id => return Admission::Discard,
+            _ if part.id <= self.locks.decided && !self.planted.is(Planted::PreparesTooLate) => {
+                return self.reject(part, PartRejection::Outdated(self.locks.decided));
+            }
+            // The sequencer sends it again.
+            Some(_) if self.is_stuck() => return Admission::Discard,
+            Some(_) => return Admission::Wait,
+            None => KeyLocks::default(),
+        };
+        let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
+        match work_limit::check_steps(&self.shard.state, &part.steps, entries == 0 && self.is_quiet, fresh) {
+            Verdict::Propose => {}
+            Verdict::Wait => return Admission::Wait,
+            Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
+        }
+        match self.room_for(part.writes()) {
+            Room::Available => {}
+            Room::Unknown => return Admission::Wait,
+            Room::Exhausted => return self.reject(part, PartRejection::OutOfMemory),
+        }
+        let writes_nothing = || part.effects.is_empty() && part.steps.is_empty();
+        if !(self.planted.is(Planted::WatchedNotLocked) && writes_nothing()) {
+            keys.add(part);
+        }
+        self.locks.held = Some(HeldLocks::new(part.id, part.attempt, keys, self.now));
+        Admission::Propose
+    }
+
+    fn reject(&mut self, part: &BatchPart, why: PartRejection) -> Admission {
+        let (to, message) = vote_message(self.group, part, Err(why));
+        self.outbox.send(to, message);
+        Admission::Discard
+    }
+}
+
+/// Whether an action is known to access a locked key. A script's keys are known only after its run.
+fn accesses_locked_key(action: &EntryAction, locks: &KeyLocks) -> bool {
+    match action {
+        EntryAction::Apply(write) => locks.block_write(write),
+        EntryAction::Read(read) => EntryAction::decode_read(read).is_some_and(|read| locks.block_read(&read)),
+        EntryAction::Together(transaction) => {
+            locks.cover(Some(transaction.watches.iter().map(|watch| &watch.key)))
+                || transaction.steps.iter().any(|step| locks.cover(keys_of_step(step)))
+        }
+        EntryAction::Run(program) => locks.cover(Some(program.watches.iter().map(|watch| &watch.key))),
+        // A shard holds one part at a time, of either kind.
+        EntryAction::Prepare(_) | EntryAction::Commit(_) => true,
+        EntryAction::Nothing
+        | EntryAction::RejectOutOfMemory
+        | EntryAction::RejectDiskFull
+        | EntryAction::RejectLocked
+        | EntryAction::Sequence(_) => false,
+    }
+}

@@ -1,0 +1,202 @@
+//! One batch, and the order of its stages.
+//!
+//! A batch alternates between running and voting until the votes confirm a run. Locked keys do not
+//! change, and from the third round on whole shards are locked, so this ends.
+
+use super::cache::CopyCache;
+use super::copies::Copies;
+use super::fetch::Fetcher;
+use super::parts::Participant;
+use super::programs::Run;
+use super::queue::{Queue, Queued};
+use super::{SequencerContext, Unavailable, group_of};
+use crate::coordinator::write_channel::no_quorum;
+use crate::marks::{Mark, reached};
+use proto::batch::BatchId;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::ops::Watch;
+use proto::reply::Reply;
+use proto::sequencer::{BatchMessage, CrossShardRequest, SequencerReply};
+use proto::tentative::Dots;
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// What a batch waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// For the copies that its next run needs.
+    Fetching,
+    /// For the votes.
+    Voting,
+    /// For its commit entry to be applied.
+    Committing,
+}
+
+/// The result of `Batch::advance`.
+pub(super) enum Progress {
+    Waits,
+    Moved,
+    /// The batch cannot commit. The next one needs an ID above this one.
+    Aborts(BatchId),
+}
+
+/// A batch in progress.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) id: BatchId,
+    /// The time at which its requests run.
+    pub(super) time: Timestamp,
+    pub(super) stage: Stage,
+    pub(super) started: Mono,
+    /// How long it has waited since a shard last responded.
+    pub(super) waited: Duration,
+    /// In the order of the queue.
+    pub(super) requests: Vec<Queued>,
+    pub(super) copies: Copies,
+    pub(super) fetcher: Fetcher,
+    /// The result of the last run of its programs.
+    pub(super) run: Run,
+    /// For each request, whether the parts contain it. A live request that they do not contain has a
+    /// changed watched key.
+    pub(super) executed: Vec<bool>,
+    pub(super) participants: BTreeMap<GroupId, Participant>,
+    /// How often parts were sent.
+    pub(super) rounds: u32,
+    /// How often the present votes were checked.
+    pub(super) checks: u32,
+    /// Whether its only request reads the whole key space.
+    pub(super) needs_all_shards: bool,
+    /// The tentative writes on which the keys that its programs have read depend.
+    pub(super) sources: Dots,
+    /// The reply to each request, once the commit is queued.
+    pub(super) replies: Vec<SequencerReply>,
+}
+
+impl Batch {
+    pub(super) fn new(
+        id: BatchId,
+        time: Timestamp,
+        requests: Vec<Queued>,
+        cache: &CopyCache,
+        unavailable: &Unavailable,
+        ctx: &mut SequencerContext<'_>,
+    ) -> Batch {
+        let mut batch = Batch {
+            id,
+            time,
+            stage: Stage::Fetching,
+            started: ctx.now.mono,
+            waited: Duration::ZERO,
+            requests,
+            copies: Copies::default(),
+            fetcher: Fetcher::default(),
+            run: Run::default(),
+            executed: Vec::new(),
+            participants: BTreeMap::new(),
+            rounds: 0,
+            checks: 0,
+            needs_all_shards: false,
+            sources: Dots::NONE,
+            replies: Vec::new(),
+        };
+        batch.requests.iter_mut().for_each(|queued| screen(queued, unavailable, ctx));
+        batch.prefetch(cache, ctx);
+        batch
+    }
+
+    /// Takes the next step, if what it waits for has arrived.
+    pub(super) fn advance(
+        &mut self,
+        queue: &mut Queue,
+        cache: &mut CopyCache,
+        unavailable: &Unavailable,
+        ctx: &mut SequencerContext<'_>,
+    ) -> Progress {
+        match self.stage {
+            Stage::Fetching => {
+                let had_sent = self.fetcher.sent();
+                if !self.fetcher.poll(&mut self.copies, ctx) {
+                    return if self.fetcher.sent() == had_sent { Progress::Waits } else { Progress::Moved };
+                }
+                self.waited = Duration::ZERO;
+                // Their coordinators have already replied to the clients.
+                let overdue = self.requests.iter_mut().filter(|queued| ctx.now.mono >= queued.deadline);
+                overdue.for_each(|queued| queued.fail(no_quorum()));
+                if self.run_programs(queue, cache, unavailable, ctx) {
+                    self.send_parts(ctx);
+                    self.stage = Stage::Voting;
+                }
+                Progress::Moved
+            }
+            Stage::Voting if self.participants.values().all(Participant::has_replied) => {
+                self.check_votes(queue, cache, ctx)
+            }
+            Stage::Voting | Stage::Committing => Progress::Waits,
+        }
+    }
+
+    /// Handles a shard's reply.
+    pub(super) fn receive(&mut self, message: BatchMessage) {
+        let is_news = match message {
+            BatchMessage::Vote { shard, id, attempt, vote } if id == self.id => {
+                self.participants.get_mut(&shard).is_some_and(|participant| participant.voted(attempt, vote))
+            }
+            BatchMessage::Items { shard, as_of, items } => {
+                self.fetcher.items_arrived(shard, as_of, items, &mut self.copies)
+            }
+            BatchMessage::Page { shard, as_of, cursor, next, items } => {
+                self.fetcher.page_arrived(shard, as_of, (cursor, next), items, &mut self.copies)
+            }
+            _ => false,
+        };
+        if is_news {
+            self.waited = Duration::ZERO;
+        }
+    }
+
+    /// The shards whose reply is missing.
+    pub(super) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
+        let silent = self.participants.iter().filter(|(_, participant)| !participant.has_replied());
+        silent.map(|(group, _)| *group).chain(self.fetcher.awaited_shards())
+    }
+
+    /// Leaves the requests from this index on to later batches.
+    pub(super) fn truncate(&mut self, len: usize, queue: &mut Queue) {
+        if len < self.requests.len() {
+            queue.put_back(self.requests.split_off(len), true);
+        }
+    }
+}
+
+/// Ends a request whose outcome is clear without any shard's vote.
+fn screen(queued: &mut Queued, unavailable: &Unavailable, ctx: &SequencerContext<'_>) {
+    let watches = queued.request.watches();
+    // Versions only grow, so even a lagging replica can prove a change.
+    let has_changed = |watch: &Watch| {
+        let item =
+            ctx.replica(group_of(ctx.routing, &watch.key)).and_then(|shard| shard.state.get(&watch.key));
+        item.is_some_and(|item| item.version > watch.version.unwrap_or(watch.as_of))
+    };
+    if watches.iter().any(has_changed) {
+        return queued.reply(Reply::NilArray);
+    }
+    if unavailable.is_empty() {
+        return;
+    }
+    let is_unavailable = |key: &[u8]| unavailable.contains_key(&group_of(ctx.routing, key));
+    let needs_one = watches.iter().any(|watch| is_unavailable(&watch.key))
+        || match &queued.request {
+            CrossShardRequest::Steps { steps, .. } => {
+                steps.iter().any(|(group, _)| unavailable.contains_key(group))
+            }
+            CrossShardRequest::Program(program) => {
+                super::programs::declared_keys(program).iter().any(|key| is_unavailable(key))
+            }
+        };
+    if needs_one {
+        reached(Mark::ShardUnavailable);
+        queued.fail(no_quorum());
+    }
+}

@@ -1,0 +1,195 @@
+//! Commits a batch: builds its replies and its commit entry, and distributes the results once the
+//! home shard has applied that entry.
+//!
+//! Clients get their replies before the other shards have the outcome. A later request for the same
+//! keys waits for their locks, so it cannot miss the batch.
+
+use super::batch::Batch;
+use super::cache::CopyCache;
+use super::copies::{KeyCopy, Source};
+use super::{SequencerContext, group_of};
+use crate::coordinator::plain;
+use crate::planted::Planted;
+use crate::state_machine::arbitration::keys_of;
+use proto::batch::BatchCommit;
+use proto::error::Failure;
+use proto::hlc::Timestamp;
+use proto::ids::{CoordinatorId, GroupId, Incarnation};
+use proto::limits::{MAX_BATCH_BYTES, MAX_DEDUP_REPLY_BYTES, MAX_FORWARDED_REPLY_BYTES};
+use proto::ops::Step;
+use proto::outcome::Outcome;
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::sequencer::{BatchMessage, CrossShardRequest, HOME, SequencerReply};
+use proto::subscribers::Publication;
+use proto::tentative::Dots;
+use std::collections::BTreeMap;
+
+/// The replies of one shard's steps that no request has taken yet, and the dots of its keys.
+type ShardReplies = BTreeMap<GroupId, (std::vec::IntoIter<Reply>, Dots)>;
+
+impl Batch {
+    /// Builds the replies, and queues the commit entry at the home shard.
+    pub(super) fn queue_commit(&mut self, ctx: &mut SequencerContext<'_>) {
+        let dots_read = self.dots_read();
+        let mut shards = ShardReplies::new();
+        for (&group, participant) in &mut self.participants {
+            if let Some(Ok(vote)) = &mut participant.reply {
+                shards.insert(group, (std::mem::take(&mut vote.replies).into_iter(), vote.dots.clone()));
+            }
+        }
+        let participants = self.participants.keys().copied().collect();
+        let mut commit = BatchCommit { id: self.id, participants, ..BatchCommit::default() };
+        let mut logged_bytes = 0;
+        for index in 0..self.requests.len() {
+            let mut reply = self.reply_of(index, &mut shards, &dots_read, &mut commit.messages, ctx);
+            reply.written.sort_unstable();
+            reply.written.dedup();
+            // Only a failover needs the logged reply. Without it, the outcome is unknown then.
+            let bytes = reply.outcome.weight_bytes();
+            let is_logged = bytes <= 256 || logged_bytes + bytes <= MAX_DEDUP_REPLY_BYTES;
+            logged_bytes += if is_logged { bytes } else { 0 };
+            let logged = if is_logged { reply.outcome.clone() } else { Outcome::Failed(Failure::unknown()) };
+            commit.outcomes.push((self.requests[index].position, logged));
+            self.replies.push(reply);
+        }
+        // The commit time is just before the entry's, and must still be later than all votes.
+        ctx.clock.next(ctx.now.wall_ms);
+        if let Some(home) = ctx.groups.get_mut(&HOME) {
+            home.commit_batch(commit);
+            ctx.dirty.insert(HOME);
+        }
+    }
+
+    fn reply_of(
+        &self,
+        index: usize,
+        shards: &mut ShardReplies,
+        dots_read: &Dots,
+        messages: &mut Vec<Publication>,
+        ctx: &SequencerContext<'_>,
+    ) -> SequencerReply {
+        let queued = &self.requests[index];
+        let (number, mut dots, mut written) = (queued.position.number, Dots::NONE, Vec::new());
+        if let Some(outcome) = queued.verdict.clone() {
+            return SequencerReply { number, outcome, dots, written };
+        }
+        for watch in queued.request.watches() {
+            shards
+                .get(&group_of(ctx.routing, &watch.key))
+                .into_iter()
+                .for_each(|(_, of_shard)| dots.join(of_shard));
+        }
+        let reply = match (&queued.request, self.run.results.get(&index)) {
+            (CrossShardRequest::Steps { steps, .. }, _) if self.executed[index] => {
+                let reply_to = |(group, step): &(GroupId, Step)| {
+                    if let Step::Publish(message) = step {
+                        messages.push(message.clone());
+                        return Reply::Int(0);
+                    }
+                    written.extend(matches!(step, Step::Write(_)).then_some(*group));
+                    let Some((replies, of_shard)) = shards.get_mut(group) else { return Reply::Nil };
+                    dots.join(of_shard);
+                    replies.next().unwrap_or(Reply::Nil)
+                };
+                Reply::Array(steps.iter().map(reply_to).collect())
+            }
+            (CrossShardRequest::Program(_), Some(ran)) => {
+                dots.join(dots_read);
+                messages.extend(ran.transaction.publications().cloned());
+                for write in ran.transaction.writes() {
+                    match keys_of(write).first() {
+                        Some(key) => written.push(group_of(ctx.routing, key)),
+                        None => written.extend(self.participants.keys()),
+                    }
+                }
+                ran.transaction.script.as_ref().map_or(Reply::Nil, |script| script.reply.clone())
+            }
+            _ => Reply::NilArray,
+        };
+        let fits = reply.weight_bytes() <= MAX_FORWARDED_REPLY_BYTES;
+        let outcome = plain(if fits { reply } else { Reply::too_large(MAX_FORWARDED_REPLY_BYTES) });
+        SequencerReply { number, outcome, dots, written }
+    }
+
+    /// Distributes the results of a batch that was committed at this time.
+    pub(super) fn finish(
+        mut self,
+        committed: Timestamp,
+        cache: &mut CopyCache,
+        ctx: &mut SequencerContext<'_>,
+    ) {
+        self.send_outcome(Some(committed), ctx);
+        self.send_replies(committed, ctx);
+        self.update_cache(cache, ctx);
+    }
+
+    /// Sends the outcome to the participants. A shard that does not receive it asks for it.
+    pub(super) fn send_outcome(&self, committed: Option<Timestamp>, ctx: &mut SequencerContext<'_>) {
+        let has_it = |group: GroupId| group == HOME && committed.is_some();
+        for group in self.participants.keys().copied().filter(|group| !has_it(*group)) {
+            ctx.send_to_leader(group, BatchMessage::Outcome { id: self.id, committed });
+        }
+    }
+
+    fn send_replies(&mut self, committed: Timestamp, ctx: &mut SequencerContext<'_>) {
+        let mut unsent: BTreeMap<(CoordinatorId, Incarnation), (Vec<SequencerReply>, usize)> =
+            BTreeMap::new();
+        let served_by = ctx.outbox.me();
+        let mut send = |(coordinator, incarnation), replies| {
+            ctx.outbox.answer(coordinator, Message::SequencerReplies { incarnation, replies });
+        };
+        for (queued, mut reply) in self.requests.iter().zip(std::mem::take(&mut self.replies)) {
+            if let Outcome::Done { certificate, .. } = &mut reply.outcome {
+                (certificate.as_of, certificate.served_by) = (committed, served_by);
+            }
+            let to = (queued.position.coordinator, queued.position.incarnation);
+            let (replies, bytes) = unsent.entry(to).or_default();
+            let more = reply.outcome.weight_bytes();
+            if *bytes > 0 && *bytes + more > MAX_BATCH_BYTES {
+                send(to, std::mem::take(replies));
+                *bytes = 0;
+            }
+            replies.push(reply);
+            *bytes += more;
+        }
+        unsent.into_iter().for_each(|(to, (replies, _))| send(to, replies));
+    }
+
+    /// Keeps the copies that later batches could not get from this worker's replicas.
+    fn update_cache(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) {
+        if cache.is_empty() && self.copies.keys.is_empty() {
+            return;
+        }
+        cache.age(ctx.now.mono);
+        let mut written: Vec<_> =
+            self.run.results.values().flat_map(|ran| ran.transaction.writes()).flat_map(keys_of).collect();
+        written.sort_unstable();
+        written.dedup();
+        for (key, known) in std::mem::take(&mut self.copies.keys) {
+            let is_written = written.binary_search(&&key).is_ok();
+            match &self.run.sandbox {
+                Some(sandbox) if is_written && !known.copy.is_excerpt => {
+                    let left = KeyCopy::new(sandbox.state().get(&key).cloned(), Source::LeftBy(self.id));
+                    cache.put(&key, known.group, left);
+                }
+                _ if is_written || known.copy.is_excerpt => cache.remove(&key),
+                _ if ctx.replica(known.group).is_none() => cache.put(&key, known.group, known.copy),
+                _ => {}
+            }
+        }
+        let parts = self.participants.values().filter(|_| !ctx.planted.is(Planted::OverwrittenCopyKept));
+        let later = parts.flat_map(|participant| &participant.part.steps).filter_map(|step| match step {
+            Step::Write(write) => Some(keys_of(write)),
+            Step::Read(_) | Step::Publish(_) => None,
+        });
+        let mut is_flushed = self.needs_all_shards;
+        for keys in later {
+            is_flushed |= keys.is_empty();
+            keys.into_iter().for_each(|key| cache.remove(key));
+        }
+        if is_flushed {
+            *cache = CopyCache::default();
+        }
+    }
+}

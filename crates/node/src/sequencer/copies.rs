@@ -1,0 +1,196 @@
+//! The copies of keys on which a batch's programs run.
+//!
+//! A copy comes from a replica of this node, however stale, from the cache, or from the shard's
+//! leader. Any source is safe, because the shard's vote shows whether the copy is current.
+
+use super::cache::CopyCache;
+use crate::by_group::GroupMap;
+use crate::group::Group;
+use crate::marks::{Mark, reached};
+use crate::state_machine::ShardMachine;
+use bytes::Bytes;
+use proto::batch::{BatchId, Vote};
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::sequencer::Excerpt;
+use std::collections::{BTreeMap, BTreeSet};
+use storage::state::{Item, ShardState};
+
+/// Where a copy comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A replica whose state had this time. The item has its real version.
+    Replica(Timestamp),
+    /// The programs of this batch have written it. Its shard has not reported the outcome yet.
+    LeftBy(BatchId),
+    /// Like `LeftBy`, and the shard has applied that batch at this time.
+    Applied(Timestamp),
+}
+
+/// A key as some state of its shard had it.
+#[derive(Clone, Debug)]
+pub(super) struct KeyCopy {
+    pub(super) item: Option<Item>,
+    pub(super) source: Source,
+    /// Whether the value lacks elements that only scripts could observe.
+    pub(super) is_excerpt: bool,
+}
+
+impl KeyCopy {
+    pub(super) fn new(item: Option<Item>, source: Source) -> KeyCopy {
+        KeyCopy { item, source, is_excerpt: false }
+    }
+
+    /// Replaces `Source::LeftBy` if the vote shows when that batch was applied.
+    pub(super) fn resolve(&mut self, vote: &Vote) {
+        if let Some((_, at)) = vote.previous.filter(|(id, _)| self.source == Source::LeftBy(*id)) {
+            self.source = Source::Applied(at);
+        }
+    }
+
+    /// Whether this is the key's state at `time`, at which the shard reports this `version`.
+    pub(super) fn is_current(&self, version: Option<Timestamp>, time: Timestamp) -> bool {
+        let live =
+            self.item.as_ref().filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms()));
+        match (live, version, self.source) {
+            (None, None, _) => true,
+            (Some(item), Some(version), Source::Replica(_)) => item.version == version,
+            (Some(_), Some(version), Source::Applied(at)) => version <= at,
+            _ => false,
+        }
+    }
+}
+
+/// All keys of a shard, from a sibling's replica or from another node.
+#[derive(Debug)]
+pub(crate) struct Image {
+    pub(super) state: ShardState,
+    /// The items that have expired under a lock.
+    pub(super) saved: BTreeMap<Bytes, Item>,
+    /// No key is older than the state of this time.
+    pub(super) as_of: Timestamp,
+    /// The last batch that the replica had applied.
+    pub(super) last_applied: BatchId,
+    /// Whether it has the keys of the numbered databases too.
+    pub(super) has_all_databases: bool,
+}
+
+/// A state of a shard that this worker can read without waiting.
+#[derive(Clone, Copy)]
+pub(super) enum Local<'a> {
+    Replica(&'a ShardMachine),
+    Image(&'a Image),
+}
+
+impl<'a> Local<'a> {
+    pub(super) fn state(self) -> &'a ShardState {
+        match self {
+            Local::Replica(shard) => &shard.state,
+            Local::Image(image) => &image.state,
+        }
+    }
+
+    fn as_of(self) -> Timestamp {
+        match self {
+            Local::Replica(shard) => shard.state.last(),
+            Local::Image(image) => image.as_of,
+        }
+    }
+
+    /// A copy of a key. It shares the value, so it costs the same whatever its size.
+    pub(super) fn copy(self, key: &[u8]) -> Option<KeyCopy> {
+        let item = match self {
+            Local::Replica(shard) => shard.original(key),
+            Local::Image(image) if !image.has_all_databases && Database::of(key) != Database::MAIN => {
+                return None;
+            }
+            Local::Image(image) => image.saved.get(key).or_else(|| image.state.get(key)),
+        };
+        Some(KeyCopy::new(item.cloned(), Source::Replica(self.as_of())))
+    }
+
+    /// Whether it is at least as new as a copy from this source.
+    fn has_reached(self, source: Source) -> bool {
+        match (source, self) {
+            (Source::Replica(at) | Source::Applied(at), _) => self.as_of() >= at,
+            (Source::LeftBy(id), Local::Replica(shard)) => shard.batches.last_applied() >= id,
+            (Source::LeftBy(id), Local::Image(image)) => image.last_applied >= id,
+        }
+    }
+}
+
+/// A copy that belongs to a batch.
+#[derive(Debug)]
+pub(super) struct BatchCopy {
+    pub(super) copy: KeyCopy,
+    pub(super) group: GroupId,
+    /// The last run that has used it; 0 if none has.
+    pub(super) used_in: u32,
+}
+
+/// The copies of one batch.
+#[derive(Debug, Default)]
+pub(super) struct Copies {
+    pub(super) keys: BTreeMap<Bytes, BatchCopy>,
+    pub(super) images: BTreeMap<GroupId, Image>,
+    /// For the shards that are locked as a whole, the time of a state that has that lock. A copy
+    /// from that state or a later one is current.
+    pub(super) locked_since: BTreeMap<GroupId, Timestamp>,
+    /// The keys of which an excerpt suffices.
+    pub(super) excerpts: BTreeMap<Bytes, Excerpt>,
+    /// The keys whose values are too large to fetch.
+    pub(super) too_large: BTreeSet<Bytes>,
+    /// The time of the newest state from which a page of an image was taken.
+    pub(super) newest_page: Timestamp,
+}
+
+impl Copies {
+    /// A state of a shard that is at least as new as `since`.
+    pub(super) fn local<'a>(
+        &'a self,
+        group: GroupId,
+        since: Timestamp,
+        groups: &'a GroupMap<Group>,
+    ) -> Option<Local<'a>> {
+        let replica = groups.get(&group).and_then(|group| group.machine.as_shard()).map(Local::Replica);
+        let image = || self.images.get(&group).map(Local::Image);
+        let is_new = |local: &Local<'_>| local.as_of() >= since;
+        replica.filter(is_new).or_else(|| image().filter(is_new))
+    }
+
+    /// The time that a state of this shard must have reached to be worth copying.
+    pub(super) fn floor(&self, group: GroupId) -> Timestamp {
+        self.locked_since.get(&group).copied().unwrap_or_default()
+    }
+
+    /// The newest copy of a key that is available without waiting.
+    pub(super) fn find(
+        &self,
+        key: &[u8],
+        group: GroupId,
+        cache: &CopyCache,
+        groups: &GroupMap<Group>,
+    ) -> Option<KeyCopy> {
+        let floor = self.floor(group);
+        let local = self.local(group, floor, groups);
+        let cached = cache.get(key).filter(|_| floor == Timestamp::ZERO);
+        match cached.filter(|cached| local.is_none_or(|local| !local.has_reached(cached.source))) {
+            Some(cached) => {
+                if !matches!(cached.source, Source::Replica(_)) {
+                    reached(Mark::LeftCopyUsed);
+                }
+                Some(cached.clone())
+            }
+            None => local?.copy(key),
+        }
+    }
+
+    /// Adds or replaces the copy of a key.
+    pub(super) fn put(&mut self, key: Bytes, group: GroupId, copy: KeyCopy) {
+        match self.keys.get_mut(&key) {
+            Some(known) => known.copy = copy,
+            None => drop(self.keys.insert(key, BatchCopy { copy, group, used_in: 0 })),
+        }
+    }
+}

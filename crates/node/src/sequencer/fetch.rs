@@ -1,0 +1,236 @@
+//! Gets the keys or whole shards that a batch needs and this worker does not have.
+//!
+//! If the node has a replica, the sequencer waits briefly for it to catch up, or borrows it from
+//! its worker: values are then shared and not transferred. Otherwise it asks the shard's leader.
+//! `lending` is the other side.
+
+use super::SequencerContext;
+use super::copies::{Copies, Image, KeyCopy, Source};
+use super::lending::LendingMessage;
+use crate::marks::{Mark, reached};
+use crate::siblings::messages::WorkerMessage;
+use bytes::Bytes;
+use proto::batch::BatchId;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::limits::{MAX_BATCH_BYTES, MAX_FETCHED_SHARD_BYTES};
+use proto::sequencer::{BatchMessage, Excerpt, FetchedItem};
+use proto::slots::slot_of;
+use proto::time::Mono;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use storage::state::{ShardState, decode_item};
+
+/// How long the sequencer waits for a replica of its own node.
+const LOCAL_TIMEOUT: Duration = Duration::from_millis(50);
+/// How long it waits for a leader's reply before it asks again.
+const RESEND_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// What is needed from one shard.
+#[derive(Debug, Default)]
+struct Want {
+    /// The state must be at least this new.
+    since: Timestamp,
+    keys: BTreeSet<Bytes>,
+    /// Whether all keys are needed.
+    is_whole: bool,
+    /// The pages so far, and the cursor of the next one.
+    pages: Option<(Image, u64)>,
+    /// When the leader is asked next; `None` before the first poll.
+    ask_at: Option<Mono>,
+}
+
+/// The outstanding needs of a batch.
+#[derive(Debug, Default)]
+pub(super) struct Fetcher {
+    wants: BTreeMap<GroupId, Want>,
+    /// The number of messages sent.
+    sent: u64,
+    /// The bytes of all pages.
+    page_bytes: u64,
+    /// Whether a shard was too large to fetch whole.
+    pub(super) is_exhausted: bool,
+}
+
+impl Fetcher {
+    pub(super) fn want_key(&mut self, group: GroupId, key: Bytes, since: Timestamp) {
+        self.want(group, since).keys.insert(key);
+    }
+
+    pub(super) fn want_shard(&mut self, group: GroupId, since: Timestamp) {
+        self.want(group, since).is_whole = true;
+    }
+
+    fn want(&mut self, group: GroupId, since: Timestamp) -> &mut Want {
+        let want = self.wants.entry(group).or_default();
+        want.since = want.since.max(since);
+        want
+    }
+
+    pub(super) fn sent(&self) -> u64 {
+        self.sent
+    }
+
+    pub(super) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
+        self.wants.keys().copied()
+    }
+
+    /// Takes what is available locally, and requests the rest. Returns whether nothing is missing.
+    pub(super) fn poll(&mut self, copies: &mut Copies, ctx: &mut SequencerContext<'_>) -> bool {
+        for (&group, want) in &mut self.wants {
+            if let Some(local) = copies.local(group, want.since, ctx.groups) {
+                let found: Vec<_> =
+                    want.keys.iter().filter_map(|key| Some((key.clone(), local.copy(key)?))).collect();
+                for (key, copy) in found {
+                    want.keys.remove(&key);
+                    copies.put(key, group, copy);
+                }
+                want.is_whole = false;
+            }
+            if want.is_whole || !want.keys.is_empty() {
+                self.sent += u64::from(want.ask(group, copies, ctx));
+            }
+        }
+        self.wants.retain(|_, want| want.is_whole || !want.keys.is_empty());
+        self.wants.is_empty()
+    }
+
+    /// Handles a sibling's reply.
+    pub(super) fn image_lent(&mut self, group: GroupId, image: Option<Box<Image>>, copies: &mut Copies) {
+        let Some(want) = self.wants.get_mut(&group) else { return };
+        match image {
+            Some(image) if image.as_of >= want.since => drop(copies.images.insert(group, *image)),
+            Some(_) => {}
+            None => want.ask_at = Some(Mono::default()),
+        }
+    }
+
+    /// Handles a leader's reply with keys. Returns whether any of them was missing.
+    pub(super) fn items_arrived(
+        &mut self,
+        group: GroupId,
+        as_of: Timestamp,
+        items: Vec<(Bytes, Option<Excerpt>, FetchedItem)>,
+        copies: &mut Copies,
+    ) -> bool {
+        let Some(want) = self.wants.get_mut(&group).filter(|want| as_of >= want.since) else { return false };
+        let missing = want.keys.len();
+        for (key, excerpt, fetched) in items {
+            // The reply may belong to an earlier batch, which needed less of the value.
+            let suffices = excerpt.is_none() || excerpt.as_ref() == copies.excerpts.get(&key);
+            if !suffices || !want.keys.remove(&key) {
+                continue;
+            }
+            let item = match fetched {
+                FetchedItem::Absent => None,
+                FetchedItem::Encoded(bytes) if let Ok(item) = decode_item(&bytes) => Some(item),
+                FetchedItem::Encoded(_) | FetchedItem::TooLarge => {
+                    copies.keys.remove(&key);
+                    copies.too_large.insert(key);
+                    continue;
+                }
+            };
+            copies.put(
+                key,
+                group,
+                KeyCopy { item, source: Source::Replica(as_of), is_excerpt: excerpt.is_some() },
+            );
+        }
+        let is_news = want.keys.len() < missing;
+        if is_news {
+            reached(Mark::CopiesFetched);
+            want.ask_at = Some(Mono::default());
+        }
+        is_news
+    }
+
+    /// Handles a leader's reply with a page. Returns whether it was the next one.
+    pub(super) fn page_arrived(
+        &mut self,
+        group: GroupId,
+        as_of: Timestamp,
+        (cursor, next): (u64, Option<u64>),
+        items: Vec<(Bytes, FetchedItem)>,
+        copies: &mut Copies,
+    ) -> bool {
+        let Some(want) = self.wants.get_mut(&group).filter(|want| as_of >= want.since) else { return false };
+        let Some((mut image, _)) = want.pages.take_if(|(_, expected)| *expected == cursor) else {
+            return false;
+        };
+        want.ask_at = Some(Mono::default());
+        for (key, fetched) in items {
+            self.page_bytes += (64 + key.len() + fetched.weight_bytes()) as u64;
+            match fetched {
+                FetchedItem::Encoded(bytes)
+                    if let (Ok(item), true) = (decode_item(&bytes), image.state.covers(slot_of(&key))) =>
+                {
+                    image.state.put(&key, item);
+                }
+                _ => self.is_exhausted = true,
+            }
+        }
+        self.is_exhausted |= self.page_bytes > MAX_FETCHED_SHARD_BYTES;
+        image.as_of = image.as_of.min(as_of);
+        copies.newest_page = copies.newest_page.max(as_of);
+        match next {
+            _ if self.is_exhausted => {
+                self.wants.values_mut().for_each(|want| (want.is_whole, want.pages) = (false, None))
+            }
+            Some(next) => want.pages = Some((image, next)),
+            None => {
+                reached(Mark::ShardFetched);
+                copies.images.insert(group, image);
+            }
+        }
+        true
+    }
+}
+
+impl Want {
+    /// Sends the next request if one is due. Returns whether it did.
+    fn ask(&mut self, group: GroupId, copies: &Copies, ctx: &mut SequencerContext<'_>) -> bool {
+        let (now, since) = (ctx.now.mono, self.since);
+        let is_on_this_node = ctx.routing.replicas(group).contains(&ctx.outbox.me());
+        match self.ask_at {
+            None if is_on_this_node && (!ctx.layout.has(group) || ctx.replica(group).is_some()) => {
+                if !ctx.layout.has(group) {
+                    let request = LendingMessage::Wanted { group, since };
+                    ctx.outbox.post(ctx.layout.core_of(group), WorkerMessage::Lending(request));
+                }
+                if since > Timestamp::ZERO {
+                    ctx.send_to_leader(group, BatchMessage::CommitIndexWanted);
+                }
+                self.ask_at = Some(now + LOCAL_TIMEOUT);
+                return true;
+            }
+            Some(at) if now < at => return false,
+            _ => {}
+        }
+        self.ask_at = Some(now + RESEND_TIMEOUT);
+        let message = if self.is_whole {
+            let (_, cursor) = self.pages.get_or_insert_with(|| (empty_image(group, ctx), 0));
+            BatchMessage::PageWanted { since, cursor: *cursor }
+        } else {
+            let mut bytes = 0;
+            let fitting = self.keys.iter().take_while(|key| {
+                bytes += 16 + key.len();
+                bytes <= MAX_BATCH_BYTES
+            });
+            let keys = fitting.map(|key| (key.clone(), copies.excerpts.get(key).cloned())).collect();
+            BatchMessage::ItemsWanted { since, keys }
+        };
+        ctx.send_to_leader(group, message);
+        true
+    }
+}
+
+fn empty_image(group: GroupId, ctx: &SequencerContext<'_>) -> Image {
+    let placement = group.shard().and_then(|shard| ctx.routing.placement(shard)).expect("a shard of the map");
+    Image {
+        state: ShardState::new(placement.first_slot, placement.last_slot.0 - placement.first_slot.0 + 1),
+        saved: BTreeMap::new(),
+        as_of: Timestamp(u64::MAX),
+        last_applied: BatchId::default(),
+        has_all_databases: false,
+    }
+}

@@ -1,0 +1,276 @@
+//! The sequencer executes all requests whose keys are in several shards
+//! (`docs/internals/transactions.md`).
+//!
+//! It runs at the leader of the home shard, and works on one batch at a time:
+//!
+//! 1. `queue` accepts requests in the order of their write channels, and forms the batch.
+//! 2. `programs` runs its scripts on `copies` of their keys, which `fetch` and `lending` supply
+//!    when this worker has no replica, and `cache` keeps for later batches.
+//! 3. `parts` sends each shard its part, which locks its keys.
+//! 4. `votes` checks the copies and the watched keys. If one has changed, the batch runs again and
+//!    keeps its locks.
+//! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
+//!
+//! The sequencer stores nothing. Its successor gets the requests again from the coordinators, and
+//! the shards ask the home shard for the outcome of an unfinished batch.
+//!
+//! Invariant: it never aborts a batch whose commit it has queued.
+
+mod batch;
+mod cache;
+mod commit;
+mod copies;
+mod fetch;
+pub(crate) mod lending;
+mod parts;
+mod programs;
+mod queue;
+mod votes;
+
+use crate::by_group::{GroupMap, GroupSet};
+use crate::clock::Clock;
+use crate::group::Group;
+use crate::group::channel_order::Acceptance;
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::resources::outbox::Outbox;
+use crate::siblings::Layout;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::batch::BatchStatus;
+use crate::tentative::watermarks::Watermarks;
+use batch::{Batch, Progress, Stage};
+use cache::CopyCache;
+use copies::Image;
+use metadata::routing::Routing;
+use proto::batch::BatchId;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, Term};
+use proto::peer::{ForwardedWrite, Message, RejectReason, RejectedRequest};
+use proto::script::Interpreter;
+use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
+use proto::slots::slot_of;
+use proto::time::{Mono, Now};
+use queue::Queue;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A batch is aborted if a shard has not responded for this long. That outlasts an election.
+const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout doubles with each batch in a row that exceeds it, this many times at most. So
+/// batches still commit on a very slow network.
+const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
+
+/// The parts of the node that the sequencer may use during one call.
+pub(crate) struct SequencerContext<'a> {
+    pub(crate) now: Now,
+    pub(crate) layout: Layout,
+    pub(crate) routing: &'a Routing,
+    pub(crate) groups: &'a mut GroupMap<Group>,
+    /// The groups that must be pumped.
+    pub(crate) dirty: &'a mut GroupSet,
+    pub(crate) clock: &'a mut Clock,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) scripts: &'a mut Option<Box<dyn Interpreter>>,
+    pub(crate) watermarks: &'a Watermarks,
+    /// Whether cluster time is established.
+    pub(crate) knows_time: bool,
+    pub(crate) planted: Planted,
+}
+
+impl SequencerContext<'_> {
+    /// This worker's replica of a shard.
+    fn replica(&self, group: GroupId) -> Option<&ShardMachine> {
+        self.groups.get(&group)?.machine.as_shard()
+    }
+
+    fn send_to_leader(&mut self, group: GroupId, message: BatchMessage) {
+        if let Some((_, leader)) = self.routing.group_leader(group) {
+            self.outbox.send(leader, Message::Batch { group, message });
+        }
+    }
+}
+
+fn group_of(routing: &Routing, key: &[u8]) -> GroupId {
+    routing.shard_of(slot_of(key)).group()
+}
+
+/// The shards that did not respond, each with a time. A shard is available again once its log has
+/// reached that time.
+type Unavailable = BTreeMap<GroupId, Timestamp>;
+
+/// The volatile state of the sequencer. It is empty on a worker that does not lead the home shard.
+#[derive(Debug, Default)]
+pub(crate) struct Sequencer {
+    /// The term of the leadership that the state belongs to.
+    term: Option<Term>,
+    queue: Queue,
+    batch: Option<Box<Batch>>,
+    cache: CopyCache,
+    unavailable: Unavailable,
+    /// The greatest batch ID that the sequencer has used or seen.
+    newest: BatchId,
+    /// The number of batches in a row that were aborted after `SHARD_TIMEOUT`.
+    timeouts: u32,
+}
+
+impl Sequencer {
+    /// Accepts a request if it is the next of its write channel, which is applied up to `mark`.
+    /// This worker is the serving leader of the home shard.
+    pub(crate) fn accept(
+        &mut self,
+        forward: ForwardedWrite,
+        mark: u64,
+        ctx: &mut SequencerContext<'_>,
+    ) -> Acceptance {
+        self.follow_leadership(ctx);
+        self.queue.accept(forward, mark, ctx.now.mono)
+    }
+
+    /// Whether there is anything to do or to wait for.
+    pub(crate) fn is_active(&self) -> bool {
+        self.batch.is_some() || !self.queue.is_empty()
+    }
+
+    /// When the next batch starts at the latest.
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+        self.batch.is_none().then(|| self.queue.next_deadline())?
+    }
+
+    /// Does everything that can be done now. Returns whether there was anything.
+    pub(crate) fn advance(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let mut moved = self.finish_if_decided(ctx);
+        self.follow_leadership(ctx);
+        if self.batch.is_none() && self.queue.is_ready(ctx.now.mono) {
+            moved |= self.begin_batch(ctx);
+        }
+        while let Some(batch) = &mut self.batch {
+            match batch.advance(&mut self.queue, &mut self.cache, &self.unavailable, ctx) {
+                Progress::Waits => break,
+                Progress::Moved => {}
+                Progress::Aborts(newest) => {
+                    self.newest = self.newest.max(newest);
+                    self.abort(ctx);
+                }
+            }
+            moved = true;
+        }
+        moved
+    }
+
+    fn begin_batch(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let serves = ctx.groups.get(&HOME).is_some_and(|home| home.view().serves);
+        let Some(home) = ctx.replica(HOME).filter(|_| serves && ctx.knows_time) else { return false };
+        let after = self.newest.max(home.batches.decided()).time;
+        let time = ctx.clock.next(ctx.now.wall_ms);
+        self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
+        let requests = self.queue.take_batch(ctx.now.mono);
+        self.batch =
+            Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, &self.unavailable, ctx)));
+        true
+    }
+
+    /// Ends the batch once the home shard has applied its commit entry.
+    fn finish_if_decided(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let Some(batch) = self.batch.as_ref().filter(|batch| batch.stage == Stage::Committing) else {
+            return false;
+        };
+        match ctx.replica(HOME).map(|home| home.batches.status(batch.id, HOME)) {
+            Some(BatchStatus::Committed(at)) => {
+                let batch = self.batch.take().expect("just seen");
+                let took = ctx.now.mono - batch.started;
+                self.queue.batch_ended(batch.requests.len(), took, ctx.now.mono);
+                if took < SHARD_TIMEOUT / 2 && !batch.participants.is_empty() {
+                    self.timeouts = 0;
+                }
+                batch.finish(at, &mut self.cache, ctx);
+            }
+            Some(BatchStatus::Aborted) => self.abort(ctx),
+            Some(BatchStatus::Open) | None => return false,
+        }
+        true
+    }
+
+    /// Releases the batch's locks. Its requests join the next batch.
+    fn abort(&mut self, ctx: &mut SequencerContext<'_>) {
+        let Some(batch) = self.batch.take() else { return };
+        reached(Mark::BatchAborted);
+        batch.send_outcome(None, ctx);
+        self.queue.put_back(batch.requests, false);
+    }
+
+    /// Starts from an empty state when the leadership of the home shard begins or ends.
+    fn follow_leadership(&mut self, ctx: &mut SequencerContext<'_>) {
+        let view = ctx.groups.get(&HOME).map(Group::view);
+        let term = view.filter(|view| view.leads).map(|view| view.term);
+        if term == self.term {
+            return;
+        }
+        let may_commit = self.batch.as_ref().is_some_and(|batch| batch.stage == Stage::Committing);
+        if !may_commit || ctx.planted.is(Planted::AbortsAfterProposing) {
+            self.abort(ctx);
+        }
+        let why = RejectReason::NotLeader { leader: view.map(|view| view.leader.node()).unwrap_or_default() };
+        for position in self.queue.positions() {
+            let (incarnation, what) = (position.incarnation, RejectedRequest::Write(position.number));
+            let message = Message::NotTaken { group: SEQUENCER_CHANNEL, incarnation, what, why };
+            ctx.outbox.answer(position.coordinator, message);
+        }
+        *self = Sequencer { term, newest: self.newest, ..Sequencer::default() };
+    }
+
+    /// Whether the sequencer is working on this batch, and whether it may still abort it.
+    pub(crate) fn is_running(&self, id: BatchId) -> Option<bool> {
+        self.batch.as_ref().filter(|batch| batch.id == id).map(|batch| batch.stage != Stage::Committing)
+    }
+
+    /// Handles a shard's vote, or the keys that it has sent.
+    pub(crate) fn receive(&mut self, message: BatchMessage) {
+        if let BatchMessage::Items { shard, as_of, .. } = &message {
+            self.unavailable.retain(|group, until| group != shard || as_of < until);
+        }
+        if let Some(batch) = &mut self.batch {
+            batch.receive(message);
+        }
+    }
+
+    /// Handles a sibling's image of its replica; `None` if it has no replica.
+    pub(crate) fn image_lent(&mut self, group: GroupId, image: Option<Box<Image>>) {
+        if let Some(batch) = &mut self.batch {
+            batch.fetcher.image_lent(group, image, &mut batch.copies);
+        }
+    }
+
+    /// Extends all timeouts by the time for which some node was busy.
+    pub(crate) fn extend_deadlines(&mut self, span: Duration) {
+        self.queue.extend_deadlines(span);
+        if let Some(batch) = &mut self.batch {
+            batch.waited = batch.waited.saturating_sub(span);
+            batch.requests.iter_mut().for_each(|request| request.extend(span));
+        }
+    }
+
+    /// Resends parts, aborts a batch that a shard does not respond to, and probes such shards.
+    /// Called once per `tick`.
+    pub(crate) fn tick(&mut self, tick: Duration, ctx: &mut SequencerContext<'_>) {
+        self.follow_leadership(ctx);
+        self.cache.age(ctx.now.mono);
+        if let Some(batch) = self.batch.as_mut().filter(|batch| batch.stage != Stage::Committing) {
+            // Ticks are counted, so that a pause of this process is not blamed on the shards.
+            batch.waited += tick;
+            if batch.waited > SHARD_TIMEOUT * (1 << self.timeouts) {
+                let until = ctx.clock.next(ctx.now.wall_ms);
+                self.unavailable.extend(batch.awaited_shards().map(|group| (group, until)));
+                self.timeouts = MAX_TIMEOUT_DOUBLINGS.min(self.timeouts + 1);
+                self.abort(ctx);
+            } else {
+                batch.resend_parts(ctx);
+            }
+        }
+        for (&group, &since) in &self.unavailable {
+            if let Some((_, leader)) = ctx.routing.group_leader(group) {
+                ctx.outbox.send(leader, Message::TimeWanted { group, at: since });
+                ctx.send_to_leader(group, BatchMessage::ItemsWanted { since, keys: Vec::new() });
+            }
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! Splits a run of a batch into one part for each shard, and sends the parts.
+//!
+//! A shard gets a new part only if it differs from the one that the shard has. So a batch that runs
+//! again on corrected copies, with the same writes, needs no further round.
+
+use super::batch::Batch;
+use super::{SequencerContext, group_of};
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::state_machine::arbitration::keys_of;
+use crate::state_machine::batch::locks::keys_of_step;
+use metadata::routing::Routing;
+use proto::batch::{BatchPart, Effect, PartRejection, Vote};
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, NodeId, Term};
+use proto::ops::{KeyWrite, Step, Write};
+use proto::sequencer::{BatchMessage, CrossShardRequest};
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// From this round on, a batch locks whole shards, so that no key it may still need can change.
+const WHOLE_SHARDS_FROM_ROUND: u32 = 3;
+/// How long a small part waits for its vote before it is sent again. The time doubles after that.
+const RESEND_TIMEOUT: Duration = Duration::from_millis(50);
+/// A part waits a millisecond longer for every this many bytes.
+const BYTES_PER_MS: usize = 20_000;
+
+/// A shard that takes part in a batch.
+#[derive(Debug, Default)]
+pub(super) struct Participant {
+    /// The newest part that it was sent.
+    pub(super) part: BatchPart,
+    /// The index of the request of each watch.
+    pub(super) watchers: Vec<usize>,
+    /// Its reply to that part.
+    pub(super) reply: Option<Result<Box<Vote>, PartRejection>>,
+    /// The leader that got the part last.
+    sent_to: Option<(Term, NodeId)>,
+    resend_at: Mono,
+    resend_timeout: Duration,
+}
+
+impl Participant {
+    pub(super) fn has_replied(&self) -> bool {
+        self.reply.is_some()
+    }
+
+    /// Its vote, if it has logged the part.
+    pub(super) fn vote(&self) -> Option<&Vote> {
+        self.reply.as_ref()?.as_deref().ok()
+    }
+
+    /// Records a reply. Returns whether it was missing.
+    pub(super) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, PartRejection>) -> bool {
+        let fits = |vote: &Vote| {
+            (vote.versions.len(), vote.replies.len()) == (self.part.reads.len(), self.part.steps.len())
+        };
+        let is_news =
+            attempt == self.part.attempt && !self.has_replied() && reply.as_deref().map_or(true, fits);
+        if is_news {
+            self.reply = Some(reply);
+        }
+        is_news
+    }
+
+    fn send(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
+        let leader = ctx.routing.group_leader(group);
+        self.resend_timeout = match std::mem::replace(&mut self.sent_to, leader) {
+            before if before == leader && before.is_some() => 2 * self.resend_timeout,
+            _ => RESEND_TIMEOUT + Duration::from_millis((self.part.weight_bytes() / BYTES_PER_MS) as u64),
+        };
+        self.resend_at = ctx.now.mono + self.resend_timeout;
+        ctx.send_to_leader(group, BatchMessage::Prepare(Box::new(self.part.clone())));
+    }
+}
+
+/// A part before it is compared with the one that its shard has.
+#[derive(Default)]
+struct Draft {
+    part: BatchPart,
+    watchers: Vec<usize>,
+}
+
+impl Batch {
+    /// Sends the parts of the last run to the shards that do not have them.
+    pub(super) fn send_parts(&mut self, ctx: &mut SequencerContext<'_>) {
+        let mut drafts = self.draft_parts(ctx);
+        let is_known = |group: &GroupId, draft: &Draft| {
+            self.participants
+                .get(group)
+                .is_some_and(|known| known.vote().is_some() && suffices(&known.part, &draft.part))
+        };
+        if drafts.iter().all(|(group, draft)| is_known(group, draft)) {
+            return self.keep_watchers(drafts);
+        }
+        (self.rounds, self.checks) = (self.rounds + 1, 0);
+        if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
+            drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);
+        }
+        for (group, Draft { mut part, watchers }) in drafts {
+            let known = self.participants.entry(group).or_default();
+            known.watchers = watchers;
+            if known.vote().is_some() && suffices(&known.part, &part) {
+                continue;
+            }
+            if known.part.attempt > 0 {
+                reached(Mark::BatchPreparedAgain);
+            }
+            if part.locks_shard {
+                reached(Mark::BatchLocksShards);
+            }
+            (part.id, part.attempt) = (self.id, known.part.attempt + 1);
+            part.locks_shard |= known.part.locks_shard;
+            let old = std::mem::replace(&mut known.part, part);
+            let may_count = ctx.planted.is(Planted::OldVoteCounts)
+                && (old.reads.len(), old.steps.len()) == (known.part.reads.len(), known.part.steps.len());
+            known.reply.take_if(|_| !may_count);
+            known.sent_to = None;
+            known.send(group, ctx);
+        }
+    }
+
+    /// The same watches may now belong to requests at other indexes.
+    fn keep_watchers(&mut self, drafts: BTreeMap<GroupId, Draft>) {
+        for (participant, draft) in self.participants.values_mut().zip(drafts.into_values()) {
+            participant.watchers = draft.watchers;
+        }
+    }
+
+    /// Sends the parts again whose vote is overdue, or whose shard has a new leader.
+    pub(super) fn resend_parts(&mut self, ctx: &mut SequencerContext<'_>) {
+        for (&group, participant) in self.participants.iter_mut().filter(|(_, known)| !known.has_replied()) {
+            if ctx.now.mono >= participant.resend_at || participant.sent_to != ctx.routing.group_leader(group)
+            {
+                participant.send(group, ctx);
+            }
+        }
+    }
+
+    /// One part for each shard that the last run needs or that has an earlier part. Also determines
+    /// which requests are executed.
+    fn draft_parts(&mut self, ctx: &SequencerContext<'_>) -> BTreeMap<GroupId, Draft> {
+        let mut drafts: BTreeMap<GroupId, Draft> =
+            self.participants.keys().map(|group| (*group, Draft::default())).collect();
+        if self.needs_all_shards {
+            shards(ctx.routing).for_each(|group| drafts.entry(group).or_default().part.locks_shard = true);
+        }
+        for (key, known) in self.copies.keys.iter().filter(|(_, known)| known.used_in > 0) {
+            drafts.entry(known.group).or_default().part.reads.push(key.clone());
+        }
+        self.executed = vec![false; self.requests.len()];
+        for (&index, ran) in &mut self.run.results {
+            self.executed[index] = true;
+            let mut causes = std::mem::take(&mut ran.causes).into_iter().peekable();
+            for (at, step) in ran.transaction.steps.iter().enumerate() {
+                let Step::Write(write) = step else { continue };
+                let cause = causes.next_if(|(of, _)| *of == at).map(|(_, cause)| cause);
+                add_effect(&mut drafts, Effect { write: write.clone(), cause }, ctx.routing);
+            }
+        }
+        for (index, queued) in self.requests.iter().enumerate().filter(|(_, queued)| queued.is_live()) {
+            for watch in queued.request.watches() {
+                let draft = drafts.entry(group_of(ctx.routing, &watch.key)).or_default();
+                draft.part.watches.push(watch.clone());
+                draft.watchers.push(index);
+            }
+            let CrossShardRequest::Steps { watches, steps } = &queued.request else { continue };
+            if queued.is_watch_broken || self.run.watched.are_written(watches, ctx.planted) {
+                continue;
+            }
+            self.executed[index] = true;
+            for (group, step) in steps.iter().filter(|(_, step)| !matches!(step, Step::Publish(_))) {
+                let part = &mut drafts.entry(*group).or_default().part;
+                part.locks_shard |= keys_of_step(step).is_none();
+                part.steps.push(step.clone());
+                if let Step::Write(write) = step {
+                    self.run.watched.note(write);
+                }
+            }
+        }
+        for Draft { part, .. } in drafts.values_mut() {
+            let is_empty = part.reads.is_empty()
+                && part.watches.is_empty()
+                && part.effects.is_empty()
+                && part.steps.is_empty();
+            part.time = if is_empty { Timestamp::ZERO } else { self.time };
+            if !part.effects.is_empty() {
+                part.sources = self.sources.clone();
+            }
+        }
+        drafts
+    }
+}
+
+/// Whether a shard that has logged `known` needs no new part for `needed`.
+fn suffices(known: &BatchPart, needed: &BatchPart) -> bool {
+    (known.locks_shard || !needed.locks_shard)
+        && (known.time, &known.sources) == (needed.time, &needed.sources)
+        && (&known.reads, &known.watches) == (&needed.reads, &needed.watches)
+        && (&known.effects, &known.steps) == (&needed.effects, &needed.steps)
+}
+
+fn shards(routing: &Routing) -> impl Iterator<Item = GroupId> {
+    routing.map().shards.iter().map(|placement| placement.shard.group())
+}
+
+/// Adds an effect to the part of its shard. A flush goes to all shards, and spares stored scripts.
+fn add_effect(drafts: &mut BTreeMap<GroupId, Draft>, effect: Effect, routing: &Routing) {
+    if let Some(key) = keys_of(&effect.write).first() {
+        return drafts.entry(group_of(routing, key)).or_default().part.effects.push(effect);
+    }
+    let mut flush = |group: GroupId, database: Database| {
+        let write = Write::Key(KeyWrite::FlushDatabase { database });
+        drafts.entry(group).or_default().part.effects.push(Effect { write, cause: None });
+    };
+    shards(routing).for_each(|group| flush(group, Database::MAIN));
+    if effect.write == Write::Key(KeyWrite::Flush) {
+        for database in Database::numbered().filter(|database| *database != Database::SCRIPTS) {
+            database.slot().into_iter().for_each(|slot| flush(routing.shard_of(slot).group(), database));
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Checks the votes for a run of a batch, and decides whether it commits or runs again.
+//!
+//! A run stands if every copy that it used is current, no watched key of an executed request has
+//! changed, no key has expired between the batch's time and its lock, and the programs' writes
+//! carry the dependencies of what they read.
+
+use super::SequencerContext;
+use super::batch::{Batch, Progress, Stage};
+use super::cache::CopyCache;
+use super::copies::{KeyCopy, Source};
+use super::group_of;
+use super::queue::Queue;
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::state_machine::apply::grows;
+use crate::state_machine::arbitration::keys_of;
+use proto::batch::PartRejection;
+use proto::error::Failure;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::ops::{Step, Write};
+use proto::reply::Reply;
+use proto::sequencer::CrossShardRequest;
+use proto::tentative::Dots;
+
+/// The same votes are checked at most this often. Two checks suffice unless a shard has lost its
+/// locks, because a later sequencer has aborted the batch.
+const MAX_CHECKS: u32 = 4;
+
+impl Batch {
+    /// Acts on the replies of all participants.
+    pub(super) fn check_votes(
+        &mut self,
+        queue: &mut Queue,
+        cache: &mut CopyCache,
+        ctx: &mut SequencerContext<'_>,
+    ) -> Progress {
+        self.checks += 1;
+        let mut rejections = Vec::new();
+        for (&group, participant) in &mut self.participants {
+            match &mut participant.reply {
+                Some(Ok(vote)) => {
+                    vote.resolved_by = vote.resolved_by.max(ctx.watermarks.fold(&mut vote.dots));
+                    if !ctx.planted.is(Planted::TimestampOfFirstPart) {
+                        ctx.clock.merge_committed(vote.as_of.max(vote.resolved_by));
+                    }
+                    cache.resolve(group, vote);
+                    if participant.part.locks_shard {
+                        self.copies.locked_since.entry(group).or_insert(vote.as_of);
+                    }
+                }
+                Some(Err(PartRejection::Outdated(newest))) => return Progress::Aborts(*newest),
+                Some(Err(rejection)) => rejections.push((group, rejection.clone())),
+                None => {}
+            }
+        }
+        if self.checks > MAX_CHECKS {
+            return Progress::Aborts(self.id);
+        }
+        let stands = [
+            self.check_copies(cache, ctx),
+            self.check_watches(),
+            self.check_sources(ctx.planted),
+            self.check_time(ctx),
+            rejections.is_empty() || ctx.planted.is(Planted::CommittedWithoutAll),
+            // The program has not run yet if its batch has only just locked the shards.
+            !self.run.needs_locks,
+        ];
+        let is_truncated =
+            self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_truncated));
+        let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
+        if stands.iter().all(|holds| *holds) && !(is_truncated && is_shared) {
+            self.queue_commit(ctx);
+            self.stage = Stage::Committing;
+            return Progress::Moved;
+        }
+        reached(Mark::BatchRanAgain);
+        let mut is_too_much = is_truncated;
+        for (group, rejection) in rejections {
+            match rejection {
+                PartRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
+                PartRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
+                PartRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
+                PartRejection::TooMuchWork(_) | PartRejection::Outdated(_) => is_too_much = true,
+            }
+        }
+        if is_too_much && is_shared {
+            self.separate_requests(queue);
+        }
+        self.stage = Stage::Fetching;
+        Progress::Moved
+    }
+
+    /// Whether all copies are current. Replaces the others, or requests them.
+    fn check_copies(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) -> bool {
+        let mut are_current = true;
+        let is_trusted = ctx.planted.is(Planted::StaleCopyCounts);
+        for (&group, participant) in self.participants.iter().filter(|_| !is_trusted) {
+            let Some(vote) = participant.vote() else { continue };
+            for (key, &version) in participant.part.reads.iter().zip(&vote.versions) {
+                let Some(known) = self.copies.keys.get_mut(key) else { continue };
+                known.copy.resolve(vote);
+                if known.copy.is_current(version, self.time) {
+                    continue;
+                }
+                are_current = false;
+                cache.remove(key);
+                let here = match version {
+                    None => Some(KeyCopy::new(None, Source::Replica(vote.as_of))),
+                    Some(_) => self
+                        .copies
+                        .local(group, Timestamp::ZERO, ctx.groups)
+                        .and_then(|local| local.copy(key)),
+                };
+                match here.filter(|copy| copy.is_current(version, self.time)) {
+                    Some(copy) => self.copies.put(key.clone(), group, copy),
+                    None => self.fetcher.want_key(group, key.clone(), vote.as_of),
+                }
+            }
+        }
+        are_current
+    }
+
+    /// Whether no executed request has a changed watched key.
+    fn check_watches(&mut self) -> bool {
+        let mut are_intact = true;
+        for participant in self.participants.values() {
+            let changed = participant.vote().into_iter().flat_map(|vote| &vote.changed_watches);
+            for &index in changed.filter_map(|watch| participant.watchers.get(*watch as usize)) {
+                self.requests[index].is_watch_broken = true;
+                are_intact &= !self.executed[index];
+            }
+        }
+        are_intact
+    }
+
+    /// The tentative writes on which the programs may depend.
+    pub(super) fn dots_read(&self) -> Dots {
+        let mut dots = Dots::NONE;
+        let were_read =
+            self.participants.values().filter(|known| self.needs_all_shards || !known.part.reads.is_empty());
+        were_read.filter_map(|known| known.vote()).for_each(|vote| dots.join(&vote.dots));
+        dots
+    }
+
+    /// Whether the programs' writes carry all these dependencies. Adds the missing ones.
+    fn check_sources(&mut self, planted: Planted) -> bool {
+        let dots = self.dots_read();
+        let are_carried = dots.iter().all(|dot| dot.number <= self.sources.of(dot.origin));
+        if are_carried || planted.is(Planted::DotsStayInTheirShard) {
+            return true;
+        }
+        self.sources.join(&dots);
+        self.participants.values().all(|known| known.part.effects.is_empty())
+    }
+
+    /// Whether the batch's time is late enough. Moves it past all votes otherwise.
+    fn check_time(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        let is_late = self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_late));
+        if is_late {
+            reached(Mark::BatchTimeMoved);
+            self.time = ctx.clock.next(ctx.now.wall_ms);
+        }
+        !is_late
+    }
+
+    /// Fails the requests that would grow the data of a shard.
+    fn fail_writers(&mut self, group: GroupId, failure: &Failure, ctx: &SequencerContext<'_>) {
+        let is_there =
+            |write: &Write| keys_of(write).first().is_some_and(|key| group_of(ctx.routing, key) == group);
+        let grows_there = |write: &Write| grows(write) && is_there(write);
+        let mut is_any = false;
+        for (index, queued) in self.requests.iter_mut().enumerate().filter(|(index, _)| self.executed[*index])
+        {
+            let is_writer = match &queued.request {
+                CrossShardRequest::Steps { steps, .. } => {
+                    steps.iter().any(|(_, step)| matches!(step, Step::Write(write) if grows_there(write)))
+                }
+                CrossShardRequest::Program(_) => {
+                    self.run.results.get(&index).is_some_and(|ran| ran.transaction.writes().any(grows_there))
+                }
+            };
+            if is_writer {
+                queued.fail(failure.clone());
+                is_any = true;
+            }
+        }
+        if !is_any {
+            self.requests.iter_mut().for_each(|queued| queued.fail(failure.clone()));
+        }
+    }
+
+    fn reply_to_all(&mut self, error: &Reply) {
+        self.requests.iter_mut().for_each(|queued| queued.reply(error.clone()));
+    }
+
+    /// The requests exceed a limit together. Each gets a batch of its own, so that only one that
+    /// exceeds the limit by itself fails.
+    fn separate_requests(&mut self, queue: &mut Queue) {
+        self.requests.iter_mut().for_each(|queued| queued.is_alone = true);
+        let first = self.requests.iter().position(|queued| queued.is_live());
+        self.truncate(first.map_or(usize::MAX, |first| first + 1), queue);
+    }
+}

@@ -1,0 +1,83 @@
+//! The keys that a batch has locked in one shard.
+//!
+//! A shard holds the part of at most one batch, so there is no lock table: the locks are the keys
+//! that the part and its earlier attempts name.
+
+use crate::state_machine::{arbitration, query};
+use bytes::Bytes;
+use proto::batch::BatchPart;
+use proto::ops::{Read, SelectionWrite, Step, Write};
+use serde::{Deserialize, Serialize};
+
+/// A set of locked keys.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct KeyLocks {
+    /// Sorted and distinct.
+    keys: Vec<Bytes>,
+    /// Whether all other keys of the shard are locked too.
+    is_whole_shard: bool,
+}
+
+impl KeyLocks {
+    /// Adds the keys of a part.
+    pub(crate) fn add(&mut self, part: &BatchPart) {
+        self.is_whole_shard |= part.locks_shard;
+        self.keys.extend(part.reads.iter().cloned());
+        self.keys.extend(part.watches.iter().map(|watch| watch.key.clone()));
+        for effect in &part.effects {
+            self.keys.extend(arbitration::keys_of(&effect.write).into_iter().cloned());
+        }
+        for step in &part.steps {
+            self.keys.extend(keys_of_step(step).into_iter().flatten().cloned());
+        }
+        self.keys.sort_unstable();
+        self.keys.dedup();
+    }
+
+    /// The keys that were named.
+    pub(crate) fn named(&self) -> &[Bytes] {
+        &self.keys
+    }
+
+    /// Whether every key of the shard is locked.
+    pub(crate) fn is_whole_shard(&self) -> bool {
+        self.is_whole_shard
+    }
+
+    /// Whether this key was named.
+    pub(crate) fn names(&self, key: &[u8]) -> bool {
+        self.keys.binary_search_by(|locked| locked[..].cmp(key)).is_ok()
+    }
+
+    /// Whether any of these keys is locked. `None` stands for all keys.
+    pub(crate) fn cover<'a>(&self, keys: Option<impl IntoIterator<Item = &'a Bytes>>) -> bool {
+        keys.is_none_or(|keys| keys.into_iter().any(|key| self.is_whole_shard || self.names(key)))
+    }
+
+    /// Whether a read may access a locked key.
+    pub(crate) fn block_read(&self, read: &Read) -> bool {
+        self.cover(query::keys_of(read))
+    }
+
+    /// Whether a write may access a locked key.
+    pub(crate) fn block_write(&self, write: &Write) -> bool {
+        self.cover(keys_of_write(write))
+    }
+}
+
+/// The keys that an operation accesses; `None` if it may access keys that it does not name.
+pub(crate) fn keys_of_step(step: &Step) -> Option<Vec<&Bytes>> {
+    match step {
+        Step::Read(read) => query::keys_of(read),
+        Step::Write(write) => keys_of_write(write),
+        Step::Publish(_) => Some(Vec::new()),
+    }
+}
+
+/// The keys that a write accesses; `None` if it may access keys that it does not name.
+pub(crate) fn keys_of_write(write: &Write) -> Option<Vec<&Bytes>> {
+    match write {
+        Write::Selection(SelectionWrite::Sorted { query, .. }) if query.reads_other_keys() => None,
+        _ => Some(arbitration::keys_of(write)).filter(|keys| !keys.is_empty()),
+    }
+}

@@ -1,0 +1,246 @@
+//! A shard's side of a batch's two-phase commit (`docs/internals/transactions.md`).
+//!
+//! `BatchPrepare` stores the shard's part and locks its keys (`locks`). The leader then runs the
+//! part on copies and votes (`trial`). `BatchOutcome` applies or drops the part (`outcome`); in the
+//! home shard, `BatchCommit` does. In between, the leader proposes no entry that accesses a locked
+//! key (`group::admission`).
+//!
+//! Locked keys still expire, so the part saves the item of a key that is about to.
+//!
+//! Invariants: a shard holds at most one part. It stores no part of a batch up to `decided`, and
+//! the home shard commits no such batch.
+
+pub(crate) mod locks;
+mod outcome;
+mod saved_items;
+mod trial;
+
+use super::ShardMachine;
+use super::dedup::ChannelOrder;
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use bytes::Bytes;
+use locks::KeyLocks;
+use proto::batch::{BatchCommit, BatchId, BatchPart};
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::outcome::Outcome;
+use proto::sequencer::HOME;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use storage::state::{Item, ShardState, Value};
+
+/// A shard's replicated state about batches.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Batches {
+    prepared: Option<Box<PreparedPart>>,
+    /// The greatest ID whose outcome is in the log.
+    decided: BatchId,
+    /// The last part that was applied here, and when.
+    previous: Option<(BatchId, Timestamp)>,
+    /// The millisecond of the last entry at which a key or a field expired. It is zero until the
+    /// first entry about a batch, because earlier releases do not have this state.
+    expired_ms: u64,
+    /// In the home shard: each shard's last committed batch, with its commit time. A shard has the
+    /// outcomes of the earlier ones, or it could not have prepared this one.
+    commits: BTreeMap<GroupId, (BatchId, Timestamp)>,
+}
+
+/// A part that waits for its outcome.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct PreparedPart {
+    /// The newest attempt.
+    pub part: BatchPart,
+    /// The time of the first attempt's entry.
+    pub locked_at: Timestamp,
+    pub(crate) locks: KeyLocks,
+    /// The items that have expired under the lock, entirely or in some fields, as they were before.
+    #[serde(with = "saved_items")]
+    pub(crate) saved: BTreeMap<Bytes, Item>,
+    /// The earliest expiry of a locked item that is not saved.
+    next_expiry_ms: Option<u64>,
+    /// A key may have expired this late before it was locked, so the batch's time must not be
+    /// earlier.
+    earliest_ms: u64,
+}
+
+/// What the home shard knows about a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BatchStatus {
+    /// It was committed at this time.
+    Committed(Timestamp),
+    /// It will never commit, or the shard that asks has applied its outcome.
+    Aborted,
+    /// It may still commit.
+    Open,
+}
+
+/// The result of an entry about a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BatchProgress {
+    /// The entry stored a part.
+    Prepared,
+    /// The entry applied this batch's part, which was committed at this time.
+    Applied(BatchId, Timestamp),
+    /// The entry dropped this batch's part.
+    Dropped(BatchId),
+}
+
+impl Batches {
+    /// Whether no entry about a batch was ever applied.
+    pub fn is_unused(&self) -> bool {
+        self.expired_ms == 0
+    }
+
+    /// The part that waits for its outcome.
+    pub fn prepared(&self) -> Option<&PreparedPart> {
+        self.prepared.as_deref()
+    }
+
+    /// The greatest ID whose outcome is in the log.
+    pub fn decided(&self) -> BatchId {
+        self.decided
+    }
+
+    /// The last batch whose part was applied here.
+    pub(crate) fn last_applied(&self) -> BatchId {
+        self.previous.map(|(id, _)| id).unwrap_or_default()
+    }
+
+    /// In the home shard: the status of a batch, for a shard that holds its part.
+    pub fn status(&self, id: BatchId, shard: GroupId) -> BatchStatus {
+        match self.commits.get(&shard) {
+            Some((committed, at)) if *committed == id => BatchStatus::Committed(*at),
+            _ if id <= self.decided => BatchStatus::Aborted,
+            _ => BatchStatus::Open,
+        }
+    }
+
+    /// Records the expiries of an entry at this time, before they happen.
+    pub(super) fn before_expiry(&mut self, state: &ShardState, at: Timestamp) {
+        let is_due = |ms: Option<u64>| ms.is_some_and(|ms| ms <= at.wall_ms());
+        if self.is_unused() || !is_due(state.next_expiry_ms()) {
+            return;
+        }
+        self.expired_ms = at.wall_ms();
+        let Some(prepared) = self.prepared.as_mut().filter(|part| is_due(part.next_expiry_ms)) else {
+            return;
+        };
+        for key in prepared.locks.named() {
+            if let Some(item) = state.get(key).filter(|item| is_due(item.changes_at_ms())) {
+                reached(Mark::LockedKeyExpired);
+                prepared.saved.entry(key.clone()).or_insert_with(|| item.clone());
+            }
+        }
+        prepared.find_next_expiry(state);
+    }
+
+    fn begin_use(&mut self, at: Timestamp) {
+        if self.is_unused() {
+            self.expired_ms = at.wall_ms().max(1);
+        }
+    }
+}
+
+impl PreparedPart {
+    /// The item that a key had when it was locked.
+    pub(crate) fn original<'a>(&'a self, state: &'a ShardState, key: &[u8]) -> Option<&'a Item> {
+        self.saved.get(key).or_else(|| state.get(key))
+    }
+
+    fn find_next_expiry(&mut self, state: &ShardState) {
+        let unsaved = self.locks.named().iter().filter(|key| !self.saved.contains_key(*key));
+        let expiries = unsaved.filter_map(|key| state.get(key)?.changes_at_ms());
+        self.next_expiry_ms = state.next_expiry_ms().and_then(|_| expiries.min());
+    }
+}
+
+impl ShardMachine {
+    /// The item of a key as a batch sees it: expiries under the lock have not happened.
+    pub(crate) fn original(&self, key: &[u8]) -> Option<&Item> {
+        match self.batches.prepared() {
+            Some(prepared) => prepared.original(&self.state, key),
+            None => self.state.get(key),
+        }
+    }
+
+    /// Stores a part, or replaces an earlier attempt.
+    pub(super) fn prepare_batch(&mut self, at: Timestamp, part: BatchPart) -> Option<BatchProgress> {
+        let is_allowed = match self.batches.prepared() {
+            Some(known) => known.part.id == part.id && known.part.attempt < part.attempt,
+            None => part.id > self.batches.decided || self.arbitration.planted.is(Planted::PreparesTooLate),
+        };
+        if !is_allowed || self.two_phase.prepared().is_some() {
+            return None; // no leader proposes such a part
+        }
+        reached(Mark::BatchPrepared);
+        self.batches.begin_use(at);
+        let new = || Box::new(PreparedPart { locked_at: at, ..PreparedPart::default() });
+        let mut prepared = self.batches.prepared.take().unwrap_or_else(new);
+        let earlier = prepared.locks.clone();
+        prepared.locks.add(&part);
+        if self.batches.expired_ms > part.time.wall_ms() {
+            let may_have_expired = |key: &Bytes| {
+                let can_expire = self.state.get(key).is_none_or(|item| matches!(item.value, Value::Hash(_)));
+                can_expire && self.state.version_of(key) > part.time
+            };
+            if prepared.locks.named().iter().any(|key| !earlier.names(key) && may_have_expired(key)) {
+                prepared.earliest_ms = self.batches.expired_ms;
+            }
+        }
+        prepared.part = part;
+        prepared.find_next_expiry(&self.state);
+        self.batches.prepared = Some(prepared);
+        Some(BatchProgress::Prepared)
+    }
+
+    /// Commits a batch in the home shard, unless its abort came first.
+    pub(super) fn commit_batch(&mut self, at: Timestamp, commit: BatchCommit) -> Option<BatchProgress> {
+        let BatchCommit { id, participants, outcomes, messages } = commit;
+        if id <= self.batches.decided {
+            reached(Mark::BatchCommitTooLate);
+            return self.finish_batch(at, id, None);
+        }
+        reached(Mark::BatchCommitted);
+        // Every part is then applied after the commit time, so a version shows whether a reply of
+        // the batch may have missed it.
+        let committed = Timestamp(at.0 - 1);
+        let planted = self.arbitration.planted;
+        for shard in participants.into_iter().filter(|_| !planted.is(Planted::ForgottenEarly)).chain([HOME]) {
+            self.batches.commits.insert(shard, (id, committed));
+        }
+        for (position, mut outcome) in outcomes.into_iter().filter(|_| !planted.is(Planted::AnswersNotKept)) {
+            if let Outcome::Done { certificate, .. } = &mut outcome {
+                certificate.as_of = committed;
+            }
+            if self.dedup.place(&position) == ChannelOrder::Next {
+                self.dedup.applied(&position, outcome);
+            }
+        }
+        self.published.extend(messages);
+        if planted.is(Planted::HomePartAfterCommit) {
+            self.batches.begin_use(at);
+            self.batches.decided = id;
+            return None;
+        }
+        self.finish_batch(at, id, Some(committed))
+    }
+
+    /// Records a batch's outcome, and applies or drops its part.
+    pub(super) fn finish_batch(
+        &mut self,
+        at: Timestamp,
+        id: BatchId,
+        committed: Option<Timestamp>,
+    ) -> Option<BatchProgress> {
+        self.batches.begin_use(at);
+        self.batches.decided = self.batches.decided.max(id);
+        let prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
+        if committed.is_some() {
+            self.apply_part(at, &prepared);
+            self.batches.previous = Some((id, at));
+        }
+        self.date_expiries(at, &prepared);
+        Some(committed.map_or(BatchProgress::Dropped(id), |committed| BatchProgress::Applied(id, committed)))
+    }
+}

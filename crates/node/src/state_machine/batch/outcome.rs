@@ -1,0 +1,129 @@
+//! Applies the part of a committed batch.
+//!
+//! The clients already have the replies of the trial run, at the batch's time. The writes are
+//! applied like any strong write, for arbitration and keyspace notifications. If the time that has
+//! passed could make a difference, the trial run is repeated, and its result replaces the keys.
+
+use super::PreparedPart;
+use super::trial::{Trial, written_keys};
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::state_machine::{ShardMachine, arbitration};
+use bytes::Bytes;
+use proto::batch::Effect;
+use proto::hlc::Timestamp;
+use proto::ops::{HashWrite, KeyWrite, NewId, SetExpiry, Step, StreamWrite, StringWrite, Write};
+use proto::tentative::Dots;
+use storage::state::{Item, ShardState};
+
+impl ShardMachine {
+    pub(super) fn apply_part(&mut self, at: Timestamp, prepared: &PreparedPart) {
+        let part = &prepared.part;
+        let time_matters = !prepared.saved.is_empty() || part.writes().any(depends_on_time);
+        let copies = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
+            let mut trial = Trial::new(self, prepared);
+            part.writes().for_each(|write| drop(trial.write(write)));
+            trial.copies
+        });
+        for effect in &part.effects {
+            self.apply_effect(at, effect);
+        }
+        if !part.sources.is_empty() {
+            let effects = part.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write));
+            self.arbitration.inherit(&part.sources, &effects.collect::<Vec<_>>(), &self.state, at);
+        }
+        for step in &part.steps {
+            if let Step::Write(write) = step {
+                self.apply_write(at, write, &mut Dots::default());
+            }
+        }
+        if let Some(copies) = copies {
+            written_keys(prepared).into_iter().for_each(|key| self.install(at, key, &copies));
+        }
+    }
+
+    fn apply_effect(&mut self, at: Timestamp, Effect { write, cause }: &Effect) {
+        let before = self.before(write, at);
+        let (applied, _) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);
+        self.notify_written(before, cause.as_deref().unwrap_or(write), Some(&applied.reply), at);
+    }
+
+    /// Gives a key the value that the trial run has left.
+    fn install(&mut self, at: Timestamp, key: &Bytes, copies: &ShardState) {
+        let is_written_here = self.state.get(key).is_some_and(|item| item.version == at);
+        let item = match copies.get(key) {
+            Some(item) if is_written_here || item.version == copies.last() => item,
+            Some(item) if self.state.get(key).is_none() && !has_expired(item, at) => item,
+            Some(_) => return,
+            None if self.state.get(key).is_none() => return,
+            None => {
+                reached(Mark::TrialResultInstalled);
+                let delete = Write::Key(KeyWrite::Del { keys: vec![key.clone()] });
+                arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, &delete);
+                return;
+            }
+        };
+        if !is_written_here {
+            reached(Mark::TrialResultInstalled);
+            self.arbitration.note_replaced(key, at);
+        }
+        self.state.put(key, with_version(item, at));
+        if has_expired(item, at) {
+            self.state.note_absence(key, at);
+            self.batches.expired_ms = at.wall_ms();
+        }
+    }
+
+    /// Lets the keys that expired under the lock count as changed now. The batch saw them
+    /// unexpired, so a read that sees the expiry is ordered after the batch.
+    pub(super) fn date_expiries(&mut self, at: Timestamp, prepared: &PreparedPart) {
+        for key in prepared.saved.keys() {
+            match self.state.get(key).map(|item| with_version(item, at)) {
+                Some(item) => drop(self.state.put(key, item)),
+                None => self.state.note_absence(key, at),
+            }
+        }
+    }
+}
+
+fn has_expired(item: &Item, at: Timestamp) -> bool {
+    item.expires_at_ms().is_some_and(|ms| ms <= at.wall_ms())
+}
+
+fn with_version(item: &Item, version: Timestamp) -> Item {
+    Item::new(item.value.clone(), version, item.expires_at_ms())
+}
+
+/// Whether a write may have another effect at a later time, on keys that have not expired.
+fn depends_on_time(write: &Write) -> bool {
+    match write {
+        Write::String(write) => !matches!(
+            write,
+            StringWrite::Set { expiry: SetExpiry::Never | SetExpiry::Keep, .. }
+                | StringWrite::MSet { .. }
+                | StringWrite::MSetNx { .. }
+                | StringWrite::IncrBy { .. }
+                | StringWrite::IncrByFloat { .. }
+                | StringWrite::Append { .. }
+                | StringWrite::SetRange { .. }
+                | StringWrite::GetDel { .. }
+        ),
+        Write::Key(write) => {
+            matches!(
+                write,
+                KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. } | KeyWrite::Restore { .. }
+            )
+        }
+        Write::Hash(write) => matches!(write, HashWrite::Expire { .. }),
+        Write::Stream(write) => !matches!(
+            write,
+            StreamWrite::Add { id: NewId::Given(_), .. }
+                | StreamWrite::Delete { .. }
+                | StreamWrite::Trim { .. }
+                | StreamWrite::Acknowledge { .. }
+        ),
+        Write::Set(_) | Write::List(_) | Write::SortedSet(_) | Write::Bitmap(_) | Write::Selection(_) => {
+            false
+        }
+    }
+}

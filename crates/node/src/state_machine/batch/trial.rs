@@ -1,0 +1,159 @@
+//! The trial run of a part: it runs on copies of the locked keys, at the batch's time.
+//!
+//! The leader takes the replies for its vote from it. Locked keys do not change, so a later run
+//! gives the same result, on any replica (`outcome`).
+
+use super::PreparedPart;
+use super::locks::keys_of_write;
+use crate::planted::Planted;
+use crate::state_machine::{ShardMachine, apply, query};
+use bytes::Bytes;
+use proto::batch::Vote;
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_COLLECTION_REPLY_BYTES;
+use proto::ops::{KeyWrite, Read, Step, Watch, Write};
+use proto::reply::Reply;
+use storage::state::{Item, ShardState};
+
+/// A trial run in progress.
+pub(super) struct Trial<'a> {
+    shard: &'a ShardMachine,
+    prepared: &'a PreparedPart,
+    /// The locked keys, as the writes so far have left them.
+    pub(super) copies: ShardState,
+    /// The flushes so far, which also concern keys that the part does not name.
+    flushes: Vec<&'a Write>,
+}
+
+impl<'a> Trial<'a> {
+    /// Copies the locked keys.
+    pub(super) fn new(shard: &'a ShardMachine, prepared: &'a PreparedPart) -> Trial<'a> {
+        let is_own_time = shard.arbitration.planted.is(Planted::TimePerShard);
+        let mut copies =
+            ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
+        for key in prepared.locks.named() {
+            if let Some(item) = prepared.original(&shard.state, key) {
+                copies.load(key, item.clone());
+            }
+        }
+        Trial { shard, prepared, copies, flushes: Vec::new() }
+    }
+
+    /// Applies a write to the copies.
+    pub(super) fn write(&mut self, write: &'a Write) -> Reply {
+        let at = self.copies.last();
+        let Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) = write else {
+            return apply::apply(&mut self.copies, at, write).reply;
+        };
+        self.flushes.push(write);
+        for key in self.prepared.locks.named().iter().filter(|key| is_flushed(write, key)) {
+            self.copies.remove(key, at);
+        }
+        Reply::OK
+    }
+
+    fn read(&self, read: &Read) -> Reply {
+        let now_ms = self.copies.last().wall_ms();
+        if query::keys_of(read).is_some() {
+            return query::read(&self.copies, now_ms, read).reply;
+        }
+        query::read(&self.whole_shard(), now_ms, read).reply
+    }
+
+    /// The shard with the writes so far, for a read that lists or counts keys.
+    fn whole_shard(&self) -> ShardState {
+        let (mut state, at) = (self.shard.state.overlay(), self.shard.state.last());
+        for flush in &self.flushes {
+            apply::flush_copy(&mut state, at, flush);
+        }
+        for key in self.prepared.locks.named() {
+            match self.copies.get(key) {
+                Some(item) => state.put(key, Item::new(item.value.clone(), at, None)),
+                None => state.remove(key, at),
+            };
+        }
+        state
+    }
+}
+
+fn is_flushed(flush: &Write, key: &[u8]) -> bool {
+    !matches!(flush, Write::Key(KeyWrite::FlushDatabase { database }) if *database != Database::of(key))
+}
+
+impl ShardMachine {
+    /// The vote for the part that waits.
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        let prepared = self.batches.prepared()?;
+        let part = &prepared.part;
+        let is_live = |item: &&Item| item.expires_at_ms().is_none_or(|ms| ms > part.time.wall_ms());
+        let version = |key: &Bytes| Some(prepared.original(&self.state, key).filter(is_live)?.version);
+        let changed = (0..).zip(&part.watches).filter(|(_, watch)| self.has_changed(prepared, watch));
+        let mut vote = Vote {
+            as_of: self.state.last(),
+            versions: part.reads.iter().map(version).collect(),
+            changed_watches: changed.map(|(index, _)| index).collect(),
+            is_late: part.time != Timestamp::ZERO && part.time.wall_ms() < prepared.earliest_ms,
+            previous: self.batches.previous,
+            ..Vote::default()
+        };
+        for key in prepared.locks.named() {
+            self.arbitration.join_dependencies(key, &mut vote.dots, &mut vote.resolved_by);
+        }
+        if prepared.locks.is_whole_shard() {
+            vote.dots.join(&self.arbitration.all_dots());
+        }
+        if !part.steps.is_empty() {
+            self.run_steps(prepared, &mut vote);
+        }
+        Some(vote)
+    }
+
+    fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote) {
+        let (mut trial, mut bytes) = (Trial::new(self, prepared), 0);
+        for effect in &prepared.part.effects {
+            trial.write(&effect.write);
+        }
+        vote.replies.reserve_exact(prepared.part.steps.len());
+        for step in &prepared.part.steps {
+            let is_full = bytes >= MAX_COLLECTION_REPLY_BYTES;
+            let reply = match step {
+                Step::Write(write) => Some(trial.write(write)).filter(|reply| !is_full || is_small(reply)),
+                Step::Read(read) => (!is_full).then(|| trial.read(read)),
+                Step::Publish(_) => Some(Reply::Int(0)),
+            };
+            vote.is_truncated |= reply.is_none();
+            let reply = reply.unwrap_or_else(|| Reply::too_large(MAX_COLLECTION_REPLY_BYTES));
+            bytes += reply.weight_bytes();
+            vote.replies.push(reply);
+        }
+    }
+
+    /// Whether a watched key has changed, or has expired by the batch's time.
+    fn has_changed(&self, prepared: &PreparedPart, watch: &Watch) -> bool {
+        match (prepared.original(&self.state, &watch.key), watch.version) {
+            (Some(item), Some(version)) => {
+                let time_ms = prepared.part.time.wall_ms();
+                item.version != version || item.changes_at_ms().is_some_and(|ms| ms <= time_ms)
+            }
+            (None, None) => {
+                let mut watch = watch.clone();
+                self.arbitration.renew(&self.state, &mut watch);
+                self.arbitration.was_there_since(&self.state, &watch.key, watch.as_of)
+            }
+            _ => true,
+        }
+    }
+}
+
+fn is_small(reply: &Reply) -> bool {
+    reply.weight_bytes() <= 256
+}
+
+/// The keys that a part's writes name, each once.
+pub(super) fn written_keys(prepared: &PreparedPart) -> Vec<&Bytes> {
+    let mut keys: Vec<&Bytes> = prepared.part.writes().filter_map(keys_of_write).flatten().collect();
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}

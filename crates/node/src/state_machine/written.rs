@@ -1,0 +1,45 @@
+//! The writes that a log entry makes, including those of a prepared part that it applies.
+
+use super::arbitration::keys_of;
+use super::batch::Batches;
+use super::two_phase::TwoPhase;
+use bytes::Bytes;
+use proto::batch::BatchId;
+use proto::log_entry::{EntryAction, LogEntry};
+use proto::ops::{KeyWrite, Write};
+
+fn writes_of<'a>(entry: &'a LogEntry, two_phase: &'a TwoPhase, batches: &'a Batches) -> Vec<&'a Write> {
+    let of_batch = |id: BatchId| {
+        let prepared = batches.prepared().filter(|prepared| prepared.part.id == id);
+        prepared.map_or_else(Vec::new, |prepared| prepared.part.writes().collect())
+    };
+    match entry {
+        LogEntry::Write { action: EntryAction::Apply(write), .. } => vec![write],
+        LogEntry::Write { action: EntryAction::Together(transaction), .. } => transaction.writes().collect(),
+        LogEntry::Tentative { operation, .. } => vec![&operation.write],
+        LogEntry::BatchOutcome { committed: Some(_), id, .. } => of_batch(*id),
+        LogEntry::BatchCommit { commit, .. } => of_batch(commit.id),
+        LogEntry::Write { action: EntryAction::Commit(part), .. } => part.transaction.writes().collect(),
+        LogEntry::Decided { committed: Some(_), id, .. } => two_phase
+            .prepared()
+            .filter(|part| part.id == *id)
+            .map_or_else(Vec::new, |part| part.transaction.writes().collect()),
+        _ => Vec::new(),
+    }
+}
+
+/// The keys that an entry writes.
+pub(super) fn written_by<'a>(
+    entry: &'a LogEntry,
+    two_phase: &'a TwoPhase,
+    batches: &'a Batches,
+) -> Vec<&'a Bytes> {
+    writes_of(entry, two_phase, batches).into_iter().flat_map(keys_of).collect()
+}
+
+/// Whether an entry empties the shard, or a database in it.
+pub(super) fn empties(entry: &LogEntry, two_phase: &TwoPhase, batches: &Batches) -> bool {
+    let is_flush =
+        |write: &&Write| matches!(write, Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }));
+    writes_of(entry, two_phase, batches).iter().any(is_flush)
+}

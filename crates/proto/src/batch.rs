@@ -1,0 +1,152 @@
+//! A batch of cross-shard requests and its two-phase commit (`docs/internals/transactions.md`).
+//!
+//! The sequencer sends each participating shard its *part* of the batch. The shard logs the part,
+//! which locks its keys, and votes. One entry of the home shard commits the batch. The other shards
+//! then log the outcome, which applies their parts and releases the locks.
+
+use crate::hlc::Timestamp;
+use crate::ids::{GroupId, NodeId};
+use crate::log_entry::ChannelPosition;
+use crate::ops::{Step, Watch, Write};
+use crate::outcome::Outcome;
+use crate::reply::Reply;
+use crate::subscribers::Publication;
+use crate::tentative::Dots;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// Identifies a batch. IDs are totally ordered, so a shard needs only the greatest ID with an
+/// outcome to recognise a delayed part.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct BatchId {
+    /// The sequencer's clock when it formed the batch, or later if it knows a greater ID.
+    pub time: Timestamp,
+    /// The sequencer's node.
+    pub node: NodeId,
+}
+
+/// One shard's part of a batch. A later attempt replaces the part, and keeps its locks.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BatchPart {
+    /// The batch.
+    pub id: BatchId,
+    /// Counts the parts of this batch that were sent to this shard, from 1.
+    pub attempt: u32,
+    /// The time at which the batch runs in all shards: expiries are evaluated at it and count from
+    /// it.
+    pub time: Timestamp,
+    /// Whether all keys of the shard are locked, and not only those that the part names.
+    pub locks_shard: bool,
+    /// The keys that the batch's programs have used. The vote returns their versions.
+    pub reads: Vec<Bytes>,
+    /// The watched keys of all requests.
+    pub watches: Vec<Watch>,
+    /// The writes of the programs. They are applied first.
+    pub effects: Vec<Effect>,
+    /// The tentative writes on which the effects depend.
+    pub sources: Dots,
+    /// The commands of the other requests. The vote returns their replies.
+    pub steps: Vec<Step>,
+}
+
+/// A write that a program has made, within one shard.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Effect {
+    /// The write.
+    pub write: Write,
+    /// The cross-shard command whose result the write stores. It names the keyspace notification.
+    pub cause: Option<Box<Write>>,
+}
+
+/// A shard's vote for its part.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Vote {
+    /// The time of the state that the vote reflects. It includes the part.
+    pub as_of: Timestamp,
+    /// For each key of `reads`, its version at the batch's time; `None` if it is absent.
+    pub versions: Vec<Option<Timestamp>>,
+    /// The indexes of the watches whose keys have changed.
+    pub changed_watches: Vec<u32>,
+    /// The reply of each step.
+    pub replies: Vec<Reply>,
+    /// Whether errors replace some replies, because all together are too large.
+    pub is_truncated: bool,
+    /// Whether a key may have expired after the batch's time and before it was locked. The batch
+    /// then needs a later time.
+    pub is_late: bool,
+    /// The last committed batch in which the shard took part, and when it applied that part.
+    pub previous: Option<(BatchId, Timestamp)>,
+    /// The tentative writes on which the locked keys depend.
+    pub dots: Dots,
+    /// The time by which their other dependencies were resolved.
+    pub resolved_by: Timestamp,
+}
+
+/// Why a shard's leader did not log a part.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum PartRejection {
+    /// The shard has the outcome of this batch, whose ID is not smaller.
+    Outdated(BatchId),
+    /// The part would grow the data, and the memory limit is reached.
+    OutOfMemory,
+    /// The part would grow the data, and the disk is nearly full.
+    DiskFull,
+    /// The steps exceed the work limit. This is the error for the client.
+    TooMuchWork(Reply),
+}
+
+/// The entry of the home shard that commits a batch.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BatchCommit {
+    /// The batch.
+    pub id: BatchId,
+    /// The shards that have logged a part.
+    pub participants: Vec<GroupId>,
+    /// The outcome of each request, for the dedup table, in the order of the write channels.
+    pub outcomes: Vec<(ChannelPosition, Outcome)>,
+    /// The Pub/Sub messages of the requests.
+    pub messages: Vec<Publication>,
+}
+
+impl BatchPart {
+    /// Its writes, in the order in which they are applied.
+    pub fn writes(&self) -> impl Iterator<Item = &Write> {
+        let of_steps = self.steps.iter().filter_map(|step| match step {
+            Step::Write(write) => Some(write),
+            Step::Read(_) | Step::Publish(_) => None,
+        });
+        self.effects.iter().map(|effect| &effect.write).chain(of_steps)
+    }
+
+    /// The approximate size in bytes.
+    pub fn weight_bytes(&self) -> usize {
+        96 + self.reads.iter().map(|key| 8 + key.len()).sum::<usize>()
+            + self.watches.iter().map(Watch::weight_bytes).sum::<usize>()
+            + self.effects.iter().map(Effect::weight_bytes).sum::<usize>()
+            + self.steps.iter().map(Step::weight_bytes).sum::<usize>()
+    }
+}
+
+impl Effect {
+    /// The approximate size in bytes.
+    pub fn weight_bytes(&self) -> usize {
+        self.write.weight_bytes() + self.cause.as_ref().map_or(0, |cause| cause.weight_bytes())
+    }
+}
+
+impl Vote {
+    /// The approximate size in bytes.
+    pub fn weight_bytes(&self) -> usize {
+        10 * self.versions.len() + self.replies.iter().map(Reply::weight_bytes).sum::<usize>()
+    }
+}
+
+impl BatchCommit {
+    /// The approximate size in bytes.
+    pub fn weight_bytes(&self) -> usize {
+        let message = |message: &Publication| 16 + message.channel.len() + message.message.len();
+        64 + 4 * self.participants.len()
+            + self.outcomes.iter().map(|(_, outcome)| 48 + outcome.weight_bytes()).sum::<usize>()
+            + self.messages.iter().map(message).sum::<usize>()
+    }
+}

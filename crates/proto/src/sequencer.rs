@@ -1,0 +1,197 @@
+//! Requests for the sequencer, and its messages (`docs/internals/transactions.md`).
+//!
+//! The sequencer runs at the leader of the home shard. It executes all requests whose keys are in
+//! several shards, in batches (`batch`).
+
+use crate::batch::{BatchId, BatchPart, PartRejection, Vote};
+use crate::hlc::Timestamp;
+use crate::ids::GroupId;
+use crate::ops::{Step, Watch};
+use crate::outcome::Outcome;
+use crate::script::Program;
+use crate::tentative::Dots;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// The group of shard 0, whose log commits the batches.
+pub const HOME: GroupId = GroupId(1);
+
+/// Identifies a coordinator's write channel to the sequencer wherever a group identifies a channel.
+/// The metadata group has no write channel, so its ID is free.
+pub const SEQUENCER_CHANNEL: GroupId = GroupId::METADATA;
+
+/// A request that the sequencer executes atomically.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum CrossShardRequest {
+    /// Operations that each stay within a shard, and so need only an order. The reply is an array
+    /// with the reply of each step.
+    Steps {
+        /// If one of these keys has changed, nothing happens, and the reply is nil.
+        watches: Vec<Watch>,
+        /// The operations in order, each with its shard. A Pub/Sub message names the home shard.
+        steps: Vec<(GroupId, Step)>,
+    },
+    /// Scripts, or commands that pass data between shards. The sequencer runs them on copies of the
+    /// keys.
+    Program(Program),
+}
+
+/// The sequencer's reply to one request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SequencerReply {
+    /// The request's number in its write channel.
+    pub number: u64,
+    /// How the request ended.
+    pub outcome: Outcome,
+    /// The tentative writes on which the client depends from now on.
+    pub dots: Dots,
+    /// The shards that the request wrote.
+    pub written: Vec<GroupId>,
+}
+
+/// A message between the sequencer and a shard's leader. Any of them may be lost.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum BatchMessage {
+    /// To a shard: log this part and vote.
+    Prepare(Box<BatchPart>),
+    /// To the sequencer: the reply to `Prepare`.
+    Vote {
+        /// The shard that votes.
+        shard: GroupId,
+        /// The batch.
+        id: BatchId,
+        /// The attempt of the part.
+        attempt: u32,
+        /// The vote, if the part is logged.
+        vote: Result<Box<Vote>, PartRejection>,
+    },
+    /// To a shard: the batch has ended.
+    Outcome {
+        /// The batch.
+        id: BatchId,
+        /// Its commit time; `None` if it will never commit.
+        committed: Option<Timestamp>,
+    },
+    /// To the home shard: a shard has held its locks for a while.
+    OutcomeWanted {
+        /// The shard that asks.
+        shard: GroupId,
+        /// The batch.
+        id: BatchId,
+    },
+    /// To a shard that has asked: the sequencer is still working on this batch.
+    Running(BatchId),
+    /// To a shard: the sequencer waits for its node's replica, which needs the commit index.
+    CommitIndexWanted,
+    /// To a shard: the sequencer needs these keys, and its node has no usable replica.
+    ItemsWanted {
+        /// The state must be at least this new.
+        since: Timestamp,
+        /// The keys, each with the part of its value that suffices.
+        keys: Vec<(Bytes, Option<Excerpt>)>,
+    },
+    /// To the sequencer: the reply to `ItemsWanted`, for as many keys as fit.
+    Items {
+        /// The shard.
+        shard: GroupId,
+        /// The time of its state.
+        as_of: Timestamp,
+        /// The keys, each with the excerpt that was requested, and its item.
+        items: Vec<(Bytes, Option<Excerpt>, FetchedItem)>,
+    },
+    /// To a shard: the sequencer needs all its keys of database 0.
+    PageWanted {
+        /// The state must be at least this new.
+        since: Timestamp,
+        /// The `SCAN` cursor at which the page begins.
+        cursor: u64,
+    },
+    /// To the sequencer: the reply to `PageWanted`.
+    Page {
+        /// The shard.
+        shard: GroupId,
+        /// The time of its state.
+        as_of: Timestamp,
+        /// The cursor at which the page begins.
+        cursor: u64,
+        /// The cursor of the next page; `None` after the shard's last one.
+        next: Option<u64>,
+        /// The keys with their items.
+        items: Vec<(Bytes, FetchedItem)>,
+    },
+}
+
+/// The part of a value that `LMOVE`, `SMOVE` and `MSETNX` need.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// This many elements at each end of a list.
+    pub ends: u32,
+    /// These members of a set.
+    pub members: Vec<Bytes>,
+}
+
+/// The item of a key, as a shard sends it to the sequencer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FetchedItem {
+    /// The key does not exist.
+    Absent,
+    /// The encoded item.
+    Encoded(Bytes),
+    /// The value exceeds `MAX_COPIED_BYTES`.
+    TooLarge,
+}
+
+impl CrossShardRequest {
+    /// Its watched keys.
+    pub fn watches(&self) -> &[Watch] {
+        match self {
+            CrossShardRequest::Steps { watches, .. } => watches,
+            CrossShardRequest::Program(program) => &program.watches,
+        }
+    }
+
+    /// The approximate size in bytes.
+    pub fn weight_bytes(&self) -> usize {
+        match self {
+            CrossShardRequest::Steps { watches, steps } => {
+                64 + watches.iter().map(Watch::weight_bytes).sum::<usize>()
+                    + steps.iter().map(|(_, step)| step.weight_bytes()).sum::<usize>()
+            }
+            CrossShardRequest::Program(program) => program.weight_bytes(),
+        }
+    }
+}
+
+impl BatchMessage {
+    /// The approximate size in bytes, without the fields that every message has.
+    pub fn weight_bytes(&self) -> usize {
+        let excerpt = |excerpt: &Option<Excerpt>| {
+            excerpt.iter().flat_map(|excerpt| &excerpt.members).map(|member| 8 + member.len()).sum::<usize>()
+        };
+        match self {
+            BatchMessage::Prepare(part) => part.weight_bytes(),
+            BatchMessage::Vote { vote, .. } => vote.as_ref().map_or(0, |vote| vote.weight_bytes()),
+            BatchMessage::ItemsWanted { keys, .. } => {
+                keys.iter().map(|(key, part)| 8 + key.len() + excerpt(part)).sum()
+            }
+            BatchMessage::Items { items, .. } => {
+                items.iter().map(|(key, part, item)| key.len() + excerpt(part) + item.weight_bytes()).sum()
+            }
+            BatchMessage::Page { items, .. } => {
+                items.iter().map(|(key, item)| key.len() + item.weight_bytes()).sum()
+            }
+            BatchMessage::Outcome { .. }
+            | BatchMessage::OutcomeWanted { .. }
+            | BatchMessage::Running(_)
+            | BatchMessage::CommitIndexWanted
+            | BatchMessage::PageWanted { .. } => 0,
+        }
+    }
+}
+
+impl FetchedItem {
+    /// The approximate size in bytes.
+    pub fn weight_bytes(&self) -> usize {
+        8 + if let FetchedItem::Encoded(bytes) = self { bytes.len() } else { 0 }
+    }
+}
