@@ -1,4 +1,5 @@
-//! Two-phase commit for cross-shard transactions (`docs/internals/decisions/0056`).
+//! Two-phase commit of one cross-shard transaction, before `Versions::BATCHES`
+//! (`docs/internals/transactions.md`, *Upgrades*).
 //!
 //! One shard *decides*: the entry that applies its part is the commit. The other shards, the
 //! *participants*, have prepared before that. A prepared shard appends nothing else to its log

@@ -2,8 +2,9 @@
 //!
 //! The core dispatches each input and sequences the flush. Its components do the work: the
 //! `coordinator` (clients), the `group`s (consensus and state), the `sequencer` (cross-shard
-//! requests), `tentative` writes, and the `mesh`. For each call the core passes a component the state that it may use (`contexts`). No component
-//! sees the core, whose fields are private to this module.
+//! requests), `tentative` writes, and the `mesh`. For each call the core passes a component the
+//! state that it may use (`contexts`). No component sees the core, whose fields are private to this
+//! module.
 //!
 //! * `disk`: WAL batches, snapshot files, startup, backup and restore.
 //! * `members`: cluster metadata, adding and removing replicas, forced recovery.

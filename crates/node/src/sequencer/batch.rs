@@ -58,8 +58,8 @@ pub(super) struct Batch {
     pub(super) fetcher: Fetcher,
     /// The result of the last run of its programs.
     pub(super) run: Run,
-    /// For each request, whether the parts contain it. A live request that they do not contain has a
-    /// changed watched key.
+    /// For each request, whether the parts contain it. A live request that they do not contain has
+    /// a changed watched key.
     pub(super) executed: Vec<bool>,
     pub(super) participants: BTreeMap<GroupId, Participant>,
     /// How often parts were sent.

@@ -139,7 +139,8 @@ impl Cluster {
         Cluster::with(nodes, shards, None, planted)
     }
 
-    /// The same cluster, before its first round, with nodes that speak at most this protocol version.
+    /// The same cluster, before its first round, with nodes that speak at most this protocol
+    /// version.
     pub(crate) fn speaking(mut self, newest: u8) -> Cluster {
         self.speaks.fill(newest);
         self.inputs.clear();
