@@ -1,6 +1,6 @@
 //! Cross-shard commands that need all their keys in one place.
 
-use crate::cluster::{Cluster, text};
+use crate::cluster::{Cluster, text, with_and_without_batches};
 use bytes::Bytes;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
@@ -13,17 +13,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// A cluster in which `a`, `b`, `c` and `d` are in four shards.
-fn started() -> Cluster {
-    let mut cluster = Cluster::new(3, 16);
-    cluster.ready();
-    settled(&mut cluster);
-    cluster
-}
-
-fn settled(cluster: &mut Cluster) {
-    cluster.until("the newest protocol", |cluster| {
-        cluster.cores.iter().flatten().all(|core| core.metadata().protocol() >= Versions::ACROSS)
-    });
+fn started(protocol: u8) -> Cluster {
+    Cluster::new(3, 16).speaking(protocol).upgraded()
 }
 
 #[track_caller]
@@ -41,9 +32,8 @@ fn all(elements: &[&str]) -> Reply {
     Reply::Array(elements.iter().copied().map(text).collect())
 }
 
-#[test]
-fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type() {
-    let mut cluster = started();
+fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type(protocol: u8) {
+    let mut cluster = started(protocol);
     let gone = Reply::error("ERR no such key");
     answers(
         &mut cluster,
@@ -75,9 +65,8 @@ fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type() {
     );
 }
 
-#[test]
-fn elements_move_and_several_values_are_combined() {
-    let mut cluster = started();
+fn elements_move_and_several_values_are_combined(protocol: u8) {
+    let mut cluster = started(protocol);
     let wrong = Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value");
     answers(
         &mut cluster,
@@ -116,8 +105,8 @@ fn elements_move_and_several_values_are_combined() {
 
 /// The result of COPY becomes visible only after all dependencies of its source.
 #[test]
-fn copy_waits_for_the_dependencies_of_its_source() {
-    let mut cluster = started();
+fn without_batches_copy_waits_for_the_dependencies_of_its_source() {
+    let mut cluster = started(Versions::BATCHES - 1);
     // In one session, a write that no quorum can resolve yet, then one that can be resolved.
     let hold = |message: &Message, group: GroupId| match message {
         Message::Consensus { group: of, .. } => *of == group,
@@ -157,9 +146,8 @@ fn copy_waits_for_the_dependencies_of_its_source() {
     assert!(is_there(&cluster));
 }
 
-#[test]
-fn a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected() {
-    let mut cluster = started();
+fn a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected(protocol: u8) {
+    let mut cluster = started(protocol);
     let members: Vec<String> = (0..4_000).map(|number| format!("{number:060}")).collect();
     assert_eq!(cluster.call(0, &format!("SADD a {}", members.join(" "))), Reply::Int(4_000));
     assert_eq!(cluster.call(0, "RENAME a b"), Reply::OK);
@@ -168,8 +156,10 @@ fn a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected() {
     for key in ["c1", "c2", "c3", "c4", "c5"] {
         assert_eq!(cluster.call(0, &format!("SETRANGE {key} 8000000 v")), Reply::Int(8_000_001));
     }
-    assert!(cluster.call(0, "BITOP OR to c1 c2 c3 c4 c5").is_error());
-    assert_eq!(cluster.call(0, "EXISTS to"), Reply::Int(0));
+    // The sequencer shares the values with its replicas, and transfers only the result.
+    let fits = protocol >= Versions::BATCHES;
+    assert_eq!(cluster.call(0, "BITOP OR to c1 c2 c3 c4 c5").is_error(), !fits);
+    assert_eq!(cluster.call(0, "EXISTS to"), Reply::Int(fits.into()));
 }
 
 fn number(reply: &Reply) -> usize {
@@ -177,9 +167,8 @@ fn number(reply: &Reply) -> usize {
 }
 
 /// Two clients move the elements of one list, while nodes die.
-#[test]
-fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die() {
-    let mut cluster = started();
+fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die(protocol: u8) {
+    let mut cluster = started(protocol);
     let elements: Vec<String> = (0..30).map(|number| number.to_string()).collect();
     assert_eq!(cluster.call(0, &format!("RPUSH a {}", elements.join(" "))), Reply::Int(30));
     let (mut moved, mut unknown) = (0, 0);
@@ -224,9 +213,8 @@ fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die(
     assert!((moved..=moved + unknown).contains(&arrived) && moved > 10, "{moved} and {unknown}: {arrived}");
 }
 
-#[test]
-fn blmove_moves_an_element_into_another_shard() {
-    let mut cluster = started();
+fn blmove_moves_an_element_into_another_shard(protocol: u8) {
+    let mut cluster = started(protocol);
     let waiting = cluster.send(0, "BLMOVE a b LEFT RIGHT 0");
     cluster.pass(300);
     assert_eq!(cluster.call(1, "RPUSH a v"), Reply::Int(1));
@@ -247,4 +235,12 @@ fn a_cluster_with_an_older_node_returns_an_error() {
         panic!("an older node could not read it")
     };
     assert!(failure.kind == ErrorKind::Retry && failure.message.contains("earlier version"), "{failure:?}");
+}
+
+with_and_without_batches! {
+    keys_are_renamed_and_copied_with_their_expiry_whatever_their_type,
+    elements_move_and_several_values_are_combined,
+    a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected,
+    no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die,
+    blmove_moves_an_element_into_another_shard,
 }

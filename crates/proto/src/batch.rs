@@ -93,6 +93,9 @@ pub enum PartRejection {
     DiskFull,
     /// The steps exceed the work limit. This is the error for the client.
     TooMuchWork(Reply),
+    /// The shard has the part of a transaction without a sequencer, which may be waiting for the
+    /// batch's locks in another shard.
+    Busy,
 }
 
 /// The entry of the home shard that commits a batch.

@@ -27,6 +27,7 @@ use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::level::Level;
 use proto::outcome::Outcome;
+use std::collections::BTreeSet;
 
 /// The rounds after which a read goes to the sequencer.
 const MAX_ROUNDS: u32 = 3;
@@ -56,9 +57,15 @@ pub(crate) struct AtomicRead {
 impl AtomicRead {
     /// The state for a command with these parts, if it is a read of several shards.
     pub(crate) fn of(command: &Command, parts: &[Part], known: &KnownTimes) -> Option<Box<AtomicRead>> {
+        // A read of streams may have a part for each key. Those would wait for each other.
+        let has_distinct_groups = || {
+            !matches!(command, Command::Across(_))
+                || parts.iter().map(|part| part.group).collect::<BTreeSet<_>>().len() == parts.len()
+        };
         let is_such = parts.len() > 1
             && matches!(command, Command::MGet { .. } | Command::Exists { .. } | Command::Across(_))
-            && parts.iter().all(Part::is_read);
+            && parts.iter().all(Part::is_read)
+            && has_distinct_groups();
         let time = |part: &Part| (known.0.get(&part.group).copied().unwrap_or_default(), Timestamp::ZERO);
         is_such.then(|| {
             Box::new(AtomicRead { times: parts.iter().map(time).collect(), rounds: 1, is_sequenced: false })

@@ -1,7 +1,5 @@
 //! XREAD and XREADGROUP over several shards: the part for each shard, and the merged reply.
 //!
-//! All shards are read in parallel, without a transaction, so a busy stream causes no retries.
-//!
 //! XREADGROUP is a write, and a delivery cannot be undone. It therefore takes two rounds, which
 //! `blocking` drives. The first only checks that every stream has the group, and the second
 //! delivers. If one shard still rejects its part, the client gets the entries of the others, and
@@ -10,7 +8,7 @@
 //! Invariant: an entry that is delivered to a consumer is in the reply, or the outcome is
 //! *unknown*.
 //!
-//! XREADGROUP in a transaction or a script is atomic instead (`transactions::optimistic`).
+//! XREADGROUP in a transaction or a script is one program instead (`sequencer::programs`).
 
 use crate::coordinator::plain;
 use crate::coordinator::plan::{Gather, Operation};

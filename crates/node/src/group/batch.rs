@@ -92,6 +92,7 @@ impl Group {
     /// Queues a part, or repeats the vote for one that is already applied.
     pub(crate) fn part_received(&mut self, part: Box<BatchPart>, ctx: &mut GroupContext<'_>) {
         self.inherit_locks(ctx.now.mono, ctx.planted);
+        let is_busy = self.awaits_outcome() || self.leader_state.has_legacy_part();
         match self.batch_leader.locks.held.as_ref().filter(|held| held.id == part.id) {
             Some(held) if held.attempt >= part.attempt => {
                 let applied = self.machine.as_shard().and_then(|shard| shard.batches.prepared());
@@ -102,6 +103,11 @@ impl Group {
             }
             // The writes in the queue may be waiting for this very batch.
             Some(_) => self.leader_state.queue_part(part, !ctx.planted.is(Planted::RepeatWaitsInQueue)),
+            // Waiting could deadlock.
+            None if is_busy => {
+                let (to, message) = vote_message(self.id, &part, Err(PartRejection::Busy));
+                ctx.outbox.send(to, message);
+            }
             None => self.leader_state.queue_part(part, ctx.planted.is(Planted::PrepareJumpsQueue)),
         }
     }

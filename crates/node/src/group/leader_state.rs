@@ -43,6 +43,8 @@ pub struct LeaderState {
     proposal_bytes: usize,
     /// The batch and the attempt of the one part in the queue.
     queued_part: Option<(BatchId, u32)>,
+    /// False if no queued proposal is the part of a transaction without a sequencer.
+    may_have_legacy_part: bool,
     accepted: AcceptedWrites,
     /// For each origin the newest tentative write that waits, or was proposed in this leadership.
     submitted: Dots,
@@ -114,8 +116,17 @@ impl LeaderState {
             return response;
         }
         let deadline = now + Duration::from_millis(forward.deadline_ms);
-        self.push(Proposal::Write { forward, deadline, refused });
+        let proposal = Proposal::Write { forward, deadline, refused };
+        self.may_have_legacy_part |= proposal.prepares();
+        self.push(proposal);
         Acceptance::Accepted
+    }
+
+    /// Whether the part of a transaction without a sequencer is queued.
+    pub(super) fn has_legacy_part(&mut self) -> bool {
+        self.may_have_legacy_part =
+            self.may_have_legacy_part && self.proposals.iter().any(Proposal::prepares);
+        self.may_have_legacy_part
     }
 
     /// Extends deadlines by the time for which some node was busy, as the coordinators do. A queue

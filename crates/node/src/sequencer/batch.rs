@@ -40,6 +40,8 @@ pub(super) enum Progress {
     Moved,
     /// The batch cannot commit. The next one needs an ID above this one.
     Aborts(BatchId),
+    /// The batch must release its locks for a transaction without a sequencer in this shard.
+    Yields(GroupId),
 }
 
 /// A batch in progress.

@@ -59,6 +59,8 @@ const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout doubles with each batch in a row that exceeds it, this many times at most. So
 /// batches still commit on a very slow network.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
+/// The pause after a batch has given way to a transaction without a sequencer.
+const YIELD_DELAY: Duration = Duration::from_millis(20);
 
 /// The parts of the node that the sequencer may use during one call.
 pub(crate) struct SequencerContext<'a> {
@@ -111,6 +113,8 @@ pub(crate) struct Sequencer {
     newest: BatchId,
     /// The number of batches in a row that were aborted after `SHARD_TIMEOUT`.
     timeouts: u32,
+    /// Since when every batch has given way to transactions without a sequencer.
+    yields_since: Option<Mono>,
 }
 
 impl Sequencer {
@@ -151,10 +155,22 @@ impl Sequencer {
                     self.newest = self.newest.max(newest);
                     self.abort(ctx);
                 }
+                Progress::Yields(group) => self.give_way(group, ctx),
             }
             moved = true;
         }
         moved
+    }
+
+    /// Lets the transactions without a sequencer in a shard finish first. If they take too long,
+    /// later batches leave that shard out.
+    fn give_way(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
+        let now = ctx.now.mono;
+        if now - *self.yields_since.get_or_insert(now) > SHARD_TIMEOUT {
+            self.unavailable.insert(group, ctx.clock.next(ctx.now.wall_ms));
+        }
+        self.abort(ctx);
+        self.queue.pause(now + YIELD_DELAY);
     }
 
     fn begin_batch(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
@@ -182,6 +198,7 @@ impl Sequencer {
                 if took < SHARD_TIMEOUT / 2 && !batch.participants.is_empty() {
                     self.timeouts = 0;
                 }
+                self.yields_since = None;
                 batch.finish(at, &mut self.cache, ctx);
             }
             Some(BatchStatus::Aborted) => self.abort(ctx),

@@ -144,6 +144,11 @@ impl Queue {
         self.gather_until = now + MAX_GATHER_DELAY.min(took / 2);
     }
 
+    /// Starts no batch before this time.
+    pub(super) fn pause(&mut self, until: Mono) {
+        (self.expected, self.gather_until) = (usize::MAX, until);
+    }
+
     /// Takes the requests of the next batch.
     pub(super) fn take_batch(&mut self, now: Mono) -> Vec<Queued> {
         let (mut batch, mut live, mut bytes) = (Vec::new(), 0, 0);

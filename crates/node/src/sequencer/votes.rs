@@ -50,6 +50,7 @@ impl Batch {
                     }
                 }
                 Some(Err(PartRejection::Outdated(newest))) => return Progress::Aborts(*newest),
+                Some(Err(PartRejection::Busy)) => return Progress::Yields(group),
                 Some(Err(rejection)) => rejections.push((group, rejection.clone())),
                 None => {}
             }
@@ -81,7 +82,8 @@ impl Batch {
                 PartRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
                 PartRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
                 PartRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
-                PartRejection::TooMuchWork(_) | PartRejection::Outdated(_) => is_too_much = true,
+                PartRejection::TooMuchWork(_) => is_too_much = true,
+                PartRejection::Outdated(_) | PartRejection::Busy => {}
             }
         }
         if is_too_much && is_shared {

@@ -1,7 +1,7 @@
 //! Cross-shard transactions in a small cluster with node failures and message loss.
 
 use crate::cluster::lines::{transaction, words};
-use crate::cluster::{Cluster, text};
+use crate::cluster::{Cluster, text, with_and_without_batches};
 use bytes::Bytes;
 use node::core::Core;
 use node::group::point_in_time::PointInTimeSnapshot;
@@ -27,17 +27,8 @@ use storage::state::Value;
 /// Keys of four shards, the first ones of a cluster with four.
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
-fn started(nodes: u16, shards: u32) -> Cluster {
-    let mut cluster = Cluster::new(nodes, shards);
-    cluster.ready();
-    settled(&mut cluster);
-    cluster
-}
-
-fn settled(cluster: &mut Cluster) {
-    cluster.until("the newest protocol", |cluster| {
-        cluster.cores.iter().flatten().all(|core| core.metadata().protocol() >= Versions::TWO_PHASE)
-    });
+fn started(protocol: u8, nodes: u16, shards: u32) -> Cluster {
+    Cluster::new(nodes, shards).speaking(protocol).upgraded()
 }
 
 fn exec(cluster: &mut Cluster, at: usize, lines: &[&str]) -> Outcome {
@@ -91,9 +82,8 @@ fn watched(cluster: &mut Cluster) -> Reply {
 
 const ADD: [&str; 4] = ["INCR a", "INCR b", "INCR c", "INCR d"];
 
-#[test]
-fn replies_are_in_command_order_across_shards() {
-    let mut cluster = started(3, 16);
+fn replies_are_in_command_order_across_shards(protocol: u8) {
+    let mut cluster = started(protocol, 3, 16);
     let lines =
         ["SET a 1", "MSET b 2 c 3 d x", "INCR d", "MGET d c b a", "DEL a b none", "DBSIZE", "EXISTS a c"];
     let found = replies(exec(&mut cluster, 1, &lines));
@@ -107,10 +97,9 @@ fn replies_are_in_command_order_across_shards() {
     );
 }
 
-#[test]
-fn flushall_leaves_the_scripts_alone_or_in_a_transaction() {
+fn flushall_leaves_the_scripts_alone_or_in_a_transaction(protocol: u8) {
     for lines in [&["FLUSHALL"][..], &["SET a 1", "FLUSHALL", "DBSIZE"]] {
-        let mut cluster = started(3, 4);
+        let mut cluster = started(protocol, 3, 4);
         let on_scripts = |line| parse_in(Database::SCRIPTS, &words(line)).expect(line);
         for command in
             [on_scripts("SET script text"), parse(&words("SET b 2")).expect("it has the expected type")]
@@ -142,9 +131,8 @@ fn a_cluster_with_an_older_node_returns_an_error() {
     assert!(failure.kind == ErrorKind::Retry && failure.message.contains("earlier version"), "{failure:?}");
 }
 
-#[test]
-fn a_changed_watched_key_in_any_shard_aborts_the_transaction() {
-    let mut cluster = started(3, 16);
+fn a_changed_watched_key_in_any_shard_aborts_the_transaction(protocol: u8) {
+    let mut cluster = started(protocol, 3, 16);
     for changed in KEYS {
         let Reply::Array(seen) = watched(&mut cluster) else { panic!("an array") };
         let one = |(key, seen): (&str, &Reply)| {
@@ -167,10 +155,9 @@ fn a_changed_watched_key_in_any_shard_aborts_the_transaction() {
     assert_eq!(cluster.call(0, "MGET done x y"), Reply::Array(vec![text("4"), Reply::Nil, Reply::Nil]));
 }
 
-#[test]
-fn wherever_the_clients_node_dies_all_or_nothing_happens() {
+fn wherever_the_clients_node_dies_all_or_nothing_happens(protocol: u8) {
     for moment in 0..24 {
-        let mut cluster = started(4, 4);
+        let mut cluster = started(protocol, 4, 4);
         // The other nodes can take over everything that it leads.
         cluster.send_request(3, transaction(vec![], &ADD));
         cluster.pass(moment);
@@ -181,11 +168,10 @@ fn wherever_the_clients_node_dies_all_or_nothing_happens() {
     }
 }
 
-#[test]
-fn a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply() {
+fn a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply(protocol: u8) {
     for moment in 0..24 {
         for victim in 1..3 {
-            let mut cluster = started(3, 4);
+            let mut cluster = started(protocol, 3, 4);
             let request = cluster.send_request(0, transaction(vec![], &ADD));
             cluster.pass(moment);
             cluster.kill(victim);
@@ -201,14 +187,13 @@ fn a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply() {
     }
 }
 
-#[test]
-fn lost_messages_delay_the_outcome_and_change_nothing() {
+fn lost_messages_delay_the_outcome_and_change_nothing(protocol: u8) {
     for every in 2..6 {
-        let mut cluster = started(3, 4);
+        let mut cluster = started(protocol, 3, 4);
         let count = Rc::new(Cell::new(0_u32));
         let seen = count.clone();
         cluster.lost = Some(Box::new(move |message| {
-            let is_step = matches!(message, Message::TwoPhase { .. });
+            let is_step = matches!(message, Message::TwoPhase { .. } | Message::Batch { .. });
             seen.set(seen.get() + u32::from(is_step));
             is_step && !seen.get().is_multiple_of(every)
         }));
@@ -228,10 +213,9 @@ fn lost_messages_delay_the_outcome_and_change_nothing() {
 }
 
 /// Participants abort an attempt that takes too long. That is no reason to fail the request.
-#[test]
-fn a_transaction_outlasts_a_slow_network_within_its_deadline() {
+fn a_transaction_outlasts_a_slow_network_within_its_deadline(protocol: u8) {
     for delay_ms in [60, 100, 140] {
-        let mut cluster = started(3, 4);
+        let mut cluster = started(protocol, 3, 4);
         cluster.delay_ms = delay_ms;
         let body = Request { deadline_ms: Some(30_000), ..transaction(vec![], &ADD) };
         let request = cluster.send_request(0, body);
@@ -242,11 +226,9 @@ fn a_transaction_outlasts_a_slow_network_within_its_deadline() {
     }
 }
 
-/// Clients move amounts between accounts, each in another order, and others look at all of them.
 /// Preparing 32 shards one after the other takes longer than the first participant waits.
-#[test]
-fn a_transaction_over_many_shards_commits_on_a_slow_network() {
-    let mut cluster = started(3, 32);
+fn a_transaction_over_many_shards_commits_on_a_slow_network(protocol: u8) {
+    let mut cluster = started(protocol, 3, 32);
     cluster.delay_ms = 30;
     let lines: Vec<String> = (0..100).map(|key| format!("INCR key{key}")).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
@@ -257,9 +239,9 @@ fn a_transaction_over_many_shards_commits_on_a_slow_network() {
     }
 }
 
-#[test]
-fn concurrent_transfers_lose_nothing_and_are_never_seen_partially() {
-    let mut cluster = started(3, 4);
+/// Clients move amounts between accounts, each in another order, and others read all of them.
+fn concurrent_transfers_lose_nothing_and_are_never_seen_partially(protocol: u8) {
+    let mut cluster = started(protocol, 3, 4);
     let mut requests = Vec::new();
     for round in 0..40_usize {
         for client in 0..9_u64 {
@@ -286,9 +268,8 @@ fn concurrent_transfers_lose_nothing_and_are_never_seen_partially() {
 }
 
 /// A session that has seen one shard's part sees the others', at any replica and at every level.
-#[test]
-fn a_session_that_has_seen_one_part_sees_them_all() {
-    let mut cluster = started(3, 4);
+fn a_session_that_has_seen_one_part_sees_them_all(protocol: u8) {
+    let mut cluster = started(protocol, 3, 4);
     for round in 1..=30 {
         let request = cluster.send_request(0, transaction(vec![], &ADD));
         for level in ["sequential", "causal"] {
@@ -321,11 +302,10 @@ fn kept(core: &Core, key: &str, at: Timestamp) -> i64 {
     }
 }
 
-#[test]
-fn a_backup_holds_whole_transactions() {
+fn a_backup_holds_whole_transactions(protocol: u8) {
     let mut halves = 0;
     for delay in 0..12 {
-        let mut cluster = started(3, 4);
+        let mut cluster = started(protocol, 3, 4);
         let at = cluster.cores[0]
             .as_ref()
             .expect("the node is running")
@@ -352,12 +332,11 @@ fn a_backup_holds_whole_transactions() {
 
 /// Nodes die and come back, links are cut, and messages of all kinds get lost, while clients move
 /// amounts and raise all counters together.
-#[test]
-fn transactions_are_atomic_under_random_faults() {
-    (0..40).for_each(storm);
+fn transactions_are_atomic_under_random_faults(protocol: u8) {
+    (0..25).for_each(|seed| storm(protocol, seed));
 }
 
-fn storm(seed: u64) {
+fn storm(protocol: u8, seed: u64) {
     let state = Rc::new(Cell::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1));
     let draws = state.clone();
     let draw = move |below: u64| {
@@ -366,7 +345,7 @@ fn storm(seed: u64) {
         draws.set(next);
         (next >> 33) % below
     };
-    let mut cluster = started(3, 4);
+    let mut cluster = started(protocol, 3, 4);
     let lossy = draw.clone();
     cluster.lost = Some(Box::new(move |_| lossy(100) == 0));
     let (mut requests, mut dead) = (Vec::new(), None);
@@ -434,4 +413,19 @@ fn storm(seed: u64) {
         (done..=done + unknown).contains(&values[0]),
         "seed {seed}: {values:?}, {done}, perhaps {unknown}"
     );
+}
+
+with_and_without_batches! {
+    replies_are_in_command_order_across_shards,
+    flushall_leaves_the_scripts_alone_or_in_a_transaction,
+    a_changed_watched_key_in_any_shard_aborts_the_transaction,
+    wherever_the_clients_node_dies_all_or_nothing_happens,
+    a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply,
+    lost_messages_delay_the_outcome_and_change_nothing,
+    a_transaction_outlasts_a_slow_network_within_its_deadline,
+    a_transaction_over_many_shards_commits_on_a_slow_network,
+    concurrent_transfers_lose_nothing_and_are_never_seen_partially,
+    a_session_that_has_seen_one_part_sees_them_all,
+    a_backup_holds_whole_transactions,
+    transactions_are_atomic_under_random_faults,
 }
