@@ -76,6 +76,8 @@ pub const MAX_FETCHED_SHARD_BYTES: u64 = 1024 * 1024 * 1024;
 /// Bytes of the values that the sequencer keeps for later batches. One larger value may stay until
 /// another replaces it.
 pub const MAX_CACHED_COPY_BYTES: u64 = 64 * 1024 * 1024;
+/// Bytes of the replies in one shard's vote. The rest of a frame is for small replies and versions.
+pub const MAX_VOTE_REPLY_BYTES: usize = 96 * 1024 * 1024;
 /// Requests of one batch.
 pub const MAX_BATCH_REQUESTS: usize = 1_024;
 /// Bytes of requests, or of the writes of scripts, after which a batch takes no further request.

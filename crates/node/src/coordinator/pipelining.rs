@@ -22,6 +22,7 @@ use crate::state_machine::query;
 use proto::command::{Command, InSession, Request};
 use proto::ids::GroupId;
 use proto::log_entry::EntryAction;
+use proto::ops::{KeyRead, Read};
 use proto::sequencer::CrossShardRequest;
 
 /// After this many requests in a row that joined without needing the sequencer themselves, the next
@@ -159,6 +160,10 @@ fn join_behind_others(connection: &mut Connection, planned: &mut RequestPlan) ->
 /// Changes a plan so that the request goes to the sequencer, if it can. Returns whether it does.
 fn join(body: &Request, planned: &mut RequestPlan) -> bool {
     let names_its_keys = |(_, operation): &(GroupId, Operation)| match operation {
+        // A batch runs on copies, which have neither final versions nor a conflict log.
+        Operation::Read(Read::Key(
+            KeyRead::Versions { .. } | KeyRead::Conflicts { .. } | KeyRead::Items { .. },
+        )) => false,
         Operation::Read(read) => query::keys_of(read).is_some(),
         Operation::Write(write) => keys_of_write(write).is_some(),
         Operation::Together(EntryAction::Together(several)) => {

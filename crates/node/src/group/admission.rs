@@ -167,7 +167,7 @@ impl Admitter<'_> {
     fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Transaction> {
         let ran = sandbox.run(program, self.scripts, None);
         let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
-        let keys = Some(looked_at).filter(|_| !ran.uses_unnamed_keys);
+        let keys = Some(looked_at.chain(&ran.rejected_after)).filter(|_| !ran.uses_unnamed_keys);
         let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));
         (!is_blocked).then_some(ran.transaction)
     }

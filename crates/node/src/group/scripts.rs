@@ -75,6 +75,8 @@ pub(crate) struct Ran {
     pub(crate) uses_unnamed_keys: bool,
     /// Whether it has no effect although the sandbox may contain its writes.
     pub(crate) is_rejected: bool,
+    /// The keys that it accessed before its rejection. Its entry does not name them.
+    pub(crate) rejected_after: Vec<Bytes>,
 }
 
 /// A copy of the shard, on which the scripts of one batch run.
@@ -210,6 +212,7 @@ impl Sandbox {
         let replies = if run.is_elsewhere { Err(Reply::error(ELSEWHERE)) } else { replies };
         let (is_rejected, uses_unnamed_keys) = (replies.is_err(), run.uses_unnamed_keys && !run.is_elsewhere);
         let (steps, looked_at) = (run.steps, run.looked_at.into_iter().collect());
+        let mut rejected_after = Vec::new();
         let (steps, script) = match replies {
             Ok(mut replies) => {
                 let only = if program.is_transaction { None } else { replies.pop() };
@@ -220,11 +223,12 @@ impl Sandbox {
                 // The copy contains writes that will not take effect, so the next program needs a
                 // new one.
                 run.sandbox.entries = usize::MAX;
+                rejected_after = looked_at;
                 (Vec::new(), ScriptResult { reply: rejection, looked_at: Vec::new() })
             }
         };
         let transaction = Transaction { watches: program.watches.clone(), steps, script: Some(script) };
-        Ran { transaction, causes: run.causes, uses_unnamed_keys, is_rejected }
+        Ran { transaction, causes: run.causes, uses_unnamed_keys, is_rejected, rejected_after }
     }
 }
 

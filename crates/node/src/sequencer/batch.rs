@@ -50,6 +50,8 @@ pub(super) struct Batch {
     pub(super) id: BatchId,
     /// The time at which its requests run.
     pub(super) time: Timestamp,
+    /// Whether a program will read a key that was written after that time.
+    pub(super) has_later_copy: bool,
     pub(super) stage: Stage,
     pub(super) started: Mono,
     /// How long it has waited since a shard last responded.
@@ -88,6 +90,7 @@ impl Batch {
         let mut batch = Batch {
             id,
             time,
+            has_later_copy: false,
             stage: Stage::Fetching,
             started: ctx.now.mono,
             waited: Duration::ZERO,
@@ -118,14 +121,17 @@ impl Batch {
     ) -> Progress {
         match self.stage {
             Stage::Fetching => {
+                // Their coordinators have already replied to the clients.
+                let overdue = self.requests.iter_mut().filter(|queued| ctx.now.mono >= queued.deadline);
+                overdue.for_each(|queued| queued.fail(no_quorum()));
+                if !self.requests.iter().any(Queued::is_live) {
+                    self.fetcher = Fetcher::default();
+                }
                 let had_sent = self.fetcher.sent();
                 if !self.fetcher.poll(&mut self.copies, ctx) {
                     return if self.fetcher.sent() == had_sent { Progress::Waits } else { Progress::Moved };
                 }
                 self.waited = Duration::ZERO;
-                // Their coordinators have already replied to the clients.
-                let overdue = self.requests.iter_mut().filter(|queued| ctx.now.mono >= queued.deadline);
-                overdue.for_each(|queued| queued.fail(no_quorum()));
                 if self.run_programs(queue, cache, unavailable, ctx) {
                     self.send_parts(ctx);
                     self.stage = Stage::Voting;

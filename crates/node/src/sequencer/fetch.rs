@@ -38,6 +38,8 @@ struct Want {
     pages: Option<(Image, u64)>,
     /// When the leader is asked next; `None` before the first poll.
     ask_at: Option<Mono>,
+    /// Whether this node has a replica, which can supply values of any size.
+    is_on_this_node: bool,
 }
 
 /// The outstanding needs of a batch.
@@ -118,7 +120,8 @@ impl Fetcher {
         for (key, excerpt, fetched) in items {
             // The reply may belong to an earlier batch, which needed less of the value.
             let suffices = excerpt.is_none() || excerpt.as_ref() == copies.excerpts.get(&key);
-            if !suffices || !want.keys.remove(&key) {
+            let comes_locally = want.is_on_this_node && fetched == FetchedItem::TooLarge;
+            if !suffices || comes_locally || !want.keys.remove(&key) {
                 continue;
             }
             let item = match fetched {
@@ -157,6 +160,9 @@ impl Fetcher {
         let Some((mut image, _)) = want.pages.take_if(|(_, expected)| *expected == cursor) else {
             return false;
         };
+        if want.is_on_this_node && items.iter().any(|(_, fetched)| *fetched == FetchedItem::TooLarge) {
+            return false;
+        }
         want.ask_at = Some(Mono::default());
         for (key, fetched) in items {
             self.page_bytes += (64 + key.len() + fetched.weight_bytes()) as u64;
@@ -190,9 +196,9 @@ impl Want {
     /// Sends the next request if one is due. Returns whether it did.
     fn ask(&mut self, group: GroupId, copies: &Copies, ctx: &mut SequencerContext<'_>) -> bool {
         let (now, since) = (ctx.now.mono, self.since);
-        let is_on_this_node = ctx.routing.replicas(group).contains(&ctx.outbox.me());
+        self.is_on_this_node = ctx.routing.replicas(group).contains(&ctx.outbox.me());
         match self.ask_at {
-            None if is_on_this_node && (!ctx.layout.has(group) || ctx.replica(group).is_some()) => {
+            None if self.is_on_this_node && (!ctx.layout.has(group) || ctx.replica(group).is_some()) => {
                 if !ctx.layout.has(group) {
                     let request = LendingMessage::Wanted { group, since };
                     ctx.outbox.post(ctx.layout.core_of(group), WorkerMessage::Lending(request));

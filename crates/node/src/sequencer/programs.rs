@@ -288,7 +288,7 @@ impl Batch {
     /// Gives the request at this index a batch of its own: this one, if no other precedes it.
     /// Returns whether parts are to be sent.
     fn lock_all_shards(&mut self, index: usize, queue: &mut Queue, unavailable: &Unavailable) -> bool {
-        self.requests[index].is_alone = true;
+        self.requests[index].batch_limit = 1;
         if self.requests[..index].iter().any(|queued| queued.is_live()) {
             self.truncate(index, queue);
             return false;

@@ -36,8 +36,8 @@ pub(super) struct Queued {
     pub(super) verdict: Option<Outcome>,
     /// Whether a shard has reported that a watched key has changed.
     pub(super) is_watch_broken: bool,
-    /// Whether it needs a batch of its own.
-    pub(super) is_alone: bool,
+    /// The most requests that its batch may execute, itself included.
+    pub(super) batch_limit: usize,
     pub(super) deadline: Mono,
     /// From this time on it is rejected if the sequencer is overloaded. The rest of its time is for
     /// the reply.
@@ -106,7 +106,7 @@ impl Queue {
             request,
             verdict,
             is_watch_broken: false,
-            is_alone: false,
+            batch_limit: MAX_BATCH_REQUESTS,
             deadline: now + timeout,
             shed_at: now + timeout * 3 / 4,
             extension_left: Duration::from_millis(MAX_BUSY_MS),
@@ -151,25 +151,20 @@ impl Queue {
 
     /// Takes the requests of the next batch.
     pub(super) fn take_batch(&mut self, now: Mono) -> Vec<Queued> {
-        let (mut batch, mut live, mut bytes) = (Vec::new(), 0, 0);
+        let (mut batch, mut live, mut bytes, mut limit) = (Vec::new(), 0, 0, MAX_BATCH_REQUESTS);
         while let Some(next) = self.waiting.front_mut().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
             if self.is_backlogged && now >= next.shed_at {
                 next.fail(Failure::new(ErrorKind::Retry, OVERLOADED));
             }
-            let is_alone = next.is_live() && next.is_alone;
             if next.is_live() {
-                if live > 0
-                    && (is_alone || live == MAX_BATCH_REQUESTS || bytes + next.bytes > MAX_BATCH_BYTES)
-                {
+                limit = limit.min(next.batch_limit);
+                if live > 0 && (live >= limit || bytes + next.bytes > MAX_BATCH_BYTES) {
                     break;
                 }
                 (live, bytes) = (live + 1, bytes + next.bytes);
             }
             self.bytes -= next.bytes;
             batch.extend(self.waiting.pop_front());
-            if is_alone {
-                break;
-            }
         }
         self.is_backlogged = !self.is_empty();
         batch
@@ -242,7 +237,7 @@ mod tests {
     #[test]
     fn a_request_that_needs_its_own_batch_gets_one_in_its_turn() {
         let mut queue = queue_of(4);
-        queue.waiting[2].is_alone = true;
+        queue.waiting[2].batch_limit = 1;
         let numbers =
             |batch: Vec<Queued>| batch.iter().map(|queued| queued.position.number).collect::<Vec<_>>();
         assert_eq!([(); 3].map(|()| numbers(queue.take_batch(Mono(0)))), [vec![1, 2], vec![3], vec![4]]);

@@ -106,6 +106,7 @@ impl Batch {
                     continue;
                 }
                 are_current = false;
+                self.has_later_copy |= version.is_some_and(|version| version.wall_ms() > self.time.wall_ms());
                 cache.remove(key);
                 let here = match version {
                     None => Some(KeyCopy::new(None, Source::Replica(vote.as_of))),
@@ -159,6 +160,7 @@ impl Batch {
     /// Whether the batch's time is late enough. Moves it past all votes otherwise.
     fn check_time(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         let is_late = self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_late));
+        let is_late = std::mem::take(&mut self.has_later_copy) || is_late;
         if is_late {
             reached(Mark::BatchTimeMoved);
             self.time = ctx.clock.next(ctx.now.wall_ms);
@@ -196,11 +198,13 @@ impl Batch {
         self.requests.iter_mut().for_each(|queued| queued.reply(error.clone()));
     }
 
-    /// The requests exceed a limit together. Each gets a batch of its own, so that only one that
-    /// exceeds the limit by itself fails.
+    /// The requests exceed a limit together. They continue in batches of half the size, so that
+    /// only one that exceeds the limit by itself fails.
     fn separate_requests(&mut self, queue: &mut Queue) {
-        self.requests.iter_mut().for_each(|queued| queued.is_alone = true);
-        let first = self.requests.iter().position(|queued| queued.is_live());
-        self.truncate(first.map_or(usize::MAX, |first| first + 1), queue);
+        let live: Vec<usize> =
+            (0..self.requests.len()).filter(|index| self.requests[*index].is_live()).collect();
+        let half = live.len().div_ceil(2);
+        self.requests.iter_mut().for_each(|queued| queued.batch_limit = queued.batch_limit.min(half.max(1)));
+        self.truncate(live.get(half).copied().unwrap_or(usize::MAX), queue);
     }
 }

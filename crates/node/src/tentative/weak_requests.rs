@@ -21,6 +21,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::overlay;
+use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
@@ -35,6 +36,8 @@ use std::time::Duration;
 
 /// How long a causal read waits for a log entry that expires a key.
 const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long an eventual write waits for the outcome of a batch.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long a replica waits before requesting missing dependencies again.
 pub(super) const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -78,6 +81,9 @@ struct WaitingRequest {
     request: WeakRequest,
     /// When it stops waiting for an expiry, once it has encountered one.
     expiry_until: Option<Mono>,
+    /// For an eventual write: the first batch whose lock it has met, and until when it waits for
+    /// it.
+    lock: Option<(BatchId, Mono)>,
 }
 
 /// The requests that wait at one shard.
@@ -101,6 +107,23 @@ pub(super) enum MissingDependency {
     Expiry(Timestamp),
     /// This node has just started and does not have the cluster time yet.
     Clocks,
+}
+
+impl WaitingRequest {
+    /// The time that an eventual write briefly waits for, if a batch has just locked its key. That
+    /// batch may already be acknowledged, and would supersede a write that has not seen it.
+    fn awaited_outcome(&mut self, ctx: &TentativeContext<'_>, id: GroupId) -> Option<Timestamp> {
+        let (Weak::Write { write, .. }, None) = (&self.request.what, &self.request.session) else {
+            return None;
+        };
+        let prepared = ctx.groups.shard(id)?.batches.prepared()?;
+        let age = Duration::from_millis(ctx.now.wall_ms.saturating_sub(prepared.locked_at.wall_ms()));
+        if age >= LOCK_TIMEOUT || !prepared.locks.block_write(write) {
+            return None;
+        }
+        let (batch, until) = *self.lock.get_or_insert((prepared.part.id, ctx.now.mono + LOCK_TIMEOUT));
+        (batch == prepared.part.id && ctx.now.mono < until).then_some(prepared.locked_at)
+    }
 }
 
 impl Waiting {
@@ -141,7 +164,7 @@ impl Tentative {
             None => RejectReason::NotLeader { leader: NodeId(0) },
             Some(shard) if shard.waiting.requests.len() >= MAX_WAITING_TENTATIVE => RejectReason::Busy,
             Some(shard) => {
-                shard.waiting.requests.push(WaitingRequest { request, expiry_until: None });
+                shard.waiting.requests.push(WaitingRequest { request, expiry_until: None, lock: None });
                 ctx.dirty.insert(id);
                 return;
             }
@@ -157,8 +180,17 @@ impl Tentative {
         };
         let requests = std::mem::take(&mut shard.waiting.requests);
         let (mut wanted, mut lacks, mut still) = (Timestamp::ZERO, false, Vec::new());
+        let mut holds_writes = false;
         for mut waiting in requests {
             if now >= waiting.request.deadline {
+                still.push(waiting);
+                continue;
+            }
+            if let Some(at) = waiting.awaited_outcome(ctx, id) {
+                (holds_writes, wanted) = (true, wanted.max(at));
+            }
+            // Pipelined writes must keep their order.
+            if holds_writes && matches!(waiting.request.what, Weak::Write { .. }) {
                 still.push(waiting);
                 continue;
             }

@@ -6,12 +6,12 @@
 use super::PreparedPart;
 use super::locks::keys_of_write;
 use crate::planted::Planted;
-use crate::state_machine::{ShardMachine, apply, query};
+use crate::state_machine::{ShardMachine, apply, arbitration, query};
 use bytes::Bytes;
 use proto::batch::Vote;
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_COLLECTION_REPLY_BYTES;
+use proto::limits::MAX_VOTE_REPLY_BYTES;
 use proto::ops::{KeyWrite, Read, Step, Watch, Write};
 use proto::reply::Reply;
 use storage::state::{Item, ShardState};
@@ -22,8 +22,10 @@ pub(super) struct Trial<'a> {
     prepared: &'a PreparedPart,
     /// The locked keys, as the writes so far have left them.
     pub(super) copies: ShardState,
-    /// The flushes so far, which also concern keys that the part does not name.
-    flushes: Vec<&'a Write>,
+    /// The whole shard, once a read has listed or counted keys.
+    whole: Option<ShardState>,
+    /// The writes that `whole` lacks.
+    pending: Vec<&'a Write>,
 }
 
 impl<'a> Trial<'a> {
@@ -37,37 +39,46 @@ impl<'a> Trial<'a> {
                 copies.load(key, item.clone());
             }
         }
-        Trial { shard, prepared, copies, flushes: Vec::new() }
+        Trial { shard, prepared, copies, whole: None, pending: Vec::new() }
     }
 
     /// Applies a write to the copies.
     pub(super) fn write(&mut self, write: &'a Write) -> Reply {
         let at = self.copies.last();
+        self.pending.push(write);
         let Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) = write else {
             return apply::apply(&mut self.copies, at, write).reply;
         };
-        self.flushes.push(write);
         for key in self.prepared.locks.named().iter().filter(|key| is_flushed(write, key)) {
             self.copies.remove(key, at);
         }
         Reply::OK
     }
 
-    fn read(&self, read: &Read) -> Reply {
+    fn read(&mut self, read: &Read) -> Reply {
         let now_ms = self.copies.last().wall_ms();
         if query::keys_of(read).is_some() {
             return query::read(&self.copies, now_ms, read).reply;
         }
-        query::read(&self.whole_shard(), now_ms, read).reply
+        query::read(self.whole_shard(), now_ms, read).reply
     }
 
     /// The shard with the writes so far, for a read that lists or counts keys.
-    fn whole_shard(&self) -> ShardState {
-        let (mut state, at) = (self.shard.state.overlay(), self.shard.state.last());
-        for flush in &self.flushes {
-            apply::flush_copy(&mut state, at, flush);
+    fn whole_shard(&mut self) -> &ShardState {
+        let (at, mut keys) = (self.shard.state.last(), Vec::new());
+        let state = self.whole.get_or_insert_with(|| {
+            keys.extend(self.prepared.locks.named());
+            self.shard.state.overlay()
+        });
+        for write in self.pending.drain(..) {
+            match write {
+                Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) => {
+                    apply::flush_copy(state, at, write)
+                }
+                _ => keys.extend(arbitration::keys_of(write)),
+            }
         }
-        for key in self.prepared.locks.named() {
+        for key in keys {
             match self.copies.get(key) {
                 Some(item) => state.put(key, Item::new(item.value.clone(), at, None)),
                 None => state.remove(key, at),
@@ -116,14 +127,17 @@ impl ShardMachine {
         }
         vote.replies.reserve_exact(prepared.part.steps.len());
         for step in &prepared.part.steps {
-            let is_full = bytes >= MAX_COLLECTION_REPLY_BYTES;
             let reply = match step {
-                Step::Write(write) => Some(trial.write(write)).filter(|reply| !is_full || is_small(reply)),
-                Step::Read(read) => (!is_full).then(|| trial.read(read)),
+                Step::Write(write) => Some(trial.write(write)),
+                Step::Read(read) => (!vote.is_truncated).then(|| trial.read(read)),
                 Step::Publish(_) => Some(Reply::Int(0)),
             };
-            vote.is_truncated |= reply.is_none();
-            let reply = reply.unwrap_or_else(|| Reply::too_large(MAX_COLLECTION_REPLY_BYTES));
+            let fits =
+                |reply: &Reply| is_small(reply) || bytes + reply.weight_bytes() <= MAX_VOTE_REPLY_BYTES;
+            let reply = reply.filter(fits).unwrap_or_else(|| {
+                vote.is_truncated = true;
+                Reply::too_large(MAX_VOTE_REPLY_BYTES)
+            });
             bytes += reply.weight_bytes();
             vote.replies.push(reply);
         }
