@@ -1,6 +1,6 @@
 //! Cross-shard commands that need all their keys in one place.
 
-use crate::cluster::{Cluster, text, with_and_without_batches};
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;

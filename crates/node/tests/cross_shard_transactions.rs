@@ -1,7 +1,7 @@
 //! Cross-shard transactions in a small cluster with node failures and message loss.
 
 use crate::cluster::lines::{transaction, words};
-use crate::cluster::{Cluster, text, with_and_without_batches};
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use node::core::Core;
 use node::group::point_in_time::PointInTimeSnapshot;

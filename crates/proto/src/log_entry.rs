@@ -311,6 +311,12 @@ impl LogEntry {
         matches!(bytes, [3 | 4 | 8 | 10 | 12, ..] | [15, 0, ..])
     }
 
+    /// Whether these bytes encode the part or the commit of a batch, for which all cross-shard
+    /// requests wait.
+    pub fn is_urgent(bytes: &[u8]) -> bool {
+        matches!(bytes, [13 | 14, ..])
+    }
+
     /// The key of a strong write, found without decoding the entry. Nearly all writes begin with
     /// their key; for the others these are any bytes, so they serve only as a hint.
     pub fn likely_key(bytes: &[u8]) -> Option<&[u8]> {
@@ -395,6 +401,19 @@ mod tests {
         }));
         assert!(!is_background(&LogEntry::Metadata { proposed, change: Bytes::new() }));
         assert!(!LogEntry::is_background(&[]), "an entry of the Raft library");
+    }
+
+    #[test]
+    fn only_the_parts_and_commits_of_batches_are_urgent() {
+        let proposed = Timestamp(7);
+        let is_urgent = |entry: LogEntry| {
+            LogEntry::is_urgent(&postcard::to_stdvec(&entry).expect("encoding to memory cannot fail"))
+        };
+        assert!(is_urgent(LogEntry::BatchPrepare { proposed, part: Default::default() }));
+        assert!(is_urgent(LogEntry::BatchCommit { proposed, commit: Default::default() }));
+        let id = BatchId::default();
+        assert!(!is_urgent(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: None }));
+        assert!(!is_urgent(LogEntry::Finished { proposed, ids: vec![] }));
     }
 
     #[test]

@@ -133,6 +133,11 @@ impl Group {
         self.batch_leader.delayed.get_or_insert((id, committed, due));
     }
 
+    /// Whether the leader holds the locks of a batch, whose outcome it will soon append.
+    pub(crate) fn expects_outcome(&self) -> bool {
+        self.batch_leader.locks.held.is_some()
+    }
+
     /// When the delayed outcome must be proposed, if there is one.
     pub(crate) fn outcome_due(&self) -> Option<Mono> {
         self.batch_leader.delayed.map(|(.., due)| due)

@@ -165,6 +165,8 @@ pub enum Logged {
     Deferred,
     /// Work for which a client or a peer waits.
     Awaited,
+    /// Work that already stands for many requests, and so does not wait for more.
+    Urgent,
 }
 
 /// Gives the replica a short `Debug`. The library's own state is too long to read.

@@ -11,7 +11,7 @@ use crate::group::{Group, GroupContext, Logged};
 use crate::planted::Planted;
 use proto::ids::{LogIndex, ReplicaId};
 use proto::log_entry::LogEntry;
-use proto::peer::{ConsensusKind, ConsensusMessage, EntryKind, Message, SnapshotPoint};
+use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, Message, SnapshotPoint};
 use storage::log::{HardState, Record};
 
 /// Work of the library that is not yet durable.
@@ -89,9 +89,12 @@ impl Group {
                 .all(|entry| entry.kind == EntryKind::Normal && LogEntry::is_background(&entry.data))
             && work.hard_state.as_ref().is_none_or(is_known)
             && work.restore.is_none();
+        let is_urgent =
+            |entry: &ConsensusEntry| entry.kind == EntryKind::Normal && LogEntry::is_urgent(&entry.data);
         match work.needs_log() {
             false => Logged::Nothing,
             true if is_background => Logged::Deferred,
+            true if work.entries.iter().any(is_urgent) => Logged::Urgent,
             true => Logged::Awaited,
         }
     }

@@ -98,7 +98,7 @@ pub(crate) enum WorkerMessage {
     Output(Output),
     /// To the first worker: records for the next WAL batch, and their waiters
     /// (`core/disk/batching.rs`).
-    Records { records: Vec<Record>, awaited: GroupSet, answers: usize },
+    Records { records: Vec<Record>, awaited: GroupSet, answers: usize, is_urgent: bool },
     /// To the first worker: the sender's part of an announcement.
     Report(Report),
     /// To the first worker: the progress of the sender's own tentative writes.

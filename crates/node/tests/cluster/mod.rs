@@ -477,16 +477,3 @@ fn tampered(frame: &Bytes, to: usize, tampers: &mut Tampers) -> Bytes {
 pub(crate) fn text(text: &str) -> Reply {
     Reply::bulk(Bytes::copy_from_slice(text.as_bytes()))
 }
-
-/// Makes two tests of each function, which takes the cluster's protocol version.
-macro_rules! with_and_without_batches {
-    ($($test:ident,)*) => {
-        mod with_batches {
-            $(#[test] fn $test() { super::$test(proto::versions::Versions::OURS.newest) })*
-        }
-        mod without_batches {
-            $(#[test] fn $test() { super::$test(proto::versions::Versions::BATCHES - 1) })*
-        }
-    };
-}
-pub(crate) use with_and_without_batches;

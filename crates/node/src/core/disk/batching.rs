@@ -11,6 +11,8 @@
 //! resolve them. It waits for a short time, or for the first waiter. So a tentative write costs an
 //! fsync at its origin, and few elsewhere (`docs/internals/decisions/0033`).
 //!
+//! The entries of the sequencer are *urgent*: it has already gathered many requests into each.
+//!
 //! `sealing` builds the batch and tracks whether one is in flight.
 
 use proto::time::Mono;
@@ -31,12 +33,14 @@ pub(in crate::core) struct Batching {
     waiters: usize,
     /// Since when records are queued.
     since: Option<Mono>,
+    /// Whether a queued record must not wait for others.
+    is_urgent: bool,
 }
 
 impl Batching {
     /// The state before the first batch.
     pub(in crate::core) fn new(now: Mono) -> Batching {
-        Batching { until: now, waiters: 0, since: None }
+        Batching { until: now, waiters: 0, since: None, is_urgent: false }
     }
 
     /// Notes that records are queued.
@@ -44,9 +48,19 @@ impl Batching {
         self.since.get_or_insert(now);
     }
 
+    /// Lets the queued records be sealed without delay.
+    pub(in crate::core) fn hurry(&mut self) {
+        self.is_urgent = true;
+    }
+
+    /// Whether the queued records are urgent. A worker without the WAL passes that on with them.
+    pub(in crate::core) fn take_urgency(&mut self) -> bool {
+        std::mem::take(&mut self.is_urgent)
+    }
+
     /// Whether a batch with this many waiters may be sealed now.
     pub(in crate::core) fn may_seal(&self, now: Mono, waiters: usize) -> bool {
-        now >= self.deadline(waiters) || (waiters > 0 && waiters >= self.waiters)
+        self.is_urgent || now >= self.deadline(waiters) || (waiters > 0 && waiters >= self.waiters)
     }
 
     /// The latest time at which a batch with this many waiters is sealed.
@@ -61,7 +75,7 @@ impl Batching {
     pub(in crate::core) fn sealed(&mut self, now: Mono, waiters: usize) {
         let extra_waiters = u32::try_from(waiters.saturating_sub(1)).unwrap_or(u32::MAX);
         self.until = now + MAX_DELAY.min(DELAY_PER_WAITER.saturating_mul(extra_waiters));
-        (self.waiters, self.since) = (waiters, None);
+        (self.waiters, self.since, self.is_urgent) = (waiters, None, false);
     }
 }
 
@@ -88,6 +102,16 @@ mod tests {
         assert_eq!(batching.deadline(1), Mono(1_200_000));
         batching.sealed(Mono(0), 500);
         assert_eq!(batching.deadline(1), Mono(2_000_000), "no batch waits longer");
+    }
+
+    #[test]
+    fn only_the_batch_with_an_urgent_record_skips_the_delay() {
+        let mut batching = Batching::new(Mono(0));
+        batching.sealed(Mono(0), 11);
+        batching.hurry();
+        assert!(batching.may_seal(Mono(1), 1));
+        batching.sealed(Mono(1), 11);
+        assert!(!batching.may_seal(Mono(2), 1));
     }
 
     #[test]

@@ -90,10 +90,8 @@ impl Core {
 
     fn send_records(&mut self) {
         let (awaited, answers) = (std::mem::take(&mut self.awaited), self.tentative.unsealed_replies());
-        self.outbox.post(
-            CoreId::FIRST,
-            WorkerMessage::Records { records: self.log.take_records(), awaited, answers },
-        );
+        let (records, is_urgent) = (self.log.take_records(), self.batching.take_urgency());
+        self.outbox.post(CoreId::FIRST, WorkerMessage::Records { records, awaited, answers, is_urgent });
         let part = self.close_part();
         self.handovers.parts.push_back(part);
     }

@@ -72,7 +72,10 @@ impl Core {
                     self.fatal |= matches!(output, Output::Fatal { .. } | Output::Forgotten { .. });
                     self.out.push(output);
                 }
-                WorkerMessage::Records { records, awaited, answers } => {
+                WorkerMessage::Records { records, awaited, answers, is_urgent } => {
+                    if is_urgent {
+                        self.batching.hurry();
+                    }
                     self.take_records(from, records, awaited, answers)
                 }
                 WorkerMessage::Report(report) => {
