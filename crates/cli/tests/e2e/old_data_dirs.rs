@@ -1,10 +1,7 @@
-//! Opens data directories of the first release: those of three nodes that were killed under load.
+//! Opens data directories of earlier releases: those of three nodes that were killed under load.
 //!
-//! They are in `tests/stored/cluster-1.tar.gz`, which never changes. A later format gets its own
-//! archive. The cluster was bootstrapped with four shards, at addresses in 127.77.0.0/24 that no
-//! other test uses. The directories have values of every type, a snapshot, and expiries, some in
-//! the past and some in the year 2100. They also have an idempotent write, a superseded tentative
-//! write, and two that were unresolved when the nodes were killed.
+//! They are archives in `tests/stored`, which never change. A later format gets its own archive.
+//! Each cluster was bootstrapped at loopback addresses that no other test uses.
 
 use crate::support::TIMEOUT;
 use crate::support::harness::QUARTET;
@@ -13,8 +10,31 @@ use quartet_client::blocking::Connection;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 
-/// A token from the build that wrote the directories. Its session had written `seen`.
+/// The first release, with four shards. The directories have values of every type, a snapshot, and
+/// expiries, some in the past and some in the year 2100. They also have an idempotent write, a
+/// superseded tentative write, and two that were unresolved when the nodes were killed.
+const FIRST: Stored = Stored { archive: "cluster-1.tar.gz", subnet: "127.77.0", resp_port: 7001 };
+
+/// Release da7898c (protocol 12), with 16 shards and the transactions of `PREPARED_TRANSACTIONS`.
+/// Node 1 coordinated them and led their participants. Node 3 led the deciding shard, and the link
+/// between the two had a delay of one second. The nodes were killed after two commit requests had
+/// crossed that link, and before any reply or the other two requests had.
+const PREPARED: Stored = Stored { archive: "prepared-da7898c.tar.gz", subnet: "127.77.1", resp_port: 22001 };
+
+/// Each transaction appends `+new` to two keys that contain `old`. These are the key of the
+/// participant, whose part is prepared and has no outcome, the key of the deciding shard, and the
+/// value that both must end with. Two parts are only in the log. The other two also set a large
+/// value, so that their shards took a snapshot; the first of them is in shard 0.
+const PREPARED_TRANSACTIONS: [(&str, &str, &str); 4] = [
+    ("committed-snapshot-part:60", "committed-snapshot-decider:1", "old+new"),
+    ("aborted-snapshot-part:3", "aborted-snapshot-decider:62", "old"),
+    ("committed-log-part:41", "committed-log-decider:3", "old+new"),
+    ("aborted-log-part:23", "aborted-log-decider:41", "old"),
+];
+
+/// A token from the build that wrote `FIRST`. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";
 
 /// Commands, and the replies of the first release.
@@ -44,22 +64,78 @@ const KEPT: &[(&str, &str)] = &[
     ("DBSIZE", "19"),
 ];
 
-struct Nodes(Vec<Child>);
+/// An archive, and the addresses of its cluster. The HTTP and peer ports are 100 and 200 higher.
+struct Stored {
+    archive: &'static str,
+    subnet: &'static str,
+    resp_port: u16,
+}
 
-impl Nodes {
-    fn start(dir: &Path, cores: [u8; 3]) -> Nodes {
+impl Stored {
+    fn unpack(&self) -> TempDir {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(self.archive);
+        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
+        assert!(unpacked.expect("tar runs").success());
+        dir
+    }
+
+    fn start(&self, dir: &Path, cores: [u8; 3]) -> Nodes {
         let start = |node: usize| {
             let log = std::fs::File::create(dir.join(format!("{node}.log"))).expect("a log file");
             let data = dir.join(format!("node-{node}"));
             let mut command = Command::new(QUARTET);
-            command.arg("start").arg("--data").arg(data).args(["--listen", &format!("127.77.0.{node}")]);
+            command
+                .arg("start")
+                .arg("--data")
+                .arg(data)
+                .args(["--listen", &format!("{}.{node}", self.subnet)]);
+            for (option, offset) in [("--resp-port", 0), ("--http-port", 100), ("--peer-port", 200)] {
+                command.args([option, &(self.resp_port + offset).to_string()]);
+            }
             command.args(["--cores", &cores[node - 1].to_string()]);
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
             command.spawn().expect("the node starts")
         };
         Nodes((1..=3).map(start).collect())
     }
+
+    /// Sends commands, one per line, on a new connection. Returns the last reply.
+    fn call(&self, node: usize, lines: &str) -> Result<String, String> {
+        let address = format!("{}.{node}:{}", self.subnet, self.resp_port);
+        let mut connection = Connection::open(&address, None, TIMEOUT).map_err(|error| error.to_string())?;
+        let mut last = Reply::Nil;
+        for line in lines.lines() {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            last = connection.call(&words, TIMEOUT).map_err(|error| error.to_string())?;
+        }
+        match last {
+            Reply::Error(error) => Err(error),
+            reply => Ok(text(&reply)),
+        }
+    }
+
+    /// Returns the first reply that is not an error and is accepted. Nodes that have just started
+    /// need a moment to elect leaders and resolve tentative writes.
+    #[track_caller]
+    fn wait_for(&self, node: usize, lines: &str, accepts: impl Fn(&str) -> bool) -> String {
+        let end = Instant::now() + TIMEOUT;
+        loop {
+            match self.call(node, lines) {
+                Ok(reply) if accepts(&reply) => return reply,
+                found => assert!(Instant::now() < end, "node {node}, {lines}: unexpected {found:?}"),
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+
+    #[track_caller]
+    fn wait_for_reply(&self, node: usize, line: &str, expected: &str) {
+        self.wait_for(node, line, |reply| reply == expected);
+    }
 }
+
+struct Nodes(Vec<Child>);
 
 impl Drop for Nodes {
     fn drop(&mut self) {
@@ -69,13 +145,6 @@ impl Drop for Nodes {
             let _gone = node.wait();
         }
     }
-}
-
-fn call(node: usize, line: &str) -> Result<String, String> {
-    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let address = format!("127.77.0.{node}:7001");
-    let reply = Connection::open(&address, None, TIMEOUT).and_then(|mut it| it.call(&words, TIMEOUT));
-    reply.map(|reply| text(&reply)).map_err(|error| error.to_string())
 }
 
 fn text(reply: &Reply) -> String {
@@ -88,43 +157,67 @@ fn text(reply: &Reply) -> String {
     }
 }
 
-/// Waits until the node returns this reply. Nodes that have just started need a moment to elect
-/// leaders and resolve tentative writes.
-#[track_caller]
-fn wait_for_reply(node: usize, line: &str, expected: &str) {
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        let found = call(node, line);
-        if found.as_deref() == Ok(expected) {
-            return;
-        }
-        assert!(Instant::now() < end, "node {node}, {line}: {found:?} instead of {expected}");
-        std::thread::sleep(Duration::from_millis(50));
+#[test]
+fn data_dirs_of_the_first_release_open_intact_and_accept_writes() {
+    let dir = FIRST.unpack();
+    let nodes = FIRST.start(dir.path(), [1, 2, 3]);
+    for (line, expected) in KEPT {
+        FIRST.wait_for_reply(1, line, expected);
     }
+    for node in 2..=3 {
+        KEPT.iter().for_each(|(line, expected)| FIRST.wait_for_reply(node, line, expected));
+    }
+    FIRST.wait_for_reply(2, &format!("WITH seen causal AFTER {TOKEN} DO GET seen"), "by a session");
+    assert!(
+        FIRST.call(3, "CONFLICTS lost").expect("a reply").contains("n3.0.1:1"),
+        "the write that lost is known"
+    );
+
+    assert_eq!(FIRST.call(2, "INCR number").as_deref(), Ok("43"));
+    assert_eq!(FIRST.call(3, "RPUSH list last").as_deref(), Ok("301"));
+    drop(nodes);
+    let _nodes = FIRST.start(dir.path(), [4, 1, 2]);
+    FIRST.wait_for_reply(1, "GET number", "43");
+    FIRST.wait_for_reply(1, "LINDEX list -1", "last");
+    FIRST.wait_for_reply(3, "DBSIZE", "19");
 }
 
 #[test]
-fn data_dirs_of_the_first_release_open_intact_and_accept_writes() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/cluster-1.tar.gz");
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
-    assert!(unpacked.expect("tar runs").success());
+fn prepared_transactions_of_the_previous_release_end_atomically_and_release_their_keys() {
+    let dir = PREPARED.unpack();
+    let keys =
+        || PREPARED_TRANSACTIONS.iter().flat_map(|&(part, decider, value)| [(part, value), (decider, value)]);
+    let multi = |command: &dyn Fn(&str) -> String| {
+        format!("MULTI\n{}\nEXEC", keys().map(|(key, _)| command(key)).collect::<Vec<_>>().join("\n"))
+    };
+    let read_all = multi(&|key| format!("GET {key}"));
+    let values =
+        |suffix: &str| keys().map(|(_, value)| format!("{value}{suffix}")).collect::<Vec<_>>().join(" ");
+    let first_reply = |node: usize, lines: &str| PREPARED.wait_for(node, lines, |_| true);
 
-    let nodes = Nodes::start(dir.path(), [1, 2, 3]);
-    for (line, expected) in KEPT {
-        wait_for_reply(1, line, expected);
+    // Reads wait for the outcomes of the parts, so the first successful one must be right.
+    let nodes = PREPARED.start(dir.path(), [1, 2, 1]);
+    assert_eq!(first_reply(1, &read_all), values(""));
+    for (key, value) in keys() {
+        assert_eq!(first_reply(2, &format!("GET {key}")), value, "{key}");
     }
-    for node in 2..=3 {
-        KEPT.iter().for_each(|(line, expected)| wait_for_reply(node, line, expected));
-    }
-    wait_for_reply(2, &format!("WITH seen causal AFTER {TOKEN} DO GET seen"), "by a session");
-    assert!(call(3, "CONFLICTS lost").expect("a reply").contains("n3.0.1:1"), "the write that lost is known");
+    assert_eq!(first_reply(3, "STRLEN committed-snapshot-padding:21"), "600000");
+    assert_eq!(first_reply(3, "EXISTS aborted-snapshot-padding:63"), "0");
 
-    assert_eq!(call(2, "INCR number").as_deref(), Ok("43"));
-    assert_eq!(call(3, "RPUSH list last").as_deref(), Ok("301"));
+    for node in 1..=3 {
+        PREPARED.wait_for(node, "QUARTET STATUS", |status| {
+            let status: serde_json::Value = serde_json::from_str(status).expect("the status is JSON");
+            status["ready"] == true && status["protocol"].as_u64() > Some(12)
+        });
+    }
+    for (key, _) in keys() {
+        PREPARED.call(3, &format!("APPEND {key} +plain")).expect("the key is writable");
+    }
+    PREPARED.call(2, &multi(&|key| format!("APPEND {key} +multi"))).expect("the transaction commits");
+    assert_eq!(first_reply(3, &read_all), values("+plain+multi"));
+
+    // The logs now have transactions of both protocols, and are replayed.
     drop(nodes);
-    let _nodes = Nodes::start(dir.path(), [4, 1, 2]);
-    wait_for_reply(1, "GET number", "43");
-    wait_for_reply(1, "LINDEX list -1", "last");
-    wait_for_reply(3, "DBSIZE", "19");
+    let _nodes = PREPARED.start(dir.path(), [2, 1, 1]);
+    assert_eq!(first_reply(1, &read_all), values("+plain+multi"));
 }
