@@ -42,6 +42,12 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step {
+            name: "upgrade",
+            tools: &[PYTHON, Tool::Program("git")],
+            commands: &["python3 tests/upgrade/run.py", "python3 tests/upgrade/run.py --nodes 5"],
+            ..RELEASE
+        },
+        Step {
             name: "openapi",
             tools: &[PYTHON, Tool::PythonModule("schemathesis")],
             commands: &["python3 tests/api/run.py"],

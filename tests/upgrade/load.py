@@ -1,0 +1,193 @@
+"""Clients that run cross-shard transactions, and the invariants of their data.
+
+Transfers keep the sum of the accounts, LMOVE keeps the set of jobs, and RENAME keeps exactly one
+token. Each transfer also increments its client's counter, which shows lost and repeated commits.
+"""
+
+import random
+import threading
+import time
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from nodes import Node
+from wire import Error, Wire, encode
+
+ACCOUNTS = [f"account:{number}" for number in range(6)]
+QUEUES = [f"queue:{number}" for number in range(3)]
+TOKENS = [f"token:{number}" for number in range(3)]
+SHARED = [f"shared:{number}" for number in range(4)]
+JOBS = [b"job-%02d" % number for number in range(30)]
+BALANCE = 1000
+TRANSFER = """
+redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) - ARGV[1])
+redis.call('SET', KEYS[2], redis.call('GET', KEYS[2]) + ARGV[1])
+return redis.call('INCR', KEYS[3])"""
+OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "audit"]
+
+Command = Sequence[object]
+
+
+class ErrorReply(Exception):
+    """A node returned an error."""
+
+
+class Violation(Exception):
+    """A reply contradicts an invariant."""
+
+
+def expect(is_true: bool, message: str) -> None:
+    if not is_true:
+        raise Violation(message)
+
+
+def call(wire: Wire, *commands: Command) -> Any:
+    """Pipelines the commands and returns the last reply."""
+    wire.raw(b"".join(map(encode, commands)))
+    replies = [wire.reply() for _ in commands]
+    for reply in replies:
+        for part in reply if isinstance(reply, list) else [reply]:
+            if isinstance(part, Error):
+                raise ErrorReply(part)
+    return replies[-1]
+
+
+def transaction(wire: Wire, *commands: Command) -> Any:
+    return call(wire, ["MULTI"], *commands, ["EXEC"])
+
+
+def populate(wire: Wire) -> None:
+    balances = [["SET", account, BALANCE] for account in ACCOUNTS]
+    call(wire, *balances, ["RPUSH", QUEUES[0], *JOBS], ["SET", TOKENS[0], "token"])
+
+
+def check_balances(wire: Wire) -> None:
+    balances = list(map(int, transaction(wire, *(["GET", account] for account in ACCOUNTS))))
+    expect(sum(balances) == BALANCE * len(ACCOUNTS), f"the sum has changed: {balances}")
+
+
+def check_jobs(wire: Wire) -> None:
+    queues = transaction(wire, *(["LRANGE", queue, 0, -1] for queue in QUEUES))
+    jobs = sorted(job for queue in queues for job in queue)
+    expect(jobs == JOBS, f"jobs were lost or duplicated: {queues}")
+
+
+def find_token(wire: Wire) -> str:
+    values: list[bytes | None] = transaction(wire, *(["GET", name] for name in TOKENS))
+    expect(list(filter(None, values)) == [b"token"], f"there is not exactly one token: {values}")
+    return TOKENS[values.index(b"token")]
+
+
+class Client(threading.Thread):
+    """Runs all operations in turns at one node, and reconnects when that node is restarted.
+
+    An operation may fail only on a connection to a process that has been told to stop.
+    """
+
+    def __init__(self, number: int, node: Node) -> None:
+        super().__init__(name=f"client-{number}", daemon=True)
+        self.node, self.counter = node, f"{self.name}:transfers"
+        self.stopping = threading.Event()
+        # Set once all nodes use a protocol in which MSET and MGET are atomic.
+        self.is_mset_atomic = False
+        self.completed: Counter[str] = Counter()
+        self.failures: list[str] = []
+        # The last value of the counter, and how many interrupted transfers may still add to it.
+        self.transfers = self.unknown_transfers = 0
+        # An interrupted MSET may be applied late, so each connection writes different keys.
+        self.connections = 0
+        self.written: dict[str, bytes] = {}
+
+    def run(self) -> None:
+        while not self.stopping.is_set():
+            process = self.node.process
+            try:
+                wire = Wire(self.node.address)
+            except ConnectionError:
+                self.stopping.wait(0.02)
+                continue
+            with wire:
+                if process is not self.node.process:
+                    continue  # it is not known which process accepted the connection
+                self.connections += 1
+                name = ""
+                try:
+                    while not self.stopping.is_set():
+                        for name in random.sample(OPERATIONS, len(OPERATIONS)):
+                            self.completed[name] += getattr(self, name)(wire)
+                except Exception as error:  # noqa: BLE001 - the main thread reports it
+                    self.unknown_transfers += name in ("multi", "watch", "script")
+                    is_interruption = isinstance(error, ErrorReply | OSError | EOFError)
+                    if not (is_interruption and process in self.node.stopped):
+                        now = time.strftime("%H:%M:%S", time.gmtime())  # as in the nodes' logs
+                        self.failures.append(f"{now} {name} at {self.node}: {error!r}")
+
+    def count_transfer(self, counter: int) -> bool:
+        self.transfers += 1
+        self.check_counter(counter)
+        return True
+
+    def check_counter(self, counter: int) -> None:
+        expected, unknown = self.transfers, self.unknown_transfers
+        message = f"{self.counter} is {counter} instead of {expected}, plus at most {unknown}"
+        self.transfers, self.unknown_transfers = counter, max(unknown - (counter - expected), 0)
+        expect(expected <= counter <= expected + unknown, message)
+
+    def check_acknowledged(self, wire: Wire) -> None:
+        """Checks that the node has every write that was acknowledged to this client."""
+        self.check_counter(int(call(wire, ["GET", self.counter])))
+        for key, value in self.written.items():
+            found = call(wire, ["GET", key])
+            expect(found == value, f"{key} is {found!r} instead of {value!r}")
+
+    # Each operation returns whether it took effect.
+
+    def multi(self, wire: Wire) -> bool:
+        source, target = random.sample(ACCOUNTS, 2)
+        commands: list[Command] = [["DECRBY", source, 3], ["INCRBY", target, 3]]
+        return self.count_transfer(transaction(wire, *commands, ["INCR", self.counter])[-1])
+
+    def watch(self, wire: Wire) -> bool:
+        source, target = random.sample(ACCOUNTS, 2)
+        debited = int(call(wire, ["WATCH", source, target], ["GET", source])) - 5
+        credited = int(call(wire, ["GET", target])) + 5
+        commands: list[Command] = [["SET", source, debited], ["SET", target, credited]]
+        replies = transaction(wire, *commands, ["INCR", self.counter])
+        return replies is not None and self.count_transfer(replies[-1])
+
+    def script(self, wire: Wire) -> bool:
+        keys = [*random.sample(ACCOUNTS, 2), self.counter]
+        return self.count_transfer(call(wire, ["EVAL", TRANSFER, len(keys), *keys, 7]))
+
+    def lmove(self, wire: Wire) -> bool:
+        return call(wire, ["LMOVE", *random.sample(QUEUES, 2), "LEFT", "RIGHT"]) is not None
+
+    def rename(self, wire: Wire) -> bool:
+        source = find_token(wire)
+        try:
+            call(wire, ["RENAME", source, random.choice([it for it in TOKENS if it != source])])
+        except ErrorReply as error:
+            if "no such key" not in str(error):
+                raise
+            return False  # another client was faster
+        return True
+
+    def mset(self, wire: Wire) -> bool:
+        value = b"%s:%d" % (self.name.encode(), self.completed["mset"])
+        keys = [f"{self.name}:{self.connections}:{number}" for number in range(4)]
+        for key in keys:
+            self.written.pop(key, None)
+        call(wire, ["MSET", *(word for key in keys for word in (key, value))])
+        self.written |= dict.fromkeys(keys, value)
+        found = call(wire, ["MGET", *keys])
+        expect(found == [value] * len(keys), f"MGET returned {found} after MSET of {value!r}")
+        if self.is_mset_atomic:
+            call(wire, ["MSET", *(word for key in SHARED for word in (key, value))])
+            found = call(wire, ["MGET", *SHARED])
+            expect(len(set(found)) == 1, f"MGET returned parts of different MSETs: {found}")
+        return True
+
+    def audit(self, wire: Wire) -> bool:
+        random.choice([check_balances, check_jobs])(wire)
+        return True

@@ -1,0 +1,130 @@
+#!/usr/bin/env python3
+"""A rolling upgrade from the previous release to QUARTET_BIN, under transactional load.
+
+The nodes are restarted in random order while clients at every node run cross-shard transactions.
+The load continues until after the cluster has switched to the new peer protocol. No operation may
+fail, except at a node that is stopping, and the invariants in load.py must hold throughout.
+"""
+
+import argparse
+import os
+import random
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients"))
+
+import load
+from nodes import Node, build_release
+from wire import Wire
+
+PREVIOUS_RELEASE = "da7898c"
+# How often the clients of each node must complete each operation in each phase.
+ROUNDS = 5
+# Only ends a hang.
+WAIT_LIMIT_S = 120
+
+
+def wait_until(what: str, is_true: Callable[[], object]) -> None:
+    deadline = time.monotonic() + WAIT_LIMIT_S
+    while not is_true():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"timed out waiting for {what}")
+        time.sleep(0.05)
+
+
+def wait_until_ready(nodes: list[Node]) -> None:
+    wait_until("all nodes to be ready", lambda: all(it.status().get("ready") for it in nodes))
+
+
+def run_phase(phase: str, nodes: list[Node], clients: list[load.Client]) -> None:
+    """Waits until every kind of operation has succeeded several more times at every node."""
+
+    def counts() -> list[int]:
+        groups = [[client for client in clients if client.node is node] for node in nodes]
+        names = load.OPERATIONS
+        return [sum(it.completed[name] for it in group) for group in groups for name in names]
+
+    def has_progressed() -> bool:
+        wait_until_ready(nodes)
+        return all(now >= then + ROUNDS for now, then in zip(counts(), before, strict=True))
+
+    before = counts()
+    wait_until(f"operations {phase}", has_progressed)
+    failures = sum(len(client.failures) for client in clients)
+    print(f"{phase}: {sum(counts())} operations so far, {failures} failed", flush=True)
+
+
+def upgrade(nodes: list[Node], clients: list[load.Client], binary: Path) -> None:
+    wait_until_ready(nodes)
+    with Wire(nodes[0].address) as wire:
+        load.populate(wire)
+    for client in clients:
+        client.start()
+    run_phase("before the upgrade", nodes, clients)
+
+    old = nodes[0].status()["protocol"]
+    for node in random.sample(nodes, len(nodes)):
+        protocols = [it.status()["protocol"] for it in nodes]
+        load.expect(set(protocols) == {old}, f"the protocol has changed too early: {protocols}")
+        node.restart(binary)
+        wait_until_ready(nodes)
+        run_phase(f"after the restart of {node}", nodes, clients)
+
+    wait_until("the new protocol", lambda: all(it.status()["protocol"] > old for it in nodes))
+    for client in clients:
+        client.is_mset_atomic = True
+    run_phase(f"with protocol {nodes[0].status()['protocol']}", nodes, clients)
+
+    for client in clients:
+        client.stopping.set()
+    wait_until("the last replies", lambda: not any(client.is_alive() for client in clients))
+    for node in nodes:
+        with Wire(node.address) as wire:
+            load.check_balances(wire)
+            load.check_jobs(wire)
+            load.find_token(wire)
+            for client in clients:
+                client.check_acknowledged(wire)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--old", type=Path, help=f"default: a build of commit {PREVIOUS_RELEASE}")
+    parser.add_argument("--nodes", type=int, default=3)
+    # Below protocol 13, contended transactions miss their deadlines on a busy machine.
+    parser.add_argument("--clients", type=int, default=1, help="clients per node")
+    parser.add_argument("--port", type=int, default=11_400, help="the first of three ports per node")
+    options = parser.parse_args()
+    binary = Path(os.environ.get("QUARTET_BIN", "")).resolve()
+    if not binary.is_file():
+        parser.error("QUARTET_BIN must name the quartet binary")
+    old = (options.old or build_release(PREVIOUS_RELEASE)).resolve()
+
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-upgrade-")))
+        nodes = []
+        for index in range(options.nodes):
+            nodes.append(Node(index, options.nodes, options.port, directory, old))
+            stack.callback(nodes[-1].kill)
+        clients = [load.Client(*pair) for pair in enumerate(nodes * options.clients)]
+        failures = []
+        try:
+            upgrade(nodes, clients, binary)
+        except Exception as error:  # noqa: BLE001 - it is reported with the clients' failures
+            failures.append(repr(error))
+        failures += [failure for client in clients for failure in client.failures]
+        for node in nodes if failures else []:
+            print(f"The log of {node}:", *node.log.read_text().splitlines()[-40:], sep="\n")
+    for failure in failures:
+        print(f"not ok {failure}")
+    print(f"{int(not failures)} passed, {int(bool(failures))} failed, 0 skipped")
+    return int(bool(failures))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
