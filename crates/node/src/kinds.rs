@@ -83,7 +83,7 @@ kinds! {
         NotTakenNotLeader "not-taken: not leader" = Message::NotTaken { why: RejectReason::NotLeader { .. }, .. },
         NotTakenGap "not-taken: gap" = Message::NotTaken { why: RejectReason::Gap { .. }, .. },
         NotTakenBusy "not-taken: busy" = Message::NotTaken { why: RejectReason::Busy, .. },
-        ReadEverything "forward-read: everything" = Message::ForwardRead { demand: ReadRequirement::Everything { .. }, .. },
+        ReadEverything "forward-read: everything" = Message::ForwardRead { demand: ReadRequirement::Everything { .. } | ReadRequirement::EverythingAt { .. }, .. },
         ReadUpTo "forward-read: up to a time" = Message::ForwardRead { demand: ReadRequirement::UpTo { .. }, .. },
         ReadSession "forward-read: a session" = Message::ForwardRead { demand: ReadRequirement::Session { .. }, .. },
         ReadNothing "forward-read: whatever is there" = Message::ForwardRead { demand: ReadRequirement::Nothing { .. }, .. },

@@ -3,7 +3,7 @@
 //! *Linearizable*: for each shard, the coordinator knows the time of some entry that was applied
 //! before the read began. If no leader returns a later version, no key has changed in between, so
 //! all values were current when the read began. Otherwise the replies' times take that role, and
-//! the read is repeated.
+//! the read is repeated. All leaders evaluate expiry no earlier than the newest of these times.
 //!
 //! *Sequential*: each reply is valid from its newest version up to the replica's safe time. If
 //! these intervals have no common point, the shards that are behind are read again.
@@ -27,6 +27,8 @@ use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::level::Level;
 use proto::outcome::Outcome;
+use proto::peer::ReadRequirement;
+use proto::tentative::Dots;
 use std::collections::BTreeSet;
 
 /// The rounds after which a read goes to the sequencer.
@@ -49,6 +51,8 @@ pub(crate) struct AtomicRead {
     /// For each part, the time of its shard from before this round, and the newest version that the
     /// reply has shown.
     times: Vec<(Timestamp, Timestamp)>,
+    /// The newest of those times from before this round.
+    newest_before: Timestamp,
     rounds: u32,
     /// Whether the read has gone to the sequencer. Its former parts are then in `later`.
     is_sequenced: bool,
@@ -68,7 +72,9 @@ impl AtomicRead {
             && has_distinct_groups();
         let time = |part: &Part| (known.0.get(&part.group).copied().unwrap_or_default(), Timestamp::ZERO);
         is_such.then(|| {
-            Box::new(AtomicRead { times: parts.iter().map(time).collect(), rounds: 1, is_sequenced: false })
+            let times: Vec<_> = parts.iter().map(time).collect();
+            let newest_before = times.iter().map(|(before, _)| *before).max().unwrap_or_default();
+            Box::new(AtomicRead { times, newest_before, rounds: 1, is_sequenced: false })
         })
     }
 
@@ -80,6 +86,15 @@ impl AtomicRead {
     /// Starts over at another ladder step.
     pub(crate) fn restart(&mut self) {
         self.rounds = 1;
+    }
+}
+
+/// The requirement of one part of a linearizable read.
+pub(super) fn linearizable(atomic: Option<&AtomicRead>, after_write: u64, dots: &Dots) -> ReadRequirement {
+    let dots = dots.clone();
+    match atomic {
+        Some(read) => ReadRequirement::EverythingAt { after_write, dots, at: read.newest_before },
+        None => ReadRequirement::Everything { after_write, dots },
     }
 }
 
@@ -99,6 +114,7 @@ impl Coordinator {
             _ if read.is_sequenced || self.planted.is(Planted::MgetLooksOnce) => Vec::new(),
             (Some(replied), Level::Linearizable) if read.times.iter().any(|(before, seen)| seen > before) => {
                 read.times.iter_mut().zip(&replied).for_each(|((before, _), as_of)| *before = *as_of);
+                read.newest_before = replied.iter().copied().max().unwrap_or_default();
                 (0..replied.len()).collect()
             }
             (Some(replied), Level::Sequential) => {

@@ -40,7 +40,7 @@ pub mod write_channel;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
-use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes};
+use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes, linearizable};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
 use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlight};
@@ -473,9 +473,7 @@ impl Coordinator {
             part.outcome = None;
             let max_staleness_ms = flight.max_staleness_ms;
             let demand = match level {
-                Level::Linearizable => {
-                    ReadRequirement::Everything { after_write: *after_write, dots: dots.clone() }
-                }
+                Level::Linearizable => linearizable(flight.atomic_read.as_deref(), *after_write, dots),
                 Level::Sequential => ReadRequirement::UpTo { at: *at, dots: dots.clone(), max_staleness_ms },
                 Level::Causal => {
                     ReadRequirement::Session { session: flight.session.clone(), max_staleness_ms }
@@ -493,8 +491,7 @@ impl Coordinator {
         self.watermarks.fold_session(&mut flight.session);
         let part = &mut flight.parts[waiter.part];
         let PartOperation::Read { read, after_write, id } = &mut part.what else { return };
-        let demand =
-            ReadRequirement::Everything { after_write: *after_write, dots: flight.session.dots.clone() };
+        let demand = linearizable(flight.atomic_read.as_deref(), *after_write, &flight.session.dots);
         *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
     }
 

@@ -106,8 +106,9 @@ impl PendingReads {
     /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
     pub fn folded(&mut self, watermark: &Watermark) {
         for (id, read) in &mut self.reads {
-            let (ReadRequirement::Everything { dots, .. } | ReadRequirement::UpTo { dots, .. }) =
-                &mut read.demand
+            let (ReadRequirement::Everything { dots, .. }
+            | ReadRequirement::EverythingAt { dots, .. }
+            | ReadRequirement::UpTo { dots, .. }) = &mut read.demand
             else {
                 continue;
             };
@@ -133,7 +134,7 @@ impl PendingReads {
             let Some(read) = self.reads.get_mut(&id) else { continue };
             let target = match (read.only, &read.demand) {
                 (Some(only), _) => Some(only),
-                (None, ReadRequirement::Everything { .. }) => {
+                (None, demand) if demand.is_linearizable() => {
                     routing.group_leader(read.group).map(|(_, leader)| leader)
                 }
                 (None, _) => next_replica(routing.replicas(read.group), read.target, outbox),
@@ -165,7 +166,7 @@ impl PendingReads {
     pub fn mark_for_resend(&mut self, now: Mono, routing: &Routing) {
         for (id, read) in &self.reads {
             let leader = routing.group_leader(read.group).map(|(_, leader)| leader);
-            let follows_leader = matches!(read.demand, ReadRequirement::Everything { .. });
+            let follows_leader = read.demand.is_linearizable();
             let leader_changed = follows_leader && leader.is_some() && leader != read.target;
             if read.target.is_some() && (now >= read.send_at || leader_changed) {
                 self.unsent.insert(*id);
@@ -190,7 +191,7 @@ impl PendingReads {
     /// Handles a node's rejection of a read.
     pub fn rejected(&mut self, from: NodeId, id: u64, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
-            if matches!(read.demand, ReadRequirement::Everything { .. }) {
+            if read.demand.is_linearizable() {
                 read.target = None;
             }
             read.send_at = now + RETRY_DELAY;

@@ -330,7 +330,7 @@ fn each_key_is_reported_with_its_access_flags() {
 }
 
 #[test]
-fn multi_key_commands_can_span_slots_except_sort_patterns() {
+fn multi_key_commands_can_span_slots() {
     for line in [
         "sinter a b",
         "sunionstore a b c",
@@ -348,8 +348,9 @@ fn multi_key_commands_can_span_slots_except_sort_patterns() {
         let line = line.replace(" a", " {t}a").replace(" b", " {t}b").replace(" c", " {t}c");
         assert!(matches!(command(&line), Command::Read { .. } | Command::Write { .. }), "{line}");
     }
-    let looks_up = "sort {a}l by {a}w* store b";
-    assert_eq!(error_of(looks_up), "CROSSSLOT Keys in request don't hash to the same slot");
+    for line in ["sort {a}l by {a}w* store b", "sort l by w_*"] {
+        assert!(matches!(command(line), Command::Across(_)), "{line}");
+    }
 }
 
 #[test]
@@ -393,10 +394,6 @@ fn collection_commands_return_the_errors_of_redis() {
         ("zunion 1 a weights", "ERR syntax error"),
         ("zunion 1 a weights x", "ERR weight value is not a float"),
         ("zunionstore d 1 d withscores", "ERR syntax error"),
-        (
-            "sort l by w_*",
-            "ERR BY option of SORT needs a pattern that begins with the {hash tag} of the key, or a numbered database (SELECT 1)",
-        ),
     ] {
         assert_eq!(error_of(line), expected, "{line}");
     }

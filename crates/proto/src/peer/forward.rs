@@ -41,6 +41,22 @@ pub enum ReadRequirement {
         /// As above.
         max_staleness_ms: Option<u64>,
     },
+    /// Like `Everything`, for one part of a read of several shards. From `Versions::BATCHES` on.
+    EverythingAt {
+        /// As above.
+        after_write: u64,
+        /// As above.
+        dots: Dots,
+        /// Another part may show expiries up to this time, so this one must too.
+        at: Timestamp,
+    },
+}
+
+impl ReadRequirement {
+    /// Whether only the leader can serve the read.
+    pub fn is_linearizable(&self) -> bool {
+        matches!(self, ReadRequirement::Everything { .. } | ReadRequirement::EverythingAt { .. })
+    }
 }
 
 /// A strong write that is forwarded to the leader, or a read that is pipelined between two of them.

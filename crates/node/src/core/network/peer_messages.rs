@@ -333,6 +333,10 @@ impl Core {
             ReadRequirement::Everything { after_write, dots } => {
                 self.forwarded_read(id, PendingRead { after_write, dots, ..read });
             }
+            ReadRequirement::EverythingAt { after_write, dots, at } => {
+                self.clock.merge_session(at, self.now.wall_ms);
+                self.forwarded_read(id, PendingRead { after_write, dots, ..read });
+            }
             ReadRequirement::Session { session, max_staleness_ms } => {
                 self.weak_read(id, read, Some(session), max_staleness_ms);
             }
