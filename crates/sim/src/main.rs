@@ -7,6 +7,7 @@
 use sim::params::overrides::Overrides;
 use sim::runner::arguments::Invocation;
 use sim::runner::batch::{Summary, run_seeds};
+use sim::runner::progress::Progress;
 use sim::runner::shrink::shrink;
 use sim::runner::verdict::Class;
 use sim::runner::{Options, RunResult, run_with_overrides};
@@ -19,6 +20,8 @@ use std::time::{Duration, Instant};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// The exit code of a usage error.
+const USAGE: u8 = 2;
 /// The exit code of a batch that missed the expected coverage.
 const UNREACHED: u8 = 14;
 
@@ -32,6 +35,7 @@ fn main() -> ExitCode {
             &invocation.starts,
             invocation.seeds.unwrap_or(2_000),
             invocation.threads,
+            invocation.options,
             || {
                 let began = Instant::now();
                 move || is_over(began)
@@ -123,14 +127,37 @@ fn size(result: &RunResult) -> String {
 fn many(invocation: &Invocation) -> u8 {
     let began = Instant::now();
     let budget = invocation.minutes.map(|minutes| Duration::from_secs(60 * minutes));
-    let count = invocation.seeds.unwrap_or(u64::MAX);
-    let stop =
-        move |handed_out| handed_out >= count || budget.is_some_and(|budget| began.elapsed() >= budget);
+    let mut progress = None;
+    if let Some(path) = &invocation.progress {
+        match Progress::open(path, &invocation.options.arguments()) {
+            Ok(opened) => progress = Some(opened),
+            Err(error) => {
+                print_error(&format!("sim: cannot use '{}': {error}; name another file\n", path.display()));
+                return USAGE;
+            }
+        }
+    }
+    let passed = progress.as_ref().map(|progress| progress.passed.clone()).unwrap_or_default();
+    let (from, count) = (invocation.from, invocation.seeds.unwrap_or(u64::MAX));
+    let skipped = passed.iter().filter(|seed| seed.wrapping_sub(from) < count).count();
+    if skipped > 0 {
+        print(&format!("sim: skipping {skipped} seeds that have passed\n"));
+    }
+    let seeds = (0..count)
+        .map(|offset| from.wrapping_add(offset))
+        .filter(|seed| !passed.contains(seed))
+        .take_while(|_| budget.is_none_or(|budget| began.elapsed() < budget));
     let mut summary = Summary::default();
     let mut gravest = None;
     let mut failed = Vec::new();
-    run_seeds(invocation.from, invocation.threads, invocation.options, stop, |result| {
+    run_seeds(seeds, invocation.threads, invocation.options, |result| {
         summary.add(&result);
+        if let Some(file) = &mut progress
+            && let Err(error) = file.record(result.params.seed, result.failure.is_none())
+        {
+            print_error(&format!("sim: cannot record the progress: {error}; continuing without it\n"));
+            progress = None;
+        }
         if let Some(failure) = &result.failure {
             failed.push(result.params.seed);
             gravest = gravest.max(Some(failure.class));
@@ -171,19 +198,14 @@ fn many(invocation: &Invocation) -> u8 {
 fn report(result: &RunResult, overrides: &Overrides, options: Options) -> u8 {
     let Some(failure) = &result.failure else { return 0 };
     let seed = result.params.seed;
-    let weak = options.weak_percent.map_or(String::new(), |percent| format!(" --weak {percent}"));
-    let weak = options.max_cores.map_or(weak.clone(), |cores| format!("{weak} --cores {cores}"));
-    let weak = if options.is_short { weak + " --short" } else { weak };
-    let weak = options.aim.map_or(weak.clone(), |aim| format!("{weak} --aim {aim}"));
-    #[cfg(feature = "planted")]
-    let weak = format!("{weak} --planted {:?}", options.planted);
+    let arguments = options.arguments();
     let commit = Command::new("git").args(["rev-parse", "--short", "HEAD"]).output();
     let commit = commit.ok().filter(|output| output.status.success()).map_or_else(
         || "unknown".to_owned(),
         |output| String::from_utf8_lossy(&output.stdout).trim().to_owned(),
     );
     print_error(&format!(
-        "{}\n{failure}\n  at {}.{:03} virtual seconds; commit {commit}; reproduce with: cargo run --release -p sim -- --seed {seed}{weak}{overrides} --trace\n\n",
+        "{}\n{failure}\n  at {}.{:03} virtual seconds; commit {commit}; reproduce with: cargo run --release -p sim -- --seed {seed}{arguments}{overrides} --trace\n\n",
         result.params,
         result.virtual_ns / SECOND,
         result.virtual_ns % SECOND / 1_000_000,

@@ -122,7 +122,7 @@ fn a_removed_node_does_not_block_a_protocol_upgrade() {
 /// next request the second time.
 ///
 /// Guarded by `a_repeated_reply_is_not_matched_to_the_next_request` in
-/// `crates/sim/src/workload/transacting.rs`.
+/// `crates/sim/src/workload/transacting/mod.rs`.
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn a_reply_is_checked_once() {

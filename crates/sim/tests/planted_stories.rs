@@ -59,7 +59,12 @@ macro_rules! caught {
                 // `leaving.rs`:
                 Planted::NumbersForgotten,
             ];
-            let rules = include_str!("../../node/tests/transaction_rules.rs");
+            let rules = concat!(
+                include_str!("../../node/tests/rules/batches.rs"),
+                include_str!("../../node/tests/rules/blocked_clients.rs"),
+                include_str!("../../node/tests/rules/legacy_transactions.rs"),
+                include_str!("../../node/tests/rules/locks.rs"),
+            );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
                 assert!(caught.contains(planted) || known.contains(planted), "no story catches {planted:?}");
             }

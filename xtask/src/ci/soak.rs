@@ -137,6 +137,14 @@ fn simulation() -> Vec<Step> {
             commands: &[BUILD_SIMULATOR, "{target}/soak/sim --from {seed} --minutes 30"],
             ..LONG
         },
+        Step {
+            name: "short-seeds",
+            commands: &[
+                BUILD_SIMULATOR,
+                "{target}/soak/sim --from {seed} --minutes 10 --short --moves --cores 4",
+            ],
+            ..LONG
+        },
     ]
 }
 

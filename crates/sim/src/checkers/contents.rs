@@ -17,7 +17,7 @@ use node::group::applied_entry::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
-use proto::ops::{ListWrite, Read, Step, StreamRead, StreamWrite, Transaction, Write};
+use proto::ops::{ListWrite, Read, SetWrite, Step, StreamRead, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,11 +66,13 @@ fn wrong(explanation: String) -> Failure {
     Failure::safety("collections match the log", explanation)
 }
 
-/// Elements popped from a queue are checked through the replies (`together`).
+/// Elements popped from a queue or a pool are checked through the replies (`workload::together`,
+/// `workload::transacting`).
 fn is_of_queue(write: &Write) -> bool {
     match write {
         Write::List(ListWrite::Push { key, .. } | ListWrite::Pop { key, .. }) => key.ends_with(b"queue"),
         Write::List(ListWrite::PopFirst { .. }) => true,
+        Write::Set(SetWrite::Add { key, .. }) => key.ends_with(b"pool"),
         _ => false,
     }
 }
@@ -132,6 +134,7 @@ impl Contents {
                 shard.together(None, &transaction);
                 Ok(())
             }
+            (Some(LogEntry::Tentative { operation, .. }), _) if is_of_queue(&operation.write) => Ok(()),
             (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => shard
                 .collections
                 .tentative(shard.last, &operation, decision.verdict)

@@ -8,11 +8,13 @@
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
 //!   the model in `collections`). At bootstrap: `one_cluster`. On every reply: `read_order`.
 //! * After healing: `convergence`, `durability`.
-//! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`.
+//! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
+//!   prepares it for them.
 //!
 //! Invariant: checking does not change the run.
 
 mod collections;
+mod commit_times;
 mod contents;
 mod convergence;
 mod durability;
@@ -32,7 +34,7 @@ use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
 use crate::world::schedule::Instant;
 use crate::world::{World, id_of};
-use checker::{Fate, History, OpName, Status};
+use checker::{Fate, History, OpName, Record, Status};
 use metadata::bootstrap::BootstrapSet;
 use node::core::Core;
 use proto::ids::{GroupId, LogIndex};
@@ -60,6 +62,7 @@ pub struct Checkers {
     entries: entries::Entries,
     fates: fates::Fates,
     contents: contents::Contents,
+    commit_times: commit_times::CommitTimes,
 }
 
 /// How much was checked. A run in which one of these stays 0 proves less than it seems.
@@ -89,6 +92,7 @@ impl Checkers {
             entries: entries::Entries::default(),
             fates: fates::Fates::default(),
             contents: contents::Contents::default(),
+            commit_times: commit_times::CommitTimes::default(),
         }
     }
 
@@ -110,6 +114,11 @@ impl Checkers {
     /// Whether this entry may have carried out a part of a transaction over several shards.
     pub(crate) fn may_be_outcome(&self, group: GroupId, index: LogIndex) -> bool {
         self.contents.may_be_outcome(group, index)
+    }
+
+    /// How many batches of cross-shard requests were committed.
+    pub(crate) fn batches(&self) -> u64 {
+        self.commit_times.batches
     }
 
     /// Records that a core has recovered from its disk.
@@ -150,6 +159,7 @@ impl Checkers {
         for entry in core.take_applied() {
             self.fates.applied(node, &entry, now)?;
             self.contents.applied(&entry)?;
+            self.commit_times.applied(&entry);
             self.entries.applied(node, entry)?;
         }
         self.contents.look(node, core)?;
@@ -212,6 +222,7 @@ impl World {
         let first = history.records.len() + 1;
         history.fates =
             self.checkers.fates().cloned().enumerate().map(|(at, fate)| (first + at, fate)).collect();
+        self.checkers.commit_times.adjust(&mut history);
         history
     }
 }
@@ -229,13 +240,32 @@ pub fn as_far_as_known(mut history: History) -> History {
     history
 }
 
+/// A read that went through the sequencer has no version, and only the search can check it. Returns
+/// the history without such reads, and the whole history of their keys.
+fn split_batched_reads(history: &History) -> (History, History) {
+    let is_batched = |record: &Record| {
+        let is_read = record.op == OpName::Get && record.status == Status::Ok;
+        is_read && record.version.is_none() && !record.key.starts_with("several-")
+    };
+    let records = || history.records.iter().map(|(_, record)| record);
+    let keys: BTreeSet<&String> =
+        records().filter(|record| is_batched(record)).map(|record| &record.key).collect();
+    let with = |keeps: &dyn Fn(&Record) -> bool| History {
+        records: history.records.iter().filter(|(_, record)| keeps(record)).cloned().collect(),
+        fates: history.fates.clone(),
+    };
+    (with(&|record| !is_batched(record)), with(&|record| keys.contains(&record.key)))
+}
+
 /// Checks the clients' history.
 ///
 /// # Errors
 /// The history violates a consistency level.
 pub fn check_history(history: &History) -> Result<CheckedCounts, Failure> {
-    let mut checked = linearizability::check(history)?;
-    let history = sequentiality::without_several(history);
+    let (history, of_batched_reads) = split_batched_reads(history);
+    let mut checked = linearizability::check(&history)?;
+    linearizability::check(&of_batched_reads)?;
+    let history = sequentiality::without_several(&history);
     checked.sequential_reads = sequentiality::check(&history)?;
     sessions::check(&history)?;
     checked.weak_replies = weak::check(&history)?;

@@ -14,8 +14,13 @@ const SOAK_SEEDS: u64 = 2_000;
 /// damage of two or three losses in a row.
 const LONG_SOAK_SEEDS: u64 = 20_000;
 
-/// Kinds that a batch of 2,461 seeds did not reach.
+/// Kinds that a batch of a few thousand seeds may miss.
 const RAREST: &[(Family, &str, &str)] = &[
+    (
+        Family::Branches,
+        "the abort of a batch came before its commit",
+        "a shard must ask about a deposed sequencer's batch whose ID is above the running one's",
+    ),
     (
         Family::Branches,
         "lost replica acknowledgements were requested again",
@@ -30,6 +35,11 @@ const RAREST: &[(Family, &str, &str)] = &[
 
 /// Kinds that short batches reach so rarely that any change may lose them.
 const RARE: &[(Family, &str, &str)] = &[
+    (
+        Family::Branches,
+        "a write was rejected because the outcome of a batch was overdue",
+        "the home shard must be unreachable for a second while a plain write waits for a locked key",
+    ),
     (
         Family::Verdicts,
         "rejected by the current value",

@@ -3,12 +3,14 @@
 //! All nodes are asked for a point-in-time snapshot slightly in the future. The backup is complete
 //! once some node has captured each shard. It then joins the history as a session that reads many
 //! keys as of that time, so the `sequential` checker verifies that it is consistent across the
-//! cluster. Replicas that capture the same shard must capture the same state.
+//! cluster. It must keep the invariants of the cross-shard requests (`workload::transacting`).
+//! Replicas that capture the same shard must capture the same state.
 //!
 //! Not here: backup files and their transfer (`server::backup`, the command `backup`).
 
 use crate::coverage::Incident;
 use crate::runner::verdict::Failure;
+use crate::workload::transacting::State;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
@@ -188,6 +190,15 @@ impl World {
         names.truncate(MAX_KEYS);
         let (at, now) = (in_progress.backup.at, self.now());
         let machines: Vec<_> = in_progress.backup.machines().collect();
+        let read = |read: &Read| {
+            let slot = proto::slots::slot_of(query::keys_of(read)?.first()?);
+            let (_, machine) = machines.iter().find(|(place, _)| place.holds(slot))?;
+            Some(query::read(&machine.as_shard()?.state, at.wall_ms(), read).reply)
+        };
+        if let Err(why) = State(&read).check_invariants() {
+            let explanation = format!("as of {at}: {why}");
+            return self.fail(Failure::safety("a backup has all of a transaction or nothing", explanation));
+        }
         for name in names {
             let slot = proto::slots::slot_of(name.as_bytes());
             let Some((place, machine)) = machines.iter().find(|(place, _)| place.holds(slot)) else {

@@ -8,6 +8,7 @@ use super::{DisasterParams, until, work};
 use crate::coverage::Incident;
 use crate::faults::membership::MemberParams;
 use crate::faults::replica_moves::MoveParams;
+use crate::faults::upgrade::Protocol;
 use crate::faults::{FaultParams, Kind};
 use crate::params::Params;
 use crate::params::overrides::Limits;
@@ -40,6 +41,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) {
         members: MemberParams::default(),
         disasters: DisasterParams::NONE,
         memory_limit_bytes: None,
+        protocol: Protocol::Newest,
         // Its first clients are those of `work`.
         limits: Limits { only_clients: Some(BTreeSet::new()), ..Limits::default() },
         faults: FaultParams {

@@ -41,6 +41,7 @@ impl World {
                 _ => {}
             }
             let calm_ns = left.calm_ns.unwrap_or(calm_ns);
+            let calm_ns = calm_ns + self.params.warm_up_ns.saturating_sub(self.schedule.now().0);
             return self.schedule.after(calm_ns, Event::FaultBegins(Box::new(fault)));
         }
     }
@@ -286,7 +287,7 @@ impl World {
         machine.paused_until = machine.paused_until.max(now.after(length_ns));
     }
 
-    fn stop_gracefully(&mut self, node: usize, length_ns: u64) {
+    pub(super) fn stop_gracefully(&mut self, node: usize, length_ns: u64) {
         let Some(process) = &mut self.machines[node].process else { return };
         if matches!(process.program, Program::Core(_)) && !process.stopping {
             process.stopping = true;

@@ -6,6 +6,7 @@
 //! * `silent_links`: link faults that neither end is notified of.
 //! * `membership`: nodes that join, leave or are lost. `replica_moves`: replicas that move between
 //!   nodes.
+//! * `upgrade`: nodes of an earlier protocol version, and their rolling upgrade.
 //!
 //! Invariant: every fault is drawn with its length, so every fault ends.
 
@@ -14,6 +15,7 @@ pub(crate) mod inject;
 pub mod membership;
 pub(crate) mod replica_moves;
 pub mod silent_links;
+pub mod upgrade;
 
 use crate::world::network::Shape;
 use crate::world::random::Random;

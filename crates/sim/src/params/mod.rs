@@ -14,6 +14,7 @@ pub mod overrides;
 use crate::disasters::DisasterParams;
 use crate::faults::membership::MemberParams;
 use crate::faults::replica_moves::MoveParams;
+use crate::faults::upgrade::Protocol;
 use crate::faults::{FaultParams, Kind};
 use crate::params::aims::Aim;
 use crate::params::overrides::Limits;
@@ -85,6 +86,12 @@ pub struct Params {
     pub bootstraps_by_messages: bool,
     /// How long faults continue, in nanoseconds.
     pub safety_ns: u64,
+    /// No fault begins before this time, in nanoseconds.
+    pub warm_up_ns: u64,
+    /// The longest time for which the clients of `workload::transacting` stay with one scenario.
+    pub scenario_ns: u64,
+    /// The peer protocol of the nodes.
+    pub protocol: Protocol,
     /// The network.
     pub network: NetworkParams,
     /// The disks.
@@ -168,6 +175,9 @@ impl Params {
             replicas,
             bootstraps_by_messages: draw.chance(1, 4),
             safety_ns: draw.between(60, 75) * SECOND,
+            warm_up_ns: 0,
+            scenario_ns: 800 * MILLISECOND,
+            protocol: Protocol::Newest,
             network: NetworkParams {
                 latency_ns: *draw.pick(&[50, 100, 500, 1_000, 5_000, 20_000]) * 1_000,
                 loss_ppm: *draw.pick(&[0, 0, 100, 1_000, 10_000, 50_000]),
@@ -222,6 +232,7 @@ impl Params {
         params.aim = aim.unwrap_or(drawn);
         params.aim.bend(&mut params, &mut draw_aim);
         params.members = MemberParams::draw(&mut random.fork("members", 0), &params);
+        params.protocol = Protocol::draw(&mut random.fork("protocol", 0), &params);
         if params.members.newcomers > 0 {
             // At first there may be no second node to acknowledge a write.
             params.workload.weak.acks_percent = 0;
@@ -236,9 +247,25 @@ impl Params {
         params
     }
 
-    /// Makes the world short, and its faults dense.
+    /// Makes replicas move often, and gives them a node to move to.
+    pub(crate) fn move_replicas(&mut self) {
+        self.moves.is_on = true;
+        self.faults.kinds.extend(vec![Kind::ReplicaMoves; 1 + self.faults.kinds.len() / 4]);
+        self.faults.kinds.sort_unstable();
+        if self.nodes == self.replicas {
+            self.replicas = self.replicas.min(3);
+            self.nodes = self.nodes.max(self.replicas + 1);
+            self.workload.clients = self.workload.clients.max(self.nodes);
+        }
+    }
+
+    /// Makes the world short, and its faults and cross-shard requests dense.
     pub(crate) fn shorten(&mut self) {
-        self.safety_ns = self.safety_ns.min(5 * SECOND);
+        // A new cluster needs a moment with all its nodes to reach the newest protocol.
+        self.warm_up_ns = if self.seed.is_multiple_of(8) { 0 } else { 1_500 * MILLISECOND };
+        self.safety_ns = self.safety_ns.min(self.warm_up_ns + 5 * SECOND);
+        self.scenario_ns = 250 * MILLISECOND;
+        self.shards = self.shards.max(2);
         self.faults.calm_ns = 300 * MILLISECOND;
         self.faults.length_ns = self.faults.length_ns.min(800 * MILLISECOND);
     }
@@ -299,7 +326,7 @@ impl fmt::Display for Params {
         if self.max_cores > 1 {
             write!(f, ", up to {} cores", self.max_cores)?;
         }
-        write!(f, "{}{}{}", self.moves, self.members, self.disasters)?;
+        write!(f, "{}{}{}{}", self.protocol, self.moves, self.members, self.disasters)?;
         writeln!(f, "{}", if self.lease { ", leases" } else { "" })?;
         let kinds: Vec<&str> = self.faults.kinds.iter().map(|kind| kind.name()).collect();
         writeln!(

@@ -10,6 +10,7 @@ use clap::{CommandFactory, Parser, ValueEnum};
 #[cfg(feature = "planted")]
 use node::planted::Planted;
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 const EXIT_CODES: &str = "\
 Exit codes:
@@ -46,6 +47,9 @@ struct Arguments {
     /// Continue a batch after a failure
     #[arg(long)]
     keep_going: bool,
+    /// Record each seed's result in this file, and skip the seeds that have passed according to it
+    #[arg(long, value_name = "FILE", conflicts_with = "seed")]
+    progress: Option<PathBuf>,
     /// Send P percent of the operations at causal or eventual, instead of the seed's choice
     #[arg(long, value_name = "P", value_parser = number)]
     weak: Option<u64>,
@@ -58,6 +62,9 @@ struct Arguments {
     /// Inject dense faults for five seconds instead of sparse faults for a minute
     #[arg(long)]
     short: bool,
+    /// Move replicas between nodes in every world, instead of the seed's choice
+    #[arg(long)]
+    moves: bool,
     /// Run the seed once and print one line per event
     #[arg(long)]
     trace: bool,
@@ -109,6 +116,8 @@ pub struct Invocation {
     pub threads: usize,
     /// Whether a batch continues after a failure.
     pub keep_going: bool,
+    /// The progress file of a batch.
+    pub progress: Option<PathBuf>,
     /// Whether to shrink `seed`.
     pub shrink: bool,
     /// The time limit for shrinking, or for each search for a planted bug.
@@ -148,6 +157,7 @@ impl Invocation {
             from,
             threads: arguments.threads.clamp(1, 64) as usize,
             keep_going: arguments.keep_going,
+            progress: arguments.progress,
             shrink: arguments.shrink,
             seconds: arguments.seconds,
             overrides: arguments.overrides.into(),
@@ -158,6 +168,7 @@ impl Invocation {
                 weak_percent: arguments.weak.map(|percent| percent.min(100)),
                 max_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
                 is_short: arguments.short,
+                has_moves: arguments.moves,
                 aim: arguments.aim,
                 #[cfg(feature = "planted")]
                 planted: arguments.planted.unwrap_or_default(),
@@ -206,7 +217,7 @@ fn node_index(text: &str) -> Result<usize, String> {
     Ok(number(text)?.checked_sub(1).ok_or("nodes are numbered from 1")? as usize)
 }
 
-/// Finds a planted bug by name. `Nothing` is accepted because a failure report prints it.
+/// Finds a planted bug by name. `Nothing` selects none.
 #[cfg(feature = "planted")]
 fn planted(name: &str) -> Result<Planted, String> {
     let mut known = Planted::ALL.iter().copied().chain([Planted::Nothing]);
@@ -250,8 +261,9 @@ mod tests {
     #[test]
     fn a_printed_reproduction_command_is_accepted() {
         let overrides = " --only-faults 3,7 --calm 250ms --nodes 3 --no loss,slow-disks --variant 2";
-        let line = format!("--seed 5 --weak 60 --cores 4 --short --aim stale-leaders{overrides} --trace");
-        let invocation = parse(&line).unwrap();
+        let options = " --weak 60 --cores 4 --short --moves --aim stale-leaders";
+        let invocation = parse(&format!("--seed 5{options}{overrides} --trace")).unwrap();
+        assert_eq!(invocation.options.arguments(), options);
         assert_eq!(invocation.overrides.to_string(), overrides);
         let Options { weak_percent, max_cores, aim, is_short, with_lines, .. } = invocation.options;
         assert_eq!((weak_percent, max_cores, aim), (Some(60), Some(4), Some(Aim::StaleLeaders)));

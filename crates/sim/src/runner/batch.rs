@@ -12,32 +12,27 @@ use std::sync::Mutex;
 use std::sync::mpsc;
 use std::thread;
 
-/// Runs seeds from `first` on. Before each seed it calls `stop` with the number started so far, and
-/// ends the batch if that returns true. It passes every result to `each` on the calling thread,
-/// which returns whether to continue.
+/// Runs these seeds, and takes each from the iterator only when a thread is free. It passes every
+/// result to `each` on the calling thread, which returns whether to continue.
 pub fn run_seeds(
-    first: u64,
+    seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
     options: Options,
-    stop: impl Fn(u64) -> bool + Send,
     mut each: impl FnMut(RunResult) -> bool,
 ) {
-    let next = Mutex::new((0_u64, stop, false));
+    let next = Mutex::new(Some(seeds.fuse()));
     let (results, inbox) = mpsc::sync_channel(threads);
     thread::scope(|scope| {
         for _ in 0..threads {
             let (next, results) = (&next, results.clone());
             scope.spawn(move || {
                 loop {
-                    let seed = {
-                        let mut next = next.lock().expect("no thread panics with the lock held");
-                        if next.2 || (next.1)(next.0) {
-                            return;
-                        }
-                        next.0 += 1;
-                        first.wrapping_add(next.0 - 1)
-                    };
-                    if results.send(run(seed, options)).is_err() {
+                    let seed = next
+                        .lock()
+                        .expect("no thread panics with the lock held")
+                        .as_mut()
+                        .and_then(Iterator::next);
+                    if seed.is_none_or(|seed| results.send(run(seed, options)).is_err()) {
                         return;
                     }
                 }
@@ -46,7 +41,7 @@ pub fn run_seeds(
         drop(results);
         for result in inbox {
             if !each(result) {
-                next.lock().expect("no thread panics with the lock held").2 = true;
+                *next.lock().expect("no thread panics with the lock held") = None;
             }
         }
     });
@@ -79,6 +74,8 @@ pub struct Summary {
     sequential_reads: u64,
     weak: u64,
     weak_replies: u64,
+    batches: Vec<u64>,
+    contended: u64,
     healing_ns: Vec<u64>,
     elections: Vec<u64>,
     /// The kinds of things that the runs have reached.
@@ -107,6 +104,8 @@ impl Summary {
         self.sequential_reads += result.checked.sequential_reads;
         self.weak += stats.weak;
         self.weak_replies += result.checked.weak_replies;
+        self.batches.push(stats.batches);
+        self.contended += u64::from(stats.has_contended);
         self.healing_ns.push(result.healing_ns);
         self.elections.push(result.coverage.elections);
         self.coverage.merge(&result.coverage);
@@ -158,6 +157,13 @@ impl fmt::Display for Summary {
             median(&self.elections),
             median(&self.healing_ns) / SECOND,
             median(&self.healing_ns) % SECOND / 1_000_000
+        )?;
+        writeln!(
+            f,
+            "  sequencer: {} batches committed under faults in {} runs, waiting times checked in {} runs",
+            self.batches.iter().sum::<u64>(),
+            self.batches.iter().filter(|batches| **batches > 0).count(),
+            self.contended
         )?;
         self.coverage.fmt(f)
     }

@@ -3,12 +3,14 @@
 //! The safety phase runs with faults enabled. Then all faults are healed and the liveness phase
 //! begins: within `LIVENESS_NS` of virtual time every client must have its replies, all replicas
 //! must converge, and leaders must be balanced. In worlds with weak levels, every node is then read
-//! at every level. Finally the nodes' contents and the clients' history are checked, and a disaster
-//! may follow (`disasters`).
+//! at every level. Clients then contend for two keys, and their waiting times are checked. Finally
+//! the nodes' contents and the clients' history are checked, and a disaster may follow
+//! (`disasters`).
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
 //! * `verdict`: classes of failure and their exit codes.
-//! * `batch`: many seeds on several threads. `shrink`: minimizes a failing world.
+//! * `batch`: many seeds on several threads. `progress`: resumes such a batch.
+//! * `shrink`: minimizes a failing world.
 //! * `arguments`: the command line of `sim`.
 //! * `planted_table`: how many seeds each planted bug needs. `write_gaps`: write downtime during
 //!   partitions.
@@ -21,6 +23,7 @@ pub mod batch;
 pub(crate) mod catch_up;
 #[cfg(feature = "planted")]
 pub mod planted_table;
+pub mod progress;
 pub mod shrink;
 pub mod verdict;
 pub mod write_gaps;
@@ -113,6 +116,8 @@ pub struct Options {
     pub max_cores: Option<u8>,
     /// Whether the worlds last for a few seconds only, with hardly any calm between their faults.
     pub is_short: bool,
+    /// Whether replicas move in every world.
+    pub has_moves: bool,
     /// Overrides the aim.
     pub aim: Option<Aim>,
     /// The bug that is planted.
@@ -131,7 +136,23 @@ impl Options {
             && self.aim.is_none()
             && self.max_cores.is_none()
             && !self.is_short
+            && !self.has_moves
             && !is_planted
+    }
+
+    /// The command-line arguments that select these worlds and cores, each after a space.
+    pub fn arguments(&self) -> String {
+        let arguments = [
+            self.weak_percent.map(|percent| format!(" --weak {percent}")),
+            self.max_cores.map(|cores| format!(" --cores {cores}")),
+            self.is_short.then(|| " --short".to_owned()),
+            self.has_moves.then(|| " --moves".to_owned()),
+            self.aim.map(|aim| format!(" --aim {aim}")),
+            #[cfg(feature = "planted")]
+            (self.planted != node::planted::Planted::Nothing)
+                .then(|| format!(" --planted {:?}", self.planted)),
+        ];
+        arguments.into_iter().flatten().collect()
     }
 }
 
@@ -144,6 +165,9 @@ pub fn run(seed: u64, options: Options) -> RunResult {
 pub fn run_with_overrides(seed: u64, overrides: &Overrides, options: Options) -> RunResult {
     let mut params = Params::draw_aimed(seed, options.weak_percent, options.aim);
     params.max_cores = options.max_cores.unwrap_or(params.max_cores);
+    if options.has_moves {
+        params.move_replicas();
+    }
     if options.is_short {
         params.shorten();
     }
@@ -205,6 +229,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     world.run_until(Instant(world.params.safety_ns));
     let healed_at = world.now();
     if world.failure.is_none() {
+        world.workload.stats.batches = world.checkers.batches();
         world.heal();
     }
     run_until_quiescent(world, healed_at);
@@ -213,6 +238,11 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         world.settle();
         let settles_at = world.now();
         run_until_quiescent(world, settles_at);
+    }
+    if world.failure.is_none() && world.contend() {
+        world.workload.stats.has_contended = true;
+        let ended_at = world.now();
+        run_until_quiescent(world, ended_at);
     }
     if world.failure.is_none()
         && let Err(failure) = world.check_contents()
@@ -234,7 +264,9 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     }
     if world.failure.is_none() {
         world.transacting = None;
+        let stats = world.workload.stats;
         crate::disasters::run(world);
+        world.workload.stats = stats;
     }
     healing_ns
 }

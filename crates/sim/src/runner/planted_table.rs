@@ -1,4 +1,4 @@
-//! Prints how many ordinary seeds it takes to catch each planted bug
+//! Prints how many seeds it takes to catch each planted bug
 //! (`docs/internals/simulator.md`, *Planted bugs*).
 //!
 //! For each bug, a search runs seeds from each of several starting points until one fails. The
@@ -21,6 +21,7 @@ pub fn print<S: Fn() -> bool + Send>(
     starts: &[u64],
     most: u64,
     threads: usize,
+    options: Options,
     mut begin: impl FnMut() -> S,
 ) {
     let starts = if starts.is_empty() { &STARTS[..] } else { starts };
@@ -30,13 +31,12 @@ pub fn print<S: Fn() -> bool + Send>(
         let mut caught_by = std::collections::BTreeMap::<&'static str, u64>::new();
         for &start in starts {
             let is_over = begin();
-            let options = Options { planted, ..Options::default() };
+            let options = Options { planted, ..options };
             let mut found: Option<(u64, &'static str)> = None;
             run_seeds(
-                start,
+                (start..start.saturating_add(most)).take_while(move |_| !is_over()),
                 threads,
                 options,
-                move |handed_out| handed_out >= most || is_over(),
                 |result| {
                     let number = result.params.seed - start + 1;
                     if let Some(failure) =

@@ -9,6 +9,7 @@
 //! Histories are not checked here. The seed still determines latencies, start times, the nodes'
 //! roles in the partition, and the parameters that `calm` does not set.
 
+use crate::faults::upgrade::Protocol;
 use crate::params::Params;
 use crate::trace::TraceParams;
 use crate::workload::tentative_mix::WeakParams;
@@ -110,6 +111,7 @@ fn calm(seed: u64, nodes: usize, replicas: usize) -> Params {
     params.nodes = nodes;
     params.replicas = replicas;
     params.shards = 2;
+    params.protocol = Protocol::Newest;
     params.bootstraps_by_messages = false;
     params.network.latency_ns = MILLISECOND / 2;
     params.network.loss_ppm = 0;

@@ -8,7 +8,7 @@
 //!
 //! * `operations`: keys and kinds of operations. `tentative_mix`: the use of weak levels.
 //! * `together`: wraps some commands in transactions. `transacting`: separate clients for
-//!   transactions.
+//!   cross-shard requests.
 //! * `stats`: operation counts.
 //!
 //! Invariants: an operation is recorded when it is first sent. An unknown outcome can become *ok*

@@ -19,4 +19,8 @@ pub struct WorkloadStats {
     pub invalid: u64,
     /// Requests that were rejected because the memory limit was reached or a disk was full.
     pub out_of_memory: u64,
+    /// Batches of cross-shard requests that were committed before healing.
+    pub batches: u64,
+    /// Whether waiting times under contention were checked.
+    pub has_contended: bool,
 }

@@ -13,10 +13,14 @@ use bytes::Bytes;
 use proto::blocking::Blocking;
 use proto::command::{Command, Request};
 use proto::database::Database;
+use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, RequestId, Slot};
 use proto::level::Level;
 use proto::limits::SLOT_COUNT;
-use proto::ops::{End, KeyRead, ListRead, ListWrite, NewId, Read, Step, StreamCursor, StreamWrite, Write};
+use proto::ops::{
+    Condition, End, KeyRead, KeyWrite, ListRead, ListWrite, NewId, Read, Step, StreamCursor, StreamWrite,
+    StringWrite, Write,
+};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::script::Script;
@@ -38,6 +42,9 @@ enum RequestForm {
 #[derive(Debug, Default)]
 pub(crate) struct Together {
     wrapped: BTreeMap<(ConnectionId, RequestId), RequestForm>,
+    /// The strings with a cross-shard write that may still take effect, and its request. Two such
+    /// writes could share a batch, and so a version, which the history checkers do not allow.
+    crossing: BTreeMap<Bytes, (ConnectionId, RequestId)>,
     handed_out: BTreeSet<Bytes>,
 }
 
@@ -146,15 +153,36 @@ impl Together {
             _ => Vec::new(),
         };
         let own = body.command.slots().and_then(|slots| slots.first().copied());
+        let crosses = !has_script
+            && body.client.is_none()
+            && !number.is_multiple_of(3)
+            && self.may_cross(&body.command, (connection, request));
         let mut commands = vec![body.command];
         commands.extend(others);
-        if !has_script && body.client.is_none() && number.is_multiple_of(11) {
+        if crosses {
             commands.extend(own.and_then(|slot| look_elsewhere(slot, shards)));
         }
         if has_script {
             commands.push(Command::Script(Box::new(idle())));
         }
         Request { command: Command::Transaction { watches: Vec::new(), commands }, ..body }
+    }
+
+    /// Whether the history can record a command without a version in its reply. If so, the command
+    /// counts as sent.
+    fn may_cross(&mut self, command: &Command, request: (ConnectionId, RequestId)) -> bool {
+        let Command::Write { write, .. } = command else { return true };
+        match write {
+            Write::String(
+                StringWrite::Set { key, condition: Condition::Always, .. }
+                | StringWrite::IncrBy { key, .. }
+                | StringWrite::Append { key, .. },
+            ) => *self.crossing.entry(key.clone()).or_insert(request) == request,
+            Write::Key(KeyWrite::Del { keys }) => keys[0].starts_with(b"collection"),
+            // A failed condition has the version of an earlier write.
+            Write::String(_) => false,
+            _ => true,
+        }
     }
 
     /// The reply as the plain command would have it.
@@ -168,6 +196,10 @@ impl Together {
         outcome: Outcome,
     ) -> Result<Outcome, String> {
         let way = self.wrapped.remove(&(connection, request));
+        if !matches!(&outcome, Outcome::Failed(failure) if matches!(failure.kind, ErrorKind::Unknown | ErrorKind::Closed))
+        {
+            self.crossing.retain(|_, sent| *sent != (connection, request));
+        }
         let (mut replies, certificate) = match outcome {
             Outcome::Done { reply: Reply::Array(replies), certificate } => (replies, certificate),
             Outcome::Done { reply: moved @ Reply::Bulk(_), certificate }

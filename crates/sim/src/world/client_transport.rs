@@ -92,11 +92,7 @@ impl World {
         {
             return;
         }
-        if let Some(Err(failure)) = self
-            .transacting
-            .as_mut()
-            .map(|all| all.answered(answer.request, answer.connection, &answer.outcome))
-        {
+        if let Err(failure) = self.transactor_receives(node, &answer) {
             return self.fail(failure);
         }
         let machine = &mut self.machines[node];

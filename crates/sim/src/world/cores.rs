@@ -28,6 +28,8 @@ pub struct Cores {
     /// The core of each client.
     homes: BTreeMap<ConnectionId, usize>,
     random: Random,
+    /// Whether no core runs much later than its input arrives.
+    pub is_prompt: bool,
 }
 
 #[derive(Default)]
@@ -41,7 +43,7 @@ impl Cores {
     /// Cores that have just started.
     pub fn new(cores: Vec<Core>, random: Random) -> Cores {
         let threads = cores.iter().map(|_| Thread::default()).collect();
-        Cores { node: WholeNode(cores), threads, homes: BTreeMap::new(), random }
+        Cores { node: WholeNode(cores), threads, homes: BTreeMap::new(), random, is_prompt: false }
     }
 
     /// [`Core::step`] of the core that the input is for.
@@ -69,6 +71,7 @@ impl Cores {
     fn wake(&mut self, core: usize, now: Mono) {
         self.threads[core].due.get_or_insert_with(|| {
             let longest_us = match self.random.below(1_000) {
+                _ if self.is_prompt => return now,
                 0 => 60_000,
                 1..=20 => 3_000,
                 21..=200 => 100,

@@ -77,6 +77,7 @@ impl World {
         let mut config = Config::new(identity, set, member, seed);
         config.memory_limit_bytes = self.params.memory_limit_bytes;
         config.lease = self.params.lease;
+        config.speaks = self.supported_protocol();
         // A short timeout makes rounds restart often, while replies to earlier ones are still in
         // flight.
         config.read_round_timeout = 3 * config.tick;

@@ -130,6 +130,13 @@ impl Process {
 }
 
 impl Machine {
+    /// From now on, the cores of the running process run without delay.
+    pub fn schedule_cores_promptly(&mut self) {
+        if let Some(Process { program: Program::Core(cores), .. }) = &mut self.process {
+            cores.is_prompt = true;
+        }
+    }
+
     /// A machine with an empty disk, and nothing running.
     pub fn new(clocks: Clocks, random: Random) -> Machine {
         Machine {

@@ -84,8 +84,12 @@ pub(crate) enum Event {
     OriginDies { node: usize, process: u64 },
     /// The writers of `write_gaps` may send.
     WritersAsk,
-    /// The clients of `transacting` may send.
+    /// The clients of `transacting` begin their next scenario.
     TransactingAsk,
+    /// One of them may send.
+    TransactorSends { client: usize },
+    /// A node is restarted with the newest protocol.
+    Upgrades { node: usize },
     /// The operator polls the cluster for membership changes.
     OperatorPolls,
     /// A backup is started or polled.
@@ -236,6 +240,7 @@ impl World {
             }
         }
         world.begin_members();
+        world.plan_upgrade();
         if world.params.disasters.has_backups {
             let delay = world.random.fork("first backup", 0).below(10 * SECOND);
             world.schedule.after(delay, Event::BacksUp);
@@ -304,6 +309,8 @@ impl World {
             Event::OriginDies { node, process } => self.origin_dies(node, process),
             Event::WritersAsk => self.writers_ask(),
             Event::TransactingAsk => self.transacting_ask(),
+            Event::TransactorSends { client } => self.transactor_sends(client),
+            Event::Upgrades { node } => self.upgrade(node),
             Event::BacksUp => self.backs_up(),
             Event::OperatorPolls => self.operator_polls(),
             Event::FaultBegins(fault) => self.fault_begins(*fault),

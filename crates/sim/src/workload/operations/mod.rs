@@ -482,7 +482,12 @@ impl Chooser {
             return Ok(ReplyMeaning::Succeeded);
         }
         let Some(record) = records.first_mut() else { return Ok(ReplyMeaning::Succeeded) };
-        record.version = Some(certificate.version.0);
+        // A batch reports no versions. A write is ordered at the commit time
+        // (`checkers::commit_times`).
+        record.version = match achieved.is_batched {
+            true => asked.is_write().then_some(certificate.as_of.0),
+            false => Some(certificate.version.0),
+        };
         match (record.op, &reply) {
             (OpName::Get, value) => {
                 record.value = text(value).ok_or_else(|| unexpected_reply(asked, value))?

@@ -1,0 +1,112 @@
+//! Relates the versions that batches have written to their commit times.
+//!
+//! A shard applies its part of a batch after the commit, and the keys get that later time as their
+//! version. They are locked in between, so in the cluster's total order the write is at the commit
+//! time, which is what its client gets. The history checkers order writes by version, so `adjust`
+//! replaces such versions by the commit time.
+
+use bytes::Bytes;
+use checker::{History, OpName};
+use node::group::applied_entry::AppliedEntry;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, LogIndex};
+use proto::log_entry::LogEntry;
+use proto::ops::{StringWrite, Write};
+use std::collections::BTreeMap;
+
+/// One shard, up to the newest entry that any replica has applied.
+#[derive(Default)]
+struct Shard {
+    applied: LogIndex,
+    last: Timestamp,
+    /// The time of the part that waits for its outcome, and the strings that it writes.
+    prepared: (Timestamp, Vec<Bytes>),
+}
+
+/// The times of a batch's write.
+#[derive(Clone, Copy)]
+struct Times {
+    prepared: u64,
+    committed: u64,
+}
+
+/// The writes of batches to strings.
+#[derive(Default)]
+pub(super) struct CommitTimes {
+    shards: BTreeMap<GroupId, Shard>,
+    /// By key and version.
+    writes: BTreeMap<Bytes, BTreeMap<u64, Times>>,
+    /// The number of committed batches.
+    pub(super) batches: u64,
+}
+
+fn string_key(write: &Write) -> Option<Bytes> {
+    match write {
+        Write::String(
+            StringWrite::Set { key, .. } | StringWrite::IncrBy { key, .. } | StringWrite::Append { key, .. },
+        ) => Some(key.clone()),
+        _ => None,
+    }
+}
+
+impl CommitTimes {
+    /// Records an entry that a replica has applied.
+    pub(super) fn applied(&mut self, entry: &AppliedEntry) {
+        let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some()) else { return };
+        let shard = self.shards.entry(entry.group).or_default();
+        if entry.index <= shard.applied {
+            return;
+        }
+        let decoded = if data.is_empty() { None } else { postcard::from_bytes::<LogEntry>(data).ok() };
+        shard.applied = entry.index;
+        shard.last = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed).max(shard.last.next());
+        let committed = match decoded {
+            Some(LogEntry::BatchPrepare { part, .. }) if entry.fresh => {
+                let since = if part.attempt == 1 { shard.last } else { shard.prepared.0 };
+                shard.prepared = (since, part.writes().filter_map(string_key).collect());
+                return;
+            }
+            Some(LogEntry::BatchCommit { .. }) => {
+                self.batches += 1;
+                shard.last.0 - 1
+            }
+            Some(LogEntry::BatchOutcome { committed: Some(committed), .. }) => committed.0,
+            _ => return,
+        };
+        if entry.fresh {
+            let times = Times { prepared: shard.prepared.0.0, committed };
+            for key in std::mem::take(&mut shard.prepared.1) {
+                self.writes.entry(key).or_default().insert(shard.last.0, times);
+            }
+        }
+    }
+
+    /// The commit time of the batch that gave a key this version, or else the version. A backup
+    /// gives a write that was still waiting for its outcome an earlier version.
+    fn position(&self, key: &str, version: u64, may_be_earlier: bool) -> u64 {
+        match self.writes.get(key.as_bytes()).and_then(|writes| writes.range(version..).next()) {
+            Some((&applied, times)) if applied == version || may_be_earlier && times.prepared <= version => {
+                times.committed
+            }
+            _ => version,
+        }
+    }
+
+    /// Replaces the versions that batches have written by their commit times.
+    pub(super) fn adjust(&self, history: &mut History) {
+        let mut keys = BTreeMap::new();
+        for (_, record) in &mut history.records {
+            let is_read = record.op == OpName::Get;
+            let is_in_backup = is_read && record.value.is_some() && record.client.starts_with("backup");
+            record.version = record.version.map(|version| self.position(&record.key, version, is_in_backup));
+            if !is_read {
+                keys.extend(record.dots.iter().map(|dot| (dot.clone(), record.key.clone())));
+            }
+        }
+        for (_, fate) in &mut history.fates {
+            if let Some(key) = keys.get(&fate.dot) {
+                fate.by = fate.by.map(|version| self.position(key, version, false));
+            }
+        }
+    }
+}

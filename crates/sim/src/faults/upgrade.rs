@@ -1,0 +1,82 @@
+//! Worlds whose nodes start without a sequencer, and the rolling upgrade in some of them.
+//!
+//! Below `Versions::BATCHES`, the client's node drives each cross-shard transaction. During an
+//! upgrade, such transactions overlap with batches.
+
+use crate::params::Params;
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND};
+use crate::world::{Event, World};
+use proto::versions::Versions;
+use std::fmt;
+
+/// The time between the restarts of two nodes, and how long each is down.
+const RESTART_INTERVAL_NS: u64 = 250 * MILLISECOND;
+const DOWNTIME_NS: u64 = 50 * MILLISECOND;
+
+/// The peer protocol that the nodes of a world support.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// The newest one.
+    Newest,
+    /// The last one without a sequencer.
+    Legacy,
+    /// That one at first. The upgrade begins after this percentage of the safety phase.
+    UpgradedAt(u64),
+}
+
+impl Protocol {
+    /// Draws it, given the world's other parameters. Membership changes need the newest protocol.
+    pub fn draw(random: &mut Random, params: &Params) -> Protocol {
+        match random.below(10) {
+            _ if params.members.newcomers + params.members.leavers > 0 => Protocol::Newest,
+            0 => Protocol::Legacy,
+            1 | 2 => Protocol::UpgradedAt(random.between(20, 50)),
+            _ => Protocol::Newest,
+        }
+    }
+}
+
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Protocol::Newest => Ok(()),
+            Protocol::Legacy => write!(f, ", protocol {}", Versions::BATCHES - 1),
+            Protocol::UpgradedAt(_) => write!(f, ", upgraded from protocol {}", Versions::BATCHES - 1),
+        }
+    }
+}
+
+impl World {
+    /// From this time on, nodes start with the newest protocol.
+    fn upgrade_begins(&self) -> Instant {
+        Instant(match self.params.protocol {
+            Protocol::Newest => 0,
+            Protocol::Legacy => u64::MAX,
+            Protocol::UpgradedAt(percent) => self.params.safety_ns / 100 * percent,
+        })
+    }
+
+    /// The newest protocol of a node that starts now.
+    pub(crate) fn supported_protocol(&self) -> u8 {
+        if self.now() < self.upgrade_begins() { Versions::BATCHES - 1 } else { Versions::OURS.newest }
+    }
+
+    /// Schedules the restarts of the upgrade, if the world has one.
+    pub(crate) fn plan_upgrade(&mut self) {
+        if matches!(self.params.protocol, Protocol::UpgradedAt(_)) {
+            for node in 0..self.nodes() {
+                let at = self.upgrade_begins().after(node as u64 * RESTART_INTERVAL_NS);
+                self.schedule.at(at, Event::Upgrades { node });
+            }
+        }
+    }
+
+    /// Restarts a node for the upgrade, unless the faults are over.
+    pub(crate) fn upgrade(&mut self, node: usize) {
+        if self.plan.is_some() {
+            self.note(node, "upgrades", String::new);
+            self.stop_gracefully(node, DOWNTIME_NS);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Checks waiting times in a phase without faults, once the cluster has converged.
+//!
+//! Three clients keep the two keys of `tally` locked with back-to-back transactions or scripts.
+//! Three others write and read these keys with plain commands. No request may fail, be overtaken by
+//! more than a few batches, or wait much longer than those would take.
+//!
+//! Long scripts get a batch each. The sequencer then has a backlog, and sends each part right
+//! behind the last outcome, which is when waiting requests can starve.
+
+use super::requests::{Checked, Draw};
+use super::{CLIENTS, Pending, Scenario, WORKERS, tally};
+use crate::runner::verdict::Failure;
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND};
+use crate::world::{Event, World};
+use proto::error::ErrorKind;
+use proto::limits::{MAX_CLOCK_OFFSET_MS, MAX_DEADLINE_MS};
+use proto::outcome::Outcome;
+
+/// The clients that send cross-shard writes.
+const WRITERS: usize = 3;
+/// The phase lasts for this many batches.
+const BATCHES: u64 = 30;
+/// At most this many batches may commit while a request waits. An MGET needs the most: it reads
+/// three times, and then queues behind the writers.
+const MAX_BATCHES_WAITED: u64 = 16;
+/// A request waits at most for this many consensus rounds, and `SLACK_NS` for timers. A batch of
+/// scripts that runs twice takes about eight rounds.
+const MAX_ROUNDS_WAITED: u64 = 100;
+const SLACK_NS: u64 = 400 * MILLISECOND;
+
+/// The state of the phase.
+pub(super) struct Contention {
+    has_long_scripts: bool,
+    /// The clients stop when this many batches are committed.
+    last_batch: u64,
+    round_ns: u64,
+}
+
+fn draw_request(draw: &mut Draw<'_>, has_long_scripts: bool) -> Vec<Checked> {
+    let mut checked = match draw.client.checked_sub(WRITERS) {
+        None if has_long_scripts || draw.random.chance(1, 2) => {
+            tally::transfer_by_script(draw, has_long_scripts)
+        }
+        None => tally::transfer_by_transaction(draw),
+        Some(0) => tally::increment(draw, "linearizable"),
+        Some(1) => tally::read_one(draw),
+        Some(_) => tally::read_both(draw),
+    };
+    checked.body.deadline_ms = Some(MAX_DEADLINE_MS);
+    vec![checked]
+}
+
+impl Contention {
+    pub(super) fn scenario(&self) -> Scenario {
+        if self.has_long_scripts { |draw| draw_request(draw, true) } else { |draw| draw_request(draw, false) }
+    }
+
+    /// The pause before a client's next request. `None` if the phase is over.
+    pub(super) fn pause_ns(&self, client: usize, batches: u64, random: &mut Random) -> Option<u64> {
+        (batches < self.last_batch).then(|| if client < WRITERS { 0 } else { random.span(2 * self.round_ns) })
+    }
+
+    /// Checks a request that has just got this outcome, or still waits.
+    pub(super) fn check(
+        &self,
+        pending: &Pending,
+        outcome: Option<&Outcome>,
+        now: Instant,
+        batches: u64,
+    ) -> Result<(), Failure> {
+        let request = &pending.request;
+        if let Some(Outcome::Failed(failure)) = outcome
+            && failure.kind != ErrorKind::OutOfMemory
+        {
+            return Err(Failure::liveness(
+                "contention causes no errors",
+                format!("{request} got {failure:?}"),
+            ));
+        }
+        let (passed, waited_ns) = (batches - pending.batches, now.0 - pending.sent.0);
+        if passed > MAX_BATCHES_WAITED || waited_ns > SLACK_NS + MAX_ROUNDS_WAITED * self.round_ns {
+            let explanation = format!(
+                "{request} has waited for {passed} batches and {} ms, and a round takes {} µs",
+                waited_ns / MILLISECOND,
+                self.round_ns / 1_000
+            );
+            return Err(Failure::liveness("a request waits for a few batches at most", explanation));
+        }
+        Ok(())
+    }
+}
+
+impl World {
+    /// Runs the phase, if the cluster has a sequencer and its time agrees with the clocks. Returns
+    /// whether it did.
+    pub(crate) fn contend(&mut self) -> bool {
+        let serving: Vec<usize> =
+            (0..self.nodes()).filter(|node| self.serving_process(*node).is_some()).collect();
+        let is_possible =
+            serving.iter().all(|node| self.has_sequencer(*node) && !self.is_ahead_of_clock(*node));
+        let (round_ns, last_batch) = (self.round_ns(), self.checkers.batches() + BATCHES);
+        let Some(all) = self.transacting.as_mut().filter(|_| is_possible && self.params.shards > 1) else {
+            return false;
+        };
+        all.contention = Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns });
+        self.trace.add(self.schedule.now(), None, "contention", &[], String::new);
+        self.machines.iter_mut().for_each(|machine| machine.schedule_cores_promptly());
+        (0..CLIENTS - WORKERS).for_each(|client| self.schedule.after(0, Event::TransactorSends { client }));
+        // With full memory, batches may reject all requests.
+        let end = self.now().after(SLACK_NS + BATCHES * MAX_ROUNDS_WAITED * round_ns);
+        while self.failure.is_none() {
+            self.run_until(self.next_event_at().after(10 * round_ns));
+            let (now, batches) = (self.now(), self.checkers.batches());
+            let Some(all) = &mut self.transacting else { break };
+            let Some(contention) = &mut all.contention else { break };
+            if now >= end {
+                contention.last_batch = 0;
+            }
+            let Some(contention) = &all.contention else { break };
+            let checked = all.pending().try_for_each(|pending| contention.check(pending, None, now, batches));
+            if batches >= contention.last_batch && all.pending().next().is_none() {
+                all.contention = None;
+                break;
+            }
+            if let Err(failure) = checked {
+                self.fail(failure);
+            }
+        }
+        true
+    }
+
+    /// Whether a shard on this node has a time that the clocks have not reached. Sessions that see
+    /// it may have to wait (`runner::catch_up`).
+    fn is_ahead_of_clock(&self, node: usize) -> bool {
+        let now = self.machines[node].clocks.now(self.now());
+        let shards = self.machines[node].core().into_iter().flat_map(|core| core.status(now).shards);
+        shards
+            .filter_map(|shard| shard.local)
+            .any(|local| local.applied_at_ms > now.wall_ms + MAX_CLOCK_OFFSET_MS / 2)
+    }
+}
