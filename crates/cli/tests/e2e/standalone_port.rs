@@ -1,7 +1,7 @@
 //! The standalone port, and the order of pipelined writes on both ports.
 
-use crate::support::harness::TestCluster;
-use crate::support::socket::Socket;
+use crate::support::harness::{TestCluster, expect_exit};
+use crate::support::socket::{Socket, until};
 use proto::reply::Reply;
 
 const DISABLED: &str = "ERR This instance has cluster support disabled";
@@ -62,4 +62,45 @@ fn a_node_is_one_server_on_its_standalone_port_and_a_cluster_on_its_main_port() 
 
     cluster.stop(1).expect("a graceful stop");
     assert!(clients.iter_mut().all(|client| client.try_reply().is_none()));
+}
+
+/// The record's leader is far from the writer, and close to the reader. So a later write that did
+/// not wait for the record would be visible well before it.
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_pipelined_record_is_visible_with_its_announcement_and_on_the_standalone_port_with_any_write() {
+    let mut cluster = TestCluster::start_with(3, |plan| {
+        plan.has_standalone_ports = true;
+        plan.flags.extend(["--shards", "3"].map(Into::into));
+    });
+    cluster.leads_evenly();
+    let led_by = |id| (0..).map(|number| format!("{{{number}}}")).find(|tag| cluster.leader_of(tag) == id);
+    let (near, far) = (led_by(1).expect("a tag"), led_by(2).expect("a tag"));
+    let [mut near_reader, mut far_reader, mut subscriber] =
+        [1, 2, 1].map(|id| Socket::connect(&cluster.node(id).resp));
+    subscriber.call("SUBSCRIBE news");
+    expect_exit(&cluster.quartet(&["fault", "delay", "60", "1", "2"]), 0);
+
+    let main = || Socket::connect(&cluster.node(1).resp);
+    let cases = [
+        (main(), "RPUSH KEY id"),
+        (main(), "XADD KEY * id 1"),
+        (main(), "ZADD KEY 1 id"),
+        (main(), "PUBLISH news id"),
+        (standalone(&cluster, 1), "SET KEY id"),
+        (standalone(&cluster, 1), "INCR KEY"),
+    ];
+    for (number, (mut writer, later)) in cases.into_iter().enumerate() {
+        let (record, key) = (format!("{far}record{number}"), format!("{near}later{number}"));
+        writer.send(&format!("SET {record} data\n{}", later.replace("KEY", &key)));
+        if later.starts_with("PUBLISH") {
+            assert_eq!(text(subscriber.reply()), "message news id");
+        } else {
+            until("the later write is visible", || {
+                near_reader.call(&format!("EXISTS {key}")) == Reply::Int(1)
+            });
+        }
+        assert_eq!(far_reader.call(&format!("GET {record}")), Reply::bulk("data"), "{later}");
+        assert!(writer.reply() == Reply::OK && !writer.reply().is_error(), "{later}");
+    }
 }
