@@ -63,7 +63,7 @@ def transaction(
     episode: Episode, client: Client, commands: list[Command], watched: tuple[bytes, ...], between: tuple[Command, ...] = ()
 ) -> None:
     keys = tuple(key for each in commands for key in each.keys)
-    client = client.in_mode("multi", keys + watched)
+    client = client.in_mode("multi")
     checker, context = episode.checker, client.context
     end = command("EXEC" if episode.random.random() < 0.95 else "DISCARD", keys=keys + watched)
     begun, *queued, result = client.quartet.pipeline([words("MULTI"), *(each.argv for each in commands), end.argv])
@@ -99,12 +99,20 @@ def transaction(
             checker.distrust(each)
 
 
-def script(episode: Episode, protocol: int = 2) -> None:
-    """`protocol` is that of the replies which the script sees."""
-    commands, checker = episode.generator.commands(10), episode.checker
+def script(episode: Episode) -> None:
+    interpret(episode, episode.generator.commands(10))
+
+
+def script_resp3(episode: Episode) -> None:
+    interpret(episode, episode.generator.commands(10), 3)
+
+
+def interpret(episode: Episode, commands: list[Command], protocol: int = 2) -> None:
+    """Runs the commands in a script. `protocol` is that of the replies which the script sees."""
+    checker = episode.checker
     keys = tuple(dict.fromkeys(key for each in commands for key in each.keys))
     node, database, client_protocol = episode.place()
-    client = episode.clients.get(node, database, max(protocol, client_protocol)).in_mode("script", keys)
+    client = episode.clients.get(node, database, max(protocol, client_protocol)).in_mode("script")
     # Scripts may use keys that they do not declare.
     declared = keys if episode.random.random() < 0.8 else keys[:1]
     match episode.random.choice(("EVAL", "EVALSHA", "FCALL")):
@@ -136,10 +144,6 @@ def script(episode: Episode, protocol: int = 2) -> None:
     checker.check(whole, client.context, redis_result, result)
     for each in commands:
         checker.distrust(each)
-
-
-def script_resp3(episode: Episode) -> None:
-    script(episode, 3)
 
 
 def without_lua_nil(result: Reply) -> list[Reply]:

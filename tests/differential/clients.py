@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from arguments import TAG
 from command import Context
 from resp import Connection
 from servers import Servers, wait_until
@@ -23,25 +22,24 @@ class Client:
     def both(self) -> tuple[Connection, Connection]:
         return self.redis, self.quartet
 
-    def in_mode(self, mode: str, keys: tuple[bytes, ...] = ()) -> "Client":
-        """`keys` are those of a whole transaction or script."""
-        several_shards = self.context.database == 0 and len({TAG if key.startswith(TAG) else key for key in keys}) > 1
-        return replace(self, context=replace(self.context, mode=mode, several_shards=several_shards))
+    def in_mode(self, mode: str) -> "Client":
+        return replace(self, context=replace(self.context, mode=mode))
 
 
 class Clients:
     """The connections of one seed."""
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: Servers, standalone: bool) -> None:
         self.servers = servers
+        self.standalone = standalone
         self.opened: list[Connection] = []
         self.shared: dict[tuple[int, int, int], Client] = {}
 
     def open(self, node: int, database: int, protocol: int) -> Client:
         """A client that the caller may block, subscribe or disconnect."""
-        client = Client(
-            Connection(self.servers.redis), Connection(self.servers.nodes[node]), Context("plain", node, database, protocol)
-        )
+        address = (self.servers.standalone if self.standalone else self.servers.nodes)[node]
+        context = Context("plain", node, database, protocol, self.standalone)
+        client = Client(Connection(self.servers.redis), Connection(address), context)
         self.opened += client.both
         client.quartet.require("CONSISTENCY", "linearizable", "DEADLINE", DEADLINE_MS)
         for connection in client.both:

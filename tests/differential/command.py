@@ -53,12 +53,11 @@ class Context:
     node: int
     database: int
     protocol: int
-    # Whether the enclosing transaction or script has keys that may be in different shards.
-    several_shards: bool = False
+    standalone: bool = False
     # For EXEC: the state of the watched keys, and the commands on them since WATCH.
     watched_unchanged: bool = False
     watches_absent_key: bool = False
     since_watch: tuple[Command, ...] = ()
 
     def __str__(self) -> str:
-        return f"{self.mode}, node {self.node + 1}, database {self.database}, RESP{self.protocol}"
+        return f"{self.mode}, node {self.node + 1}{', standalone port' * self.standalone}, database {self.database}, RESP{self.protocol}"

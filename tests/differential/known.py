@@ -310,8 +310,9 @@ def script_cache_is_local(command: Command) -> bool:
 
 @effect
 def watch_of_absent_key(case: Case) -> bool:
-    """A transaction that watches an absent key may be aborted by any deletion in its shard, even one that finds nothing."""
-    return case.named("EXEC") and case.context.watches_absent_key and case.quartet.is_nil and case.redis.kind == "*"
+    """A command that deletes a watched key, or removes from it, aborts the transaction even if the key is absent."""
+    removes = any(re.fullmatch("DEL|UNLINK|HDEL|[SZ]REM|[SZ].*STORE", each.name) for each in case.context.since_watch)
+    return case.named("EXEC") and removes and case.context.watches_absent_key and case.quartet.is_nil and case.redis.kind == "*"
 
 
 @effect
@@ -340,48 +341,6 @@ def watch_ignores_writes_without_effect(case: Case) -> bool:
 def function_flag_type(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
     """FUNCTION LIST returns flags as bulk strings instead of simple strings."""
     return redis._replace(kind="$") if case.named("FUNCTION LIST") and redis.kind == "+" else None
-
-
-# Database 0 is sharded.
-
-
-@effect
-def whole_database_in_script(case: Case) -> bool:
-    """A script in database 0 cannot call commands that use all keys, nor SORT with patterns."""
-    in_script = case.context.mode == "script" and case.context.database == 0
-    return in_script and case.command.reads_unnamed_keys and error(case.quartet, "reads all shards")
-
-
-@effect
-def sort_pattern_in_sharded_transaction(case: Case) -> bool:
-    """A transaction over several shards cannot contain SORT with patterns."""
-    is_sharded = case.context.mode == "multi" and case.context.several_shards
-    has_patterns = case.named("SORT(_RO)?") and case.command.reads_unnamed_keys
-    return is_sharded and has_patterns and error(case.quartet, "reads all shards")
-
-
-@effect
-def whole_database_in_transaction(case: Case) -> bool:
-    """A transaction in database 0 cannot contain SCAN, nor combine a command on all keys with one over several shards."""
-    rejected = "^ERR (SCAN cannot be part of a transaction|a command on all keys cannot be in one transaction)"
-    return case.named("EXEC") and case.context.database == 0 and error(case.quartet, rejected)
-
-
-@hidden
-def spop_over_several_shards(case: Case) -> PartPredicate | None:
-    """In a script or transaction over several shards, SPOP may remove other members than it returns."""
-    if case.named("SPOP") and case.context.several_shards and not case.redis.is_error:
-        return lambda redis, quartet: redis.kind == quartet.kind == "$"
-    return None
-
-
-@effect
-def sort_pattern_across_shards(case: Case) -> bool:
-    """The patterns of SORT must begin with the key's hash tag, and are rejected in a script over several shards."""
-    if not case.named("SORT(_RO)?") or case.context.database != 0:
-        return False
-    tagged = all(key.startswith(b"{t}") for key in case.command.keys)
-    return not tagged and error(case.quartet, "option of SORT needs a pattern")
 
 
 # Streams, sorted sets and geospatial indexes.

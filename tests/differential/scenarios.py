@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import batches
 import blocking
+import cross_shard
 import disconnects
 import keyspace
 import lua
@@ -35,6 +36,9 @@ SCENARIOS = {
     "watch": Scenario(batches.watch, 6, "WATCH, UNWATCH"),
     "script": Scenario(batches.script, 10, "EVAL, EVALSHA, FCALL"),
     "script-resp3": Scenario(batches.script_resp3, 4),
+    "cross-shard": Scenario(cross_shard.atomic, 5),
+    "expiry": Scenario(cross_shard.expiry, 2),
+    "notifications": Scenario(cross_shard.notifications, 1),
     "blocked": Scenario(blocking.served, 2),
     "blocked-disconnect": Scenario(blocking.abandoned, 2),
     "disconnect": Scenario(disconnects.interrupted, 3),
@@ -59,7 +63,7 @@ SCENARIOS = {
 
 def run_seed(seed: int, servers: Servers, checker: Checker, families: list[str], scenarios: list[str]) -> None:
     """Starts from empty servers and ends by comparing all data. Failures are collected in `checker`."""
-    random, clients = Random(seed), Clients(servers)
+    random, clients = Random(seed), Clients(servers, standalone=seed % 2 == 1)
     episode = Episode(random, Generator(random, families), clients, checker)
     # Most steps of a seed use the same keys.
     database_share, tagged_share = random.choice((0.1, 0.1, 0.5, 0.9)), random.choice((0.1, 0.1, 0.5, 0.9))

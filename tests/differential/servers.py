@@ -28,6 +28,7 @@ class SetupError(Exception):
 class Servers:
     redis: Address
     nodes: list[Address]
+    standalone: list[Address]
     redis_version: str
 
 
@@ -52,7 +53,12 @@ def stop(process: subprocess.Popen[bytes]) -> int:
 
 
 @contextmanager
-def serve(command: Callable[[int, str], list[str]], is_ready: Callable[[str], bool], ports: range) -> Iterator[tuple[int, str]]:
+def serve(
+    command: Callable[[int, str], list[str]],
+    is_ready: Callable[[str], bool],
+    ports: range,
+    has_all_ports: Callable[[str], bool] = lambda _: True,
+) -> Iterator[tuple[int, str]]:
     """Runs a server on a free port, and yields the port and what the server has printed on stdout."""
     # Quartet calls fsync for every write, which costs nothing on a memory file system.
     parent = "/dev/shm" if os.access("/dev/shm", os.W_OK) and free_bytes("/dev/shm") > 2 << 30 else None
@@ -64,7 +70,7 @@ def serve(command: Callable[[int, str], list[str]], is_ready: Callable[[str], bo
                 # Redis collates `SORT ... ALPHA` by its locale.
                 process = subprocess.Popen(argv, stdout=stdout, stderr=stderr, env={**os.environ, "LC_ALL": "C"})
             try:
-                started = has_started(process, out, is_ready)
+                started = has_started(process, out, is_ready) and has_all_ports(out.read_text())
                 if started:
                     yield port, out.read_text()
             finally:
@@ -94,6 +100,12 @@ def version_at(address: Address) -> str:
         connection.close()
 
 
+def addresses(description: str, field: str) -> list[Address]:
+    """`description` is the output of `quartet dev --json`."""
+    pairs = [node[field].rsplit(":", 1) for node in json.loads(description)["nodes"] if node[field]]
+    return [(host, int(port)) for host, port in pairs]
+
+
 @contextmanager
 def start(redis_server: str, quartet: str, node_count: int, ports: range) -> Iterator[Servers]:
     def redis_command(port: int, directory: str) -> list[str]:
@@ -103,13 +115,15 @@ def start(redis_server: str, quartet: str, node_count: int, ports: range) -> Ite
     def quartet_command(port: int, directory: str) -> list[str]:
         return [quartet, "dev", "--json", "--nodes", str(node_count), "--data", f"{directory}/data", "--port", str(port)]
 
+    def has_all_ports(description: str) -> bool:
+        return len(addresses(description, "standalone")) == node_count
+
     with ExitStack() as stack:
         redis_port, _ = stack.enter_context(serve(redis_command, lambda out: "Ready to accept connections" in out, ports))
-        _, ready = stack.enter_context(serve(quartet_command, lambda out: out.endswith("\n"), ports))
+        _, ready = stack.enter_context(serve(quartet_command, lambda out: out.endswith("\n"), ports, has_all_ports))
         redis = ("127.0.0.1", redis_port)
-        addresses = [node["resp"].rsplit(":", 1) for node in json.loads(ready)["nodes"]]
-        nodes = [(host, int(port)) for host, port in addresses]
+        nodes = addresses(ready, "resp")
         found, needed = version_at(redis), version_at(nodes[0])
         if [*map(int, found.split("."))] < [*map(int, needed.split("."))]:
             raise SetupError(f"{redis_server} is Redis {found}, but Quartet reports {needed}; pass a newer one with --redis")
-        yield Servers(redis, nodes, found)
+        yield Servers(redis, nodes, addresses(ready, "standalone"), found)
