@@ -266,9 +266,9 @@ def sort_leading_space(case: Case) -> bool:
 
 @effect
 def not_in_script_or_transaction(case: Case) -> bool:
-    """DUMP is rejected in scripts and transactions, and FLUSHALL in scripts."""
+    """DUMP is rejected in scripts and transactions, and FLUSHALL in the scripts of a numbered database."""
     if case.named("FLUSHALL"):
-        return case.context.mode == "script" and error(case.quartet, "reads all shards")
+        return case.context.mode == "script" and case.context.database != 0 and error(case.quartet, "reads all shards")
     return case.named("DUMP") and error(case.quartet, "not allowed (from script|inside a transaction)")
 
 

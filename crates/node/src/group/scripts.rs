@@ -504,7 +504,10 @@ impl Data for ScriptData<'_, '_> {
             return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
         if !self.run.has(command.slots()) {
-            if command.slots().is_none() && self.run.sandbox.protocol < Versions::BATCHES {
+            // The coordinator sends only the scripts of database 0 on to the sequencer.
+            let may_move =
+                self.run.sandbox.protocol >= Versions::BATCHES && self.script.database == Database::MAIN;
+            if command.slots().is_none() && !may_move {
                 return Reply::error(format!("ERR {KEY_SPACE}"));
             }
             self.run.is_elsewhere = true;
