@@ -48,6 +48,11 @@ fn is_caught_with_cores(planted: Planted, first: u64) {
     );
 }
 
+/// The same in short worlds, which have the most cross-shard requests.
+fn is_caught_in_short_runs(planted: Planted, first: u64) {
+    is_caught_in(Options { is_short: true, ..Options::default() }, planted, first);
+}
+
 fn is_caught_among(planted: Planted, first: u64, weak_percent: u64) {
     is_caught_in(Options { weak_percent: Some(weak_percent), ..Options::default() }, planted, first);
 }
@@ -59,7 +64,8 @@ fn is_caught_in(world: Options, planted: Planted, first: u64) {
     });
     let Some((seed, failure)) = found else {
         panic!(
-            "{planted:?} was not caught by {SEEDS} seeds from {first} in {world:?}; search again: sim --planted {planted:?} --seeds 2000"
+            "{planted:?} was not caught by {SEEDS} seeds from {first} in {world:?}; search again: sim{} --seeds 2000",
+            Options { planted, ..world }.arguments()
         );
     };
     println!("{planted:?} is caught by seed {seed}, with {first} as the first"); // shown by --no-capture
@@ -266,6 +272,91 @@ fn a_watermark_that_leaves_other_cores_out_is_caught() {
 #[test]
 fn a_core_that_uses_numbers_below_a_released_one_is_caught() {
     is_caught_with_cores(Planted::NumbersNotLeftOut, 2);
+}
+
+#[test]
+fn a_read_that_starves_behind_locks_is_caught() {
+    is_caught_in_short_runs(Planted::ReadStarves, 1);
+}
+
+#[test]
+fn a_write_that_starves_behind_parts_is_caught() {
+    is_caught_in_short_runs(Planted::PrepareJumpsQueue, 1);
+}
+
+#[test]
+fn a_repeated_part_that_waits_for_its_own_locks_is_caught() {
+    is_caught_in_short_runs(Planted::RepeatWaitsInQueue, 1);
+}
+
+#[test]
+fn a_script_on_a_stale_copy_is_caught() {
+    is_caught_in_short_runs(Planted::StaleCopyCounts, 1);
+}
+
+#[test]
+fn a_watch_that_misses_a_write_of_its_batch_is_caught() {
+    is_caught_in_short_runs(Planted::WatchMissesItsBatch, 7);
+}
+
+#[test]
+fn a_vote_for_an_earlier_attempt_is_caught() {
+    is_caught_in_short_runs(Planted::OldVoteCounts, 1);
+}
+
+#[test]
+fn a_cached_copy_of_an_overwritten_key_is_caught() {
+    is_caught_in_short_runs(Planted::OverwrittenCopyKept, 3);
+}
+
+#[test]
+fn a_batch_with_one_time_for_each_shard_is_caught() {
+    is_caught_in_short_runs(Planted::TimePerShard, 9);
+}
+
+#[test]
+fn a_read_of_several_shards_that_is_never_repeated_is_caught() {
+    is_caught_in_short_runs(Planted::MgetLooksOnce, 1);
+}
+
+#[test]
+fn a_home_part_that_is_applied_after_the_commit_is_caught() {
+    is_caught_in_short_runs(Planted::HomePartAfterCommit, 1);
+}
+
+#[test]
+fn a_commit_without_its_replies_is_caught() {
+    is_caught_in_short_runs(Planted::AnswersNotKept, 15);
+}
+
+#[test]
+fn a_key_that_expires_for_the_batch_that_locked_it_is_caught() {
+    is_caught_in_short_runs(Planted::LockedKeyExpires, 3);
+}
+
+#[test]
+fn a_write_that_passes_a_lock_is_caught() {
+    is_caught_in_short_runs(Planted::WriteThroughLock, 1);
+}
+
+#[test]
+fn a_read_of_a_locked_key_is_caught() {
+    is_caught_in_short_runs(Planted::PreparedKeyRead, 1);
+}
+
+#[test]
+fn a_safe_time_that_passes_a_lock_is_caught() {
+    is_caught_in_short_runs(Planted::SafeTimeShowsHalf, 13);
+}
+
+#[test]
+fn a_command_that_overtakes_a_pipelined_transaction_is_caught() {
+    is_caught_in_short_runs(Planted::PipelineOvertakes, 2);
+}
+
+#[test]
+fn a_part_without_a_sequencer_that_locks_nothing_is_caught() {
+    is_caught_in_short_runs(Planted::OldPartLocksNothing, 14);
 }
 
 #[test]
