@@ -302,6 +302,9 @@ mod tests {
     use super::*;
     use crate::disasters::DisasterParams;
     use crate::faults::membership::MemberParams;
+    use crate::params::WorkloadParams;
+    use crate::workload::Workload;
+    use crate::world::random::Random;
 
     #[test]
     fn liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard() {
@@ -313,6 +316,8 @@ mod tests {
         params.workload.weak.acks_percent = 0;
         let mut world = World::new(params, TraceParams::default());
         world.plan = None;
+        // A cross-shard transaction would pass the shard's time on to the other node.
+        world.together.stays_in_shards = true;
         world.run_until(Instant(3 * SECOND));
         world.heal();
         run_until_quiescent(&mut world, Instant(3 * SECOND));
@@ -322,9 +327,12 @@ mod tests {
         world.crash_for(0, false, 3_600 * SECOND);
         world.crash_for(1, false, SECOND);
         world.machines[1].clocks.jump_wall(75_000);
-        world.run_until(world.now().after(6 * SECOND));
+        // New clients write meanwhile, so that the log and their sessions get that time.
+        let params = WorkloadParams { starts_after_disaster: true, ..world.params.workload };
+        world.workload = Workload::new(params, 2, Random::new(1));
+        (0..params.clients).for_each(|client| world.schedule_client(client));
+        world.run_until(world.now().after(12 * SECOND));
         world.heal();
-        world.settle();
         let healed_at = world.now();
         run_until_quiescent(&mut world, healed_at);
 
