@@ -138,8 +138,9 @@ impl Clock {
         (time.wall_ms() > wall_ms.saturating_add(MAX_FUTURE_WAIT_MS)).then(|| self.next(wall_ms))
     }
 
-    /// A time behind this clock is always accepted, however slow the wall clock is.
-    fn accepts(&self, seen: Timestamp, wall_ms: u64) -> bool {
+    /// Whether a time from one peer may be merged. A time behind this clock is always accepted,
+    /// however slow the wall clock is.
+    pub(crate) fn accepts(&self, seen: Timestamp, wall_ms: u64) -> bool {
         seen <= self.last || seen.wall_ms() <= wall_ms.saturating_add(MAX_CLOCK_OFFSET_MS)
     }
 }

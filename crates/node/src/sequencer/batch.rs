@@ -42,6 +42,8 @@ pub(super) enum Progress {
     Aborts(BatchId),
     /// The batch must release its locks for a transaction without a sequencer in this shard.
     Yields(GroupId),
+    /// The batch cannot commit with this shard, whose time is too far ahead.
+    Excludes(GroupId),
 }
 
 /// A batch in progress.

@@ -155,6 +155,10 @@ impl Sequencer {
                     self.newest = self.newest.max(newest);
                     self.abort(ctx);
                 }
+                Progress::Excludes(group) => {
+                    self.unavailable.insert(group, ctx.clock.next(ctx.now.wall_ms));
+                    self.abort(ctx);
+                }
                 Progress::Yields(group) => self.give_way(group, ctx),
             }
             moved = true;

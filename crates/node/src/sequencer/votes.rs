@@ -41,8 +41,11 @@ impl Batch {
             match &mut participant.reply {
                 Some(Ok(vote)) => {
                     vote.resolved_by = vote.resolved_by.max(ctx.watermarks.fold(&mut vote.dots));
-                    if !ctx.planted.is(Planted::TimestampOfFirstPart) {
-                        ctx.clock.merge_committed(vote.as_of.max(vote.resolved_by));
+                    let newest = vote.as_of.max(vote.resolved_by);
+                    if !ctx.planted.is(Planted::TimestampOfFirstPart)
+                        && !ctx.clock.merge_session(newest, ctx.now.wall_ms)
+                    {
+                        return Progress::Excludes(group);
                     }
                     cache.resolve(group, vote);
                     if participant.part.locks_shard {

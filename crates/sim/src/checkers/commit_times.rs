@@ -104,9 +104,11 @@ impl CommitTimes {
             }
         }
         for (_, fate) in &mut history.fates {
-            if let Some(key) = keys.get(&fate.dot) {
-                fate.by = fate.by.map(|version| self.position(key, version, false));
-            }
+            let (Some(key), Some(applied)) = (keys.get(&fate.dot), fate.by) else { continue };
+            let committed = self.position(key, applied, false);
+            fate.by = Some(committed);
+            // Its origin's log may have passed the commit time while the key was still locked.
+            fate.seen = fate.seen.map(|seen| if seen < applied { seen.min(committed - 1) } else { seen });
         }
     }
 }

@@ -316,8 +316,6 @@ mod tests {
         params.workload.weak.acks_percent = 0;
         let mut world = World::new(params, TraceParams::default());
         world.plan = None;
-        // A cross-shard transaction would pass the shard's time on to the other node.
-        world.together.stays_in_shards = true;
         world.run_until(Instant(3 * SECOND));
         world.heal();
         run_until_quiescent(&mut world, Instant(3 * SECOND));

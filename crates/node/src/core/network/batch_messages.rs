@@ -68,7 +68,8 @@ impl Core {
     }
 
     fn part_received(&mut self, id: GroupId, part: Box<BatchPart>) {
-        if self.disk_health.is_out() {
+        // The outcome would bring this shard's log to the sequencer's time.
+        if self.disk_health.is_out() || !self.clock.accepts(part.id.time, self.now.wall_ms) {
             return;
         }
         if growth_rejection(false, &self.disk_health).is_some() && part.writes().any(grows) {

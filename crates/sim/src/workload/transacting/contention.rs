@@ -97,8 +97,11 @@ impl World {
     pub(crate) fn contend(&mut self) -> bool {
         let serving: Vec<usize> =
             (0..self.nodes()).filter(|node| self.serving_process(*node).is_some()).collect();
-        let is_possible =
-            serving.iter().all(|node| self.has_sequencer(*node) && !self.is_ahead_of_clock(*node));
+        // A graceful stop that began in the safety phase is still a fault.
+        let is_stopping =
+            self.machines.iter().flat_map(|machine| &machine.process).any(|process| process.stopping);
+        let is_possible = !is_stopping
+            && serving.iter().all(|node| self.has_sequencer(*node) && !self.is_ahead_of_clock(*node));
         let (round_ns, last_batch) = (self.round_ns(), self.checkers.batches() + BATCHES);
         let Some(all) = self.transacting.as_mut().filter(|_| is_possible && self.params.shards > 1) else {
             return false;
