@@ -46,6 +46,8 @@ pub(crate) struct Together {
     /// writes could share a batch, and so a version, which the history checkers do not allow.
     crossing: BTreeMap<Bytes, (ConnectionId, RequestId)>,
     handed_out: BTreeSet<Bytes>,
+    /// Whether no transaction reads a key of another shard.
+    pub(crate) stays_in_shards: bool,
 }
 
 fn beside(key: &[u8], what: &str) -> Bytes {
@@ -154,6 +156,7 @@ impl Together {
         };
         let own = body.command.slots().and_then(|slots| slots.first().copied());
         let crosses = !has_script
+            && !self.stays_in_shards
             && body.client.is_none()
             && !number.is_multiple_of(3)
             && self.may_cross(&body.command, (connection, request));
