@@ -162,6 +162,7 @@ stories! {
         a_late_origin_leaving_message_does_not_end_a_new_listing
         a_late_write_of_a_removed_node_counts_once
         a_new_replica_waits_for_tentative_writes_that_its_snapshot_lacks
+        a_hint_is_resolved_when_its_shard_has_moved_to_its_holder
         a_node_that_still_holds_a_write_stays_listed
         a_node_whose_replica_has_moved_reuses_no_number
         a_removed_replica_votes_until_its_removal_is_known_to_be_committed

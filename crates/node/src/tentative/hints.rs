@@ -250,9 +250,10 @@ impl Tentative {
         let replicas = ctx.routing.replicas(id);
         let leader = ctx.routing.group_leader(id).map(|(_, leader)| leader);
         let mut targets = leader.into_iter().chain(replicas.iter().copied());
-        let Some(target) = targets.find(|node| *node != ctx.outbox.me() && ctx.outbox.reaches(*node)) else {
-            return;
-        };
+        // The shard may have moved here, and have no other replica.
+        let here = ctx.groups.view(id).filter(|view| view.serves).map(|_| ctx.outbox.me());
+        let is_reachable = |node: &NodeId| *node != ctx.outbox.me() && ctx.outbox.reaches(*node);
+        let Some(target) = here.or_else(|| targets.find(is_reachable)) else { return };
         let from = if again { 0 } else { hinted.handed_up_to };
         let operations = hinted.holdings.after(self.hints.origin, from, MESSAGE_BYTES);
         if let Some(last) = operations.last() {
