@@ -90,6 +90,8 @@ pub struct Network {
     pub storm_loss_ppm: u32,
     /// Latencies are multiplied by this while a storm is on; 1 otherwise.
     pub storm_slowness: u64,
+    /// Whether latencies are constant, so that no frame overtakes another.
+    pub is_steady: bool,
 }
 
 impl Network {
@@ -104,7 +106,16 @@ impl Network {
             }
         }
         let cut = vec![false; nodes * nodes];
-        Network { params, nodes, random, cut, base_ns, storm_loss_ppm: 0, storm_slowness: 1 }
+        Network {
+            params,
+            nodes,
+            random,
+            cut,
+            base_ns,
+            storm_loss_ppm: 0,
+            storm_slowness: 1,
+            is_steady: false,
+        }
     }
 
     /// Whether frames of this direction are dropped.
@@ -249,6 +260,9 @@ impl Network {
     pub fn send(&mut self, from: usize, to: usize, bytes: usize) -> Deliveries {
         if self.is_cut(from, to) || self.random.chance_ppm(self.params.loss_ppm + self.storm_loss_ppm) {
             return Vec::new();
+        }
+        if self.is_steady {
+            return vec![self.base_ns[from * self.nodes + to]];
         }
         // A gigabit a second, roughly: a byte takes eight nanoseconds.
         let base = self.base_ns[from * self.nodes + to] * self.storm_slowness + bytes as u64 * 8;

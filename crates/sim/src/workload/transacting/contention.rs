@@ -24,6 +24,9 @@ const BATCHES: u64 = 30;
 /// At most this many batches may commit while a request waits. An MGET needs the most: it reads
 /// three times, and then queues behind the writers.
 const MAX_BATCHES_WAITED: u64 = 16;
+/// More may commit during this many consensus rounds, which such an MGET spends on the network. A
+/// batch whose replicas are all on one node takes far less than a round.
+const TRAVEL_ROUNDS: u64 = 8;
 /// A request waits at most for this many consensus rounds, and `SLACK_NS` for timers. A batch of
 /// scripts that runs twice takes about eight rounds.
 const MAX_ROUNDS_WAITED: u64 = 100;
@@ -79,7 +82,8 @@ impl Contention {
             ));
         }
         let (passed, waited_ns) = (batches - pending.batches, now.0 - pending.sent.0);
-        if passed > MAX_BATCHES_WAITED || waited_ns > SLACK_NS + MAX_ROUNDS_WAITED * self.round_ns {
+        let is_overtaken = passed > MAX_BATCHES_WAITED && waited_ns > TRAVEL_ROUNDS * self.round_ns;
+        if is_overtaken || waited_ns > SLACK_NS + MAX_ROUNDS_WAITED * self.round_ns {
             let explanation = format!(
                 "{request} has waited for {passed} batches and {} ms, and a round takes {} µs",
                 waited_ns / MILLISECOND,
@@ -109,6 +113,8 @@ impl World {
         all.contention = Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns });
         self.trace.add(self.schedule.now(), None, "contention", &[], String::new);
         self.machines.iter_mut().for_each(|machine| machine.schedule_cores_promptly());
+        // A write that overtakes its predecessor would wait for a resend. TCP does not reorder.
+        self.network.is_steady = true;
         (0..CLIENTS - WORKERS).for_each(|client| self.schedule.after(0, Event::TransactorSends { client }));
         // With full memory, batches may reject all requests.
         let end = self.now().after(SLACK_NS + BATCHES * MAX_ROUNDS_WAITED * round_ns);
