@@ -281,7 +281,7 @@ impl Core {
             self.timers();
             self.settle();
             if !self.commit_unsent.is_empty() && self.is_idle() {
-                self.broadcast_commit(Group::expects_outcome);
+                self.broadcast_commit();
             }
             self.report_changes();
             self.seal();
@@ -388,18 +388,15 @@ impl Core {
             && !self.sequencer.is_active()
             && !self.is_syncing()
             && !self.log.has_queued()
+            && !self.commit_unsent.clone().filter_map(|id| self.groups.get(&id)).any(Group::expects_outcome)
     }
 
     /// Leaders send their followers the commit index if no append has carried it
     /// (`docs/internals/consensus.md`, rule 6). This happens at the end of an idle flush and at
-    /// each tick. A group that `appends_soon` is left for later.
-    fn broadcast_commit(&mut self, appends_soon: fn(&Group) -> bool) {
+    /// each tick.
+    fn broadcast_commit(&mut self) {
         for id in std::mem::take(&mut self.commit_unsent) {
             let Some(group) = self.groups.get_mut(&id) else { continue };
-            if appends_soon(group) {
-                self.commit_unsent.insert(id);
-                continue;
-            }
             group.replica().broadcast_commit();
             self.pump(id);
         }
@@ -554,7 +551,7 @@ impl Core {
         self.quarantine_diverged();
         self.with_digests(|digests, ctx| digests.compare(ctx));
         self.with_tentative(|tentative, ctx| tentative.tick(ctx));
-        self.broadcast_commit(|_| false);
+        self.broadcast_commit();
         self.drive_snapshots();
         self.advance_point_in_time();
         self.stop_if_done();

@@ -143,6 +143,11 @@ impl Group {
         self.batch_leader.delayed.map(|(.., due)| due)
     }
 
+    /// Makes the delayed outcome due.
+    pub(crate) fn end_outcome_delay(&mut self, now: Mono) {
+        self.batch_leader.delayed.iter_mut().for_each(|(.., due)| *due = now);
+    }
+
     /// Whether a request may be waiting for the locks.
     pub(crate) fn has_waiters(&self) -> bool {
         self.leader_state.proposals_wait()
