@@ -54,7 +54,8 @@ pub struct BatchPart {
 pub struct Effect {
     /// The write.
     pub write: Write,
-    /// The cross-shard command whose result the write stores. It names the keyspace notification.
+    /// The cross-shard command whose result the write stores. It names the keyspace notification,
+    /// and determines whether the write is allowed at the memory limit.
     pub cause: Option<Box<Write>>,
 }
 
@@ -67,12 +68,14 @@ pub struct Vote {
     pub versions: Vec<Option<Timestamp>>,
     /// The indexes of the watches whose keys have changed.
     pub changed_watches: Vec<u32>,
+    /// The indexes of the watches whose keys the part's own writes leave as they are.
+    pub unwritten_watches: Vec<u32>,
     /// The reply of each step.
     pub replies: Vec<Reply>,
     /// Whether errors replace some replies, because all together are too large.
     pub is_truncated: bool,
-    /// Whether a key may have expired after the batch's time and before it was locked. The batch
-    /// then needs a later time.
+    /// Whether a key may have expired after the batch's time and before it was locked, or was
+    /// written then and has its time to live read. The batch then needs a later time.
     pub is_late: bool,
     /// The last committed batch in which the shard took part, and when it applied that part.
     pub previous: Option<(BatchId, Timestamp)>,
@@ -114,11 +117,7 @@ pub struct BatchCommit {
 impl BatchPart {
     /// Its writes, in the order in which they are applied.
     pub fn writes(&self) -> impl Iterator<Item = &Write> {
-        let of_steps = self.steps.iter().filter_map(|step| match step {
-            Step::Write(write) => Some(write),
-            Step::Read(_) | Step::Publish(_) => None,
-        });
-        self.effects.iter().map(|effect| &effect.write).chain(of_steps)
+        self.effects.iter().map(|effect| &effect.write).chain(self.steps.iter().filter_map(Step::as_write))
     }
 
     /// The approximate size in bytes.

@@ -37,6 +37,28 @@ pub struct Change {
     pub at: Timestamp,
     /// The key. `None` means any number of keys.
     pub key: Option<Bytes>,
-    /// Whether the key expired, as opposed to being changed by a client.
-    pub is_expiry: bool,
+    /// What has changed it.
+    pub cause: Cause,
+}
+
+/// The cause of a change. Before protocol version 13 this was a flag for expiry, and the first two
+/// variants have its encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// A client's write.
+    Write,
+    /// The key has expired.
+    Expiry,
+    /// The writes of the batch that was committed at this time.
+    Batch(Timestamp),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_has_the_encoding_of_the_flag_of_earlier_versions() {
+        assert_eq!(postcard::to_stdvec(&[Cause::Write, Cause::Expiry]), postcard::to_stdvec(&[false, true]));
+    }
 }

@@ -76,6 +76,9 @@ pub const MAX_FETCHED_SHARD_BYTES: u64 = 1024 * 1024 * 1024;
 /// Bytes of the values that the sequencer keeps for later batches. One larger value may stay until
 /// another replaces it.
 pub const MAX_CACHED_COPY_BYTES: u64 = 64 * 1024 * 1024;
+/// The watched keys whose last write the sequencer remembers. An `EXEC` on another key that has
+/// changed costs its batch a further round.
+pub const MAX_CONTENDED_KEYS: usize = 1_024;
 /// Bytes of the replies in one shard's vote. The rest of a frame is for small replies and versions.
 pub const MAX_VOTE_REPLY_BYTES: usize = 96 * 1024 * 1024;
 /// Requests of one batch.

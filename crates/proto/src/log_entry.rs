@@ -81,10 +81,22 @@ pub enum EntryAction {
     RejectLocked,
     /// A request that is forwarded to the sequencer. The log records only its outcome
     /// ([`LogEntry::BatchCommit`]).
-    Sequence(Box<CrossShardRequest>),
+    Sequence {
+        /// The request.
+        request: Box<CrossShardRequest>,
+        /// Whether the reply lists the keys that it wrote, for `CLIENT TRACKING`.
+        lists_keys: bool,
+    },
 }
 
 impl EntryAction {
+    /// Sets whether the sequencer's reply lists the written keys. Other actions have no such reply.
+    pub fn ask_for_keys(&mut self, is_wanted: bool) {
+        if let EntryAction::Sequence { lists_keys, .. } = self {
+            *lists_keys = is_wanted;
+        }
+    }
+
     /// The action for a read that goes through the log.
     pub fn from_read(read: &Read) -> EntryAction {
         EntryAction::Read(Bytes::from(postcard::to_stdvec(read).expect("encoding to memory cannot fail")))
@@ -100,7 +112,7 @@ impl EntryAction {
         match self {
             EntryAction::Together(transaction) => !transaction.watches.is_empty(),
             EntryAction::Run(program) => !program.watches.is_empty(),
-            EntryAction::Prepare(_) | EntryAction::Commit(_) | EntryAction::Sequence(_) => true,
+            EntryAction::Prepare(_) | EntryAction::Commit(_) | EntryAction::Sequence { .. } => true,
             _ => false,
         }
     }
@@ -114,7 +126,7 @@ impl EntryAction {
             EntryAction::Run(program) => program.weight_bytes(),
             EntryAction::Prepare(part) => 64 + part.transaction.weight_bytes(),
             EntryAction::Commit(part) => 64 + 8 * part.participants.len() + part.transaction.weight_bytes(),
-            EntryAction::Sequence(request) => request.weight_bytes(),
+            EntryAction::Sequence { request, .. } => request.weight_bytes(),
             EntryAction::Nothing
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull

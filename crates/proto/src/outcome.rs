@@ -6,6 +6,7 @@ use crate::ids::{GroupId, NodeId};
 use crate::level::Level;
 use crate::reply::Reply;
 use crate::tentative::{Dot, Dots};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// The value version and the point in time that a reply reflects (`docs/internals/protocol.md`,
@@ -90,6 +91,17 @@ pub struct Achieved {
     /// Whether the request was part of a batch. The shards then apply it after the time in
     /// `commits`, together with the requests of other clients.
     pub is_batched: bool,
+    /// The keys that it wrote in that batch, if `commits` is not empty. Some may be missing.
+    pub batched_keys: Vec<WrittenKey>,
+}
+
+/// A key that a request has written in a batch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenKey {
+    /// Its stored name.
+    pub key: Bytes,
+    /// How many requests of the batch have written it.
+    pub writers: u32,
 }
 
 /// How a request ended.

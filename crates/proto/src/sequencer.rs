@@ -7,7 +7,7 @@ use crate::batch::{BatchId, BatchPart, PartRejection, Vote};
 use crate::hlc::Timestamp;
 use crate::ids::GroupId;
 use crate::ops::{Step, Watch};
-use crate::outcome::Outcome;
+use crate::outcome::{Outcome, WrittenKey};
 use crate::script::Program;
 use crate::tentative::Dots;
 use bytes::Bytes;
@@ -47,6 +47,8 @@ pub struct SequencerReply {
     pub dots: Dots,
     /// The shards that the request wrote.
     pub written: Vec<GroupId>,
+    /// The keys that it wrote, if its coordinator has asked for them.
+    pub keys: Vec<WrittenKey>,
 }
 
 /// A message between the sequencer and a shard's leader. Any of them may be lost.

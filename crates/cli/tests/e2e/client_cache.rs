@@ -162,7 +162,7 @@ fn the_invalidation_follows_its_write_directly_and_noloop_suppresses_it() {
     let mut other = Client::open(&cluster, 2);
     client.pipeline("CLIENT TRACKING OFF; CLIENT TRACKING ON BCAST PREFIX { NOLOOP");
     for nth in 0..10 {
-        let [a, b] = ["a", "b"].map(|name| format!("{{{nth}}}{name}"));
+        let [a, b] = ["a", "b"].map(|name| format!("{{{name}{nth}}}"));
         let script = "EVAL \"redis.call('MSET', KEYS[1], 1, KEYS[2], 2)\" 2";
         let writes = format!("MSET {a} 1 {b} 1; MULTI; INCR {a}; INCR {b}; EXEC; {script} {a} {b}");
         let mut received = client.pipeline(&writes);

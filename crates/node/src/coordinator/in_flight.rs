@@ -19,7 +19,7 @@ use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::Read;
-use proto::outcome::{Lookups, Outcome, State};
+use proto::outcome::{Lookups, Outcome, State, WrittenKey};
 use proto::script::Program;
 use proto::session::Session;
 use proto::tentative::Dot;
@@ -115,6 +115,8 @@ pub(crate) struct Observed {
     pub(crate) lookups: Lookups,
     /// The shards that a request has written through the sequencer, for `Achieved::commits`.
     pub(crate) commits: Vec<(GroupId, Timestamp)>,
+    /// For `Achieved::batched_keys`.
+    pub(crate) batched_keys: Vec<WrittenKey>,
 }
 
 impl RequestInFlight {

@@ -67,7 +67,7 @@ use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, RequestId};
 use proto::level::Level;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
 use proto::log_entry::EntryAction;
-use proto::outcome::{Achieved, Certificate, Lookups, Outcome};
+use proto::outcome::{Achieved, Certificate, Lookups, Outcome, WrittenKey};
 use proto::peer::ReadRequirement;
 use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
@@ -129,7 +129,7 @@ pub struct Coordinator {
     /// Requests that the sequencer has rejected for now, each with the time of its retry.
     pub(crate) postponed: Vec<(Mono, PartId)>,
     /// The shards that the sequencer's current reply names as written.
-    pub(crate) written_by_reply: Option<Vec<GroupId>>,
+    pub(crate) written_by_reply: Option<(Vec<GroupId>, Vec<WrittenKey>)>,
     /// The number of shards.
     pub(crate) shards: u32,
     /// Cross-shard transactions without a sequencer.
@@ -419,7 +419,7 @@ impl Coordinator {
         let level = flight.ladder_position.level();
         let mut connection = self.connections.get_mut(&flight.connection);
         let mut failed = Vec::new();
-        for (number, (part, action)) in flight.parts.iter_mut().zip(writes).enumerate() {
+        for (number, (part, mut action)) in flight.parts.iter_mut().zip(writes).enumerate() {
             let (waiter, group) = (PartId { flight: flight_id, part: number }, part.group);
             if level.is_weak()
                 && let EntryAction::Apply(write) = action
@@ -447,6 +447,7 @@ impl Coordinator {
             self.unsent.insert(group);
             let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
             let client = flight.client.clone();
+            action.ask_for_keys(self.reports_commits);
             match channel.add(waiter, action, client, flight.session.hlc, flight.deadline) {
                 Ok(place) => {
                     part.what = PartOperation::Write(place);

@@ -351,7 +351,8 @@ impl Coordinator {
         if let (Outcome::Done { certificate, .. }, false, Level::Sequential) = (&mut outcome, writes, level) {
             certificate.as_of = place;
         }
-        let Observed { session: mut observed, state, dot, age_ms, mut lookups, .. } = flight.observed;
+        let Observed { session: mut observed, state, dot, age_ms, mut lookups, batched_keys, .. } =
+            flight.observed;
         if let (true, Outcome::Done { reply, .. }) = (flight.returns_old_value, &outcome)
             && !reply.is_error()
         {
@@ -365,11 +366,12 @@ impl Coordinator {
             observed.dots.add(Dot { number: flight.session.dots.of(dot.origin), ..dot });
         }
         let token = flight.wants_token.then(|| self.key.seal(&session));
+        let dots = observed.dots;
         self.answered(ClientReply {
             connection: flight.connection,
             request: flight.request,
             outcome,
-            achieved: Achieved { level, state, dot, dots: observed.dots, age_ms, token, commits, is_batched },
+            achieved: Achieved { level, state, dot, dots, age_ms, token, commits, is_batched, batched_keys },
         });
     }
 

@@ -96,8 +96,8 @@ impl Coordinator {
         }
         flight.atomic_read.iter_mut().for_each(|read| read.restart());
         writes.extend(self.take_postponed(PartId { flight: id, part: 0 }));
-        if let Some(EntryAction::Sequence(request)) =
-            writes.pop_if(|write| matches!(write, EntryAction::Sequence(_)))
+        if let Some(EntryAction::Sequence { request, .. }) =
+            writes.pop_if(|write| matches!(write, EntryAction::Sequence { .. }))
         {
             writes = self.split_for_weak_step(id, *request);
         }

@@ -72,14 +72,14 @@ impl Pending {
 
 fn runs_program(action: &EntryAction) -> bool {
     match action {
-        EntryAction::Sequence(request) => matches!(**request, CrossShardRequest::Program(_)),
+        EntryAction::Sequence { request, .. } => matches!(**request, CrossShardRequest::Program(_)),
         other => matches!(other, EntryAction::Run(_)),
     }
 }
 
 /// Whether an action is one write, or a request for the sequencer.
 fn is_command(action: &EntryAction) -> bool {
-    matches!(action, EntryAction::Apply(_) | EntryAction::Sequence(_))
+    matches!(action, EntryAction::Apply(_) | EntryAction::Sequence { .. })
 }
 
 /// The write channel to one group.

@@ -15,6 +15,7 @@ use crate::resources::memory::{GroupGrowth, Memory, Room};
 use crate::resources::outbox::Outbox;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::locks::{KeyLocks, keys_of_step};
+use crate::state_machine::split::counted_writes;
 use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -210,7 +211,7 @@ impl Admitter<'_> {
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
         }
-        match self.room_for(part.writes()) {
+        match self.room_for(counted_writes(part)) {
             Room::Available => {}
             Room::Unknown => return Admission::Wait,
             Room::Exhausted => return self.reject(part, PartRejection::OutOfMemory),
@@ -246,6 +247,6 @@ fn accesses_locked_key(action: &EntryAction, locks: &KeyLocks) -> bool {
         | EntryAction::RejectOutOfMemory
         | EntryAction::RejectDiskFull
         | EntryAction::RejectLocked
-        | EntryAction::Sequence(_) => false,
+        | EntryAction::Sequence { .. } => false,
     }
 }

@@ -7,6 +7,7 @@ use crate::planted::Planted;
 use crate::state_machine::batch::BatchProgress;
 use crate::state_machine::{Applied, Touched};
 use bytes::Bytes;
+use proto::changed_keys::Cause;
 use proto::peer::{ConsensusEntry, EntryKind};
 
 impl Group {
@@ -28,7 +29,11 @@ impl Group {
             let applied = self.machine.apply(data);
             let touched = self.machine.take_touched();
             if is_followed {
-                ctx.changed.touched(self.id, self.machine.last(), &touched);
+                let cause = match applied {
+                    Applied::Batch(BatchProgress::Applied(_, committed)) => Cause::Batch(committed),
+                    _ => Cause::Write,
+                };
+                ctx.changed.touched(self.id, self.machine.last(), &touched, cause);
                 ctx.changed.complete(self.id, self.machine.safe_time());
             }
             self.waiting_pops.touched(touched.keys);

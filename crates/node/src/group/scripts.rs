@@ -70,13 +70,23 @@ pub(crate) struct Ran {
     /// Its writes, messages and reply.
     pub(crate) transaction: Transaction,
     /// For the steps that store the result of a cross-shard command: the index, and that command.
-    pub(crate) causes: Vec<(usize, Box<Write>)>,
+    causes: Vec<(usize, Box<Write>)>,
     /// Whether a command has accessed keys that it does not name, or has tried to.
     pub(crate) uses_unnamed_keys: bool,
     /// Whether it has no effect although the sandbox may contain its writes.
     pub(crate) is_rejected: bool,
     /// The keys that it accessed before its rejection. Its entry does not name them.
     pub(crate) rejected_after: Vec<Bytes>,
+}
+
+impl Ran {
+    /// Its writes, each with the cross-shard command whose result it stores.
+    pub(crate) fn effects(&self) -> impl Iterator<Item = (&Write, Option<&Write>)> {
+        let mut causes = self.causes.iter().peekable();
+        self.transaction.steps.iter().enumerate().filter_map(move |(at, step)| {
+            Some((step.as_write()?, causes.next_if(|(of, _)| *of == at).map(|(_, cause)| &**cause)))
+        })
+    }
 }
 
 /// A copy of the shard, on which the scripts of one batch run.

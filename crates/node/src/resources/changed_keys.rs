@@ -12,7 +12,7 @@
 //! The Redis frontend in `server` tracks which client has read which key.
 
 use crate::state_machine::Touched;
-use proto::changed_keys::{Change, ChangedKeysStep};
+use proto::changed_keys::{Cause, Change, ChangedKeysStep};
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId};
 use proto::limits::MAX_REMEMBERED_CHANGES;
@@ -64,13 +64,13 @@ impl ChangedKeys {
     }
 
     /// An entry of this time has touched these keys.
-    pub(crate) fn touched(&mut self, id: GroupId, at: Timestamp, touched: &Touched) {
+    pub(crate) fn touched(&mut self, id: GroupId, at: Timestamp, touched: &Touched, cause: Cause) {
         if touched.is_everything {
             self.note(id, all_keys_changed(at));
         }
-        let expired = touched.expired.iter().map(|key| (key, true));
-        for (key, is_expiry) in expired.chain(touched.keys.iter().map(|key| (key, false))) {
-            self.note(id, Change { at, key: Some(key.clone()), is_expiry });
+        let expired = touched.expired.iter().map(|key| (key, Cause::Expiry));
+        for (key, cause) in expired.chain(touched.keys.iter().map(|key| (key, cause))) {
+            self.note(id, Change { at, key: Some(key.clone()), cause });
         }
     }
 
@@ -124,7 +124,7 @@ impl ChangedKeys {
 
 /// A change that invalidates all keys.
 pub(crate) fn all_keys_changed(at: Timestamp) -> Change {
-    Change { at, key: None, is_expiry: false }
+    Change { at, key: None, cause: Cause::Write }
 }
 
 #[cfg(test)]
@@ -151,8 +151,8 @@ mod tests {
             keys(changed.changes_after(SHARD, Timestamp(0), Timestamp(10), Timestamp(10), Mono(1))),
             [None]
         );
-        changed.touched(SHARD, Timestamp(11), &touched("a"));
-        changed.touched(SHARD, Timestamp(12), &touched("b"));
+        changed.touched(SHARD, Timestamp(11), &touched("a"), Cause::Write);
+        changed.touched(SHARD, Timestamp(12), &touched("b"), Cause::Write);
         let mut changes_after = |after, last| {
             keys(changed.changes_after(SHARD, Timestamp(after), Timestamp(last), Timestamp(last), Mono(1)))
         };
@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(changes_after(11, 12), [named("b")]);
         assert_eq!(changes_after(12, 12), []);
         for at in 0..MAX_REMEMBERED_CHANGES as u64 {
-            changed.touched(SHARD, Timestamp(20 + at), &touched("c"));
+            changed.touched(SHARD, Timestamp(20 + at), &touched("c"), Cause::Write);
         }
         let first =
             keys(changed.changes_after(SHARD, Timestamp(11), Timestamp(99_999), Timestamp(99_999), Mono(1)));

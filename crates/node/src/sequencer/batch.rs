@@ -9,6 +9,7 @@ use super::fetch::Fetcher;
 use super::parts::Participant;
 use super::programs::Run;
 use super::queue::{Queue, Queued};
+use super::watches::ContendedKeys;
 use super::{SequencerContext, Unavailable, group_of};
 use crate::coordinator::write_channel::no_quorum;
 use crate::marks::{Mark, reached};
@@ -86,7 +87,6 @@ impl Batch {
         time: Timestamp,
         requests: Vec<Queued>,
         cache: &CopyCache,
-        unavailable: &Unavailable,
         ctx: &mut SequencerContext<'_>,
     ) -> Batch {
         let mut batch = Batch {
@@ -108,7 +108,6 @@ impl Batch {
             sources: Dots::NONE,
             replies: Vec::new(),
         };
-        batch.requests.iter_mut().for_each(|queued| screen(queued, unavailable, ctx));
         batch.prefetch(cache, ctx);
         batch
     }
@@ -181,7 +180,12 @@ impl Batch {
 }
 
 /// Ends a request whose outcome is clear without any shard's vote.
-fn screen(queued: &mut Queued, unavailable: &Unavailable, ctx: &SequencerContext<'_>) {
+pub(super) fn screen(
+    queued: &mut Queued,
+    contended: &ContendedKeys,
+    unavailable: &Unavailable,
+    ctx: &SequencerContext<'_>,
+) {
     let watches = queued.request.watches();
     // Versions only grow, so even a lagging replica can prove a change.
     let has_changed = |watch: &Watch| {
@@ -189,7 +193,7 @@ fn screen(queued: &mut Queued, unavailable: &Unavailable, ctx: &SequencerContext
             ctx.replica(group_of(ctx.routing, &watch.key)).and_then(|shard| shard.state.get(&watch.key));
         item.is_some_and(|item| item.version > watch.version.unwrap_or(watch.as_of))
     };
-    if watches.iter().any(has_changed) {
+    if watches.iter().any(|watch| contended.has_changed(watch) || has_changed(watch)) {
         return queued.reply(Reply::NilArray);
     }
     if unavailable.is_empty() {

@@ -11,19 +11,22 @@ use super::{SequencerContext, group_of};
 use crate::coordinator::plain;
 use crate::planted::Planted;
 use crate::state_machine::arbitration::keys_of;
+use bytes::Bytes;
 use proto::batch::BatchCommit;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation};
-use proto::limits::{MAX_BATCH_BYTES, MAX_DEDUP_REPLY_BYTES, MAX_FORWARDED_REPLY_BYTES};
+use proto::limits::{
+    MAX_BATCH_BYTES, MAX_DEDUP_REPLY_BYTES, MAX_FORWARDED_REPLY_BYTES, MAX_TRACKED_OWN_WRITES,
+};
 use proto::ops::Step;
-use proto::outcome::Outcome;
+use proto::outcome::{Outcome, WrittenKey};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::{BatchMessage, CrossShardRequest, HOME, SequencerReply};
 use proto::subscribers::Publication;
 use proto::tentative::Dots;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The replies of one shard's steps that no request has taken yet, and the dots of its keys.
 type ShardReplies = BTreeMap<GroupId, (std::vec::IntoIter<Reply>, Dots)>;
@@ -53,6 +56,9 @@ impl Batch {
             commit.outcomes.push((self.requests[index].position, logged));
             self.replies.push(reply);
         }
+        if self.requests.iter().any(|queued| queued.lists_keys) {
+            self.list_written_keys();
+        }
         // The commit time is just before the entry's, and must still be later than all votes.
         ctx.clock.next(ctx.now.wall_ms);
         if let Some(home) = ctx.groups.get_mut(&HOME) {
@@ -72,7 +78,7 @@ impl Batch {
         let queued = &self.requests[index];
         let (number, mut dots, mut written) = (queued.position.number, Dots::NONE, Vec::new());
         if let Some(outcome) = queued.verdict.clone() {
-            return SequencerReply { number, outcome, dots, written };
+            return SequencerReply { number, outcome, dots, written, keys: Vec::new() };
         }
         for watch in queued.request.watches() {
             shards
@@ -109,7 +115,30 @@ impl Batch {
         };
         let fits = reply.weight_bytes() <= MAX_FORWARDED_REPLY_BYTES;
         let outcome = plain(if fits { reply } else { Reply::too_large(MAX_FORWARDED_REPLY_BYTES) });
-        SequencerReply { number, outcome, dots, written }
+        SequencerReply { number, outcome, dots, written, keys: Vec::new() }
+    }
+
+    /// Adds the written keys to the replies that need them. With their numbers of writers, a
+    /// coordinator can tell whether all changes of a key are those of one client.
+    fn list_written_keys(&mut self) {
+        let (mut writers, mut written) = (BTreeMap::<&Bytes, u32>::new(), Vec::new());
+        for (index, queued) in self.requests.iter().enumerate() {
+            let keys: BTreeSet<&Bytes> = match (&queued.request, self.run.results.get(&index)) {
+                _ if !queued.is_live() || !self.executed[index] => BTreeSet::new(),
+                (CrossShardRequest::Steps { steps, .. }, _) => {
+                    steps.iter().filter_map(|(_, step)| step.as_write()).flat_map(keys_of).collect()
+                }
+                (CrossShardRequest::Program(_), ran) => {
+                    ran.into_iter().flat_map(|ran| ran.transaction.writes()).flat_map(keys_of).collect()
+                }
+            };
+            keys.iter().for_each(|key| *writers.entry(key).or_default() += 1);
+            written.push(if queued.lists_keys { keys } else { BTreeSet::new() });
+        }
+        for (reply, keys) in self.replies.iter_mut().zip(written) {
+            let listed = |key: &Bytes| WrittenKey { key: key.clone(), writers: writers[key] };
+            reply.keys = keys.into_iter().take(MAX_TRACKED_OWN_WRITES).map(listed).collect();
+        }
     }
 
     /// Distributes the results of a batch that was committed at this time.
@@ -145,7 +174,7 @@ impl Batch {
             }
             let to = (queued.position.coordinator, queued.position.incarnation);
             let (replies, bytes) = unsent.entry(to).or_default();
-            let more = reply.outcome.weight_bytes();
+            let more = reply.outcome.weight_bytes() + reply.keys.iter().map(|of| of.key.len()).sum::<usize>();
             if *bytes > 0 && *bytes + more > MAX_BATCH_BYTES {
                 send(to, std::mem::take(replies));
                 *bytes = 0;
@@ -179,10 +208,7 @@ impl Batch {
             }
         }
         let parts = self.participants.values().filter(|_| !ctx.planted.is(Planted::OverwrittenCopyKept));
-        let later = parts.flat_map(|participant| &participant.part.steps).filter_map(|step| match step {
-            Step::Write(write) => Some(keys_of(write)),
-            Step::Read(_) | Step::Publish(_) => None,
-        });
+        let later = parts.flat_map(|known| &known.part.steps).filter_map(Step::as_write).map(keys_of);
         let mut is_flushed = self.needs_all_shards;
         for keys in later {
             is_flushed |= keys.is_empty();

@@ -7,7 +7,7 @@
 //! 2. `programs` runs its scripts on `copies` of their keys, which `fetch` and `lending` supply
 //!    when this worker has no replica, and `cache` keeps for later batches.
 //! 3. `parts` sends each shard its part, which locks its keys.
-//! 4. `votes` checks the copies and the watched keys. If one has changed, the batch runs again and
+//! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
 //!    keeps its locks.
 //! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
 //!
@@ -26,6 +26,7 @@ mod parts;
 mod programs;
 mod queue;
 mod votes;
+mod watches;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
@@ -38,7 +39,7 @@ use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::BatchStatus;
 use crate::tentative::watermarks::Watermarks;
-use batch::{Batch, Progress, Stage};
+use batch::{Batch, Progress, Stage, screen};
 use cache::CopyCache;
 use copies::Image;
 use metadata::routing::Routing;
@@ -53,6 +54,7 @@ use proto::time::{Mono, Now};
 use queue::Queue;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use watches::ContendedKeys;
 
 /// A batch is aborted if a shard has not responded for this long. That outlasts an election.
 const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -108,6 +110,7 @@ pub(crate) struct Sequencer {
     queue: Queue,
     batch: Option<Box<Batch>>,
     cache: CopyCache,
+    contended: ContendedKeys,
     unavailable: Unavailable,
     /// The greatest batch ID that the sequencer has used or seen.
     newest: BatchId,
@@ -183,9 +186,9 @@ impl Sequencer {
         let after = self.newest.max(home.batches.decided()).time;
         let time = ctx.clock.next(ctx.now.wall_ms);
         self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
-        let requests = self.queue.take_batch(ctx.now.mono);
-        self.batch =
-            Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, &self.unavailable, ctx)));
+        let mut requests = self.queue.take_batch(ctx.now.mono);
+        requests.iter_mut().for_each(|queued| screen(queued, &self.contended, &self.unavailable, ctx));
+        self.batch = Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, ctx)));
         true
     }
 
@@ -203,6 +206,7 @@ impl Sequencer {
                     self.timeouts = 0;
                 }
                 self.yields_since = None;
+                self.contended.add(&batch.run.watched, at);
                 batch.finish(at, &mut self.cache, ctx);
             }
             Some(BatchStatus::Aborted) => self.abort(ctx),

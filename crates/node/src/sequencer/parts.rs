@@ -151,13 +151,11 @@ impl Batch {
             drafts.entry(known.group).or_default().part.reads.push(key.clone());
         }
         self.executed = vec![false; self.requests.len()];
-        for (&index, ran) in &mut self.run.results {
+        for (&index, ran) in &self.run.results {
             self.executed[index] = true;
-            let mut causes = std::mem::take(&mut ran.causes).into_iter().peekable();
-            for (at, step) in ran.transaction.steps.iter().enumerate() {
-                let Step::Write(write) = step else { continue };
-                let cause = causes.next_if(|(of, _)| *of == at).map(|(_, cause)| cause);
-                add_effect(&mut drafts, Effect { write: write.clone(), cause }, ctx.routing);
+            for (write, cause) in ran.effects() {
+                let effect = Effect { write: write.clone(), cause: cause.cloned().map(Box::new) };
+                add_effect(&mut drafts, effect, ctx.routing);
             }
         }
         for (index, queued) in self.requests.iter().enumerate().filter(|(_, queued)| queued.is_live()) {

@@ -14,14 +14,14 @@ use super::batch::Batch;
 use super::cache::CopyCache;
 use super::copies::{Copies, KeyCopy, Source};
 use super::queue::Queue;
+use super::watches::WatchedKeys;
 use super::{SequencerContext, Unavailable, group_of};
 use crate::by_group::GroupMap;
 use crate::coordinator::write_channel::no_quorum;
 use crate::group::Group;
 use crate::group::scripts::{Originals, Ran, Sandbox};
 use crate::marks::{Mark, reached};
-use crate::planted::Planted;
-use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
+use crate::state_machine::batch::locks::keys_of_step;
 use crate::state_machine::types::keys::too_large;
 use bytes::Bytes;
 use metadata::routing::Routing;
@@ -29,7 +29,7 @@ use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
 use proto::limits::{MAX_BATCH_BYTES, MAX_BATCH_SCRIPT_UNITS, MAX_FETCHED_SHARD_BYTES, SLOT_COUNT};
-use proto::ops::{ListWrite, SetWrite, Step, StringWrite, Watch, Write};
+use proto::ops::{ListWrite, SetWrite, Step, StringWrite, Write};
 use proto::reply::Reply;
 use proto::script::{Part, Program};
 use proto::sequencer::CrossShardRequest;
@@ -56,31 +56,6 @@ pub(super) struct Run {
     is_spoilt: bool,
     /// Whether the run was cut short, because its program needs all shards to be locked first.
     pub(super) needs_locks: bool,
-}
-
-/// The watched keys of a batch, each with whether a request of the batch writes it.
-#[derive(Debug, Default)]
-pub(super) struct WatchedKeys(BTreeMap<Bytes, bool>);
-
-impl WatchedKeys {
-    /// Records a write of a request that is executed.
-    pub(super) fn note(&mut self, write: &Write) {
-        match (!self.0.is_empty()).then(|| keys_of_write(write)) {
-            None => {}
-            Some(None) => self.0.values_mut().for_each(|is_written| *is_written = true),
-            Some(Some(keys)) => {
-                for key in keys {
-                    self.0.entry(key.clone()).and_modify(|is_written| *is_written = true);
-                }
-            }
-        }
-    }
-
-    /// Whether an earlier request of the batch writes one of these keys.
-    pub(super) fn are_written(&self, watches: &[Watch], planted: Planted) -> bool {
-        watches.iter().any(|watch| self.0.get(&watch.key) == Some(&true))
-            && !planted.is(Planted::WatchMissesItsBatch)
-    }
 }
 
 /// Gives a sandbox the batch's copies, and records what is missing.
@@ -191,8 +166,7 @@ impl Batch {
         unavailable: &Unavailable,
         ctx: &mut SequencerContext<'_>,
     ) -> bool {
-        let watches = self.requests.iter().flat_map(|queued| queued.request.watches());
-        let watched = WatchedKeys(watches.map(|watch| (watch.key.clone(), false)).collect());
+        let watched = WatchedKeys::of(self.requests.iter().flat_map(|queued| queued.request.watches()));
         self.run =
             Run { number: self.run.number + 1, incomplete: self.run.incomplete, watched, ..Run::default() };
         let mut sandbox = match self.needs_all_shards && self.requests.iter().any(|queued| queued.is_live()) {

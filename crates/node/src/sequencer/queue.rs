@@ -32,6 +32,8 @@ const OVERLOADED: &str = "overloaded: cross-shard requests arrive faster than th
 pub(super) struct Queued {
     pub(super) position: ChannelPosition,
     pub(super) request: CrossShardRequest,
+    /// Whether its reply lists the keys that it wrote.
+    pub(super) lists_keys: bool,
     /// Its outcome, if it will not be executed.
     pub(super) verdict: Option<Outcome>,
     /// Whether a shard has reported that a watched key has changed.
@@ -90,8 +92,9 @@ impl Queue {
         if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
             return response;
         }
+        let lists_keys = matches!(forward.action, EntryAction::Sequence { lists_keys: true, .. });
         let (request, verdict) = match forward.action {
-            EntryAction::Sequence(request) => (*request, None),
+            EntryAction::Sequence { request, .. } => (*request, None),
             // The coordinator has withdrawn the request, and sends only its number.
             _ => {
                 let nothing = CrossShardRequest::Steps { watches: Vec::new(), steps: Vec::new() };
@@ -104,6 +107,7 @@ impl Queue {
         self.waiting.push_back(Queued {
             position: forward.position,
             request,
+            lists_keys,
             verdict,
             is_watch_broken: false,
             batch_limit: MAX_BATCH_REQUESTS,
@@ -204,7 +208,7 @@ mod tests {
         let position =
             ChannelPosition { coordinator, incarnation, number, previous: number - 1, acknowledged: 0 };
         let request = CrossShardRequest::Steps { watches: Vec::new(), steps: Vec::new() };
-        let action = EntryAction::Sequence(Box::new(request));
+        let action = EntryAction::Sequence { request: Box::new(request), lists_keys: false };
         let forward =
             ForwardedWrite { position, deadline_ms: 2_000, session: Timestamp::ZERO, client: None, action };
         assert_eq!(queue.accept(forward, 0, Mono(0)), Acceptance::Accepted);

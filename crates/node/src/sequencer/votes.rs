@@ -9,11 +9,13 @@ use super::batch::{Batch, Progress, Stage};
 use super::cache::CopyCache;
 use super::copies::{KeyCopy, Source};
 use super::group_of;
-use super::queue::Queue;
+use super::queue::{Queue, Queued};
+use crate::group::scripts::Ran;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::apply::grows;
 use crate::state_machine::arbitration::keys_of;
+use crate::state_machine::split::counted;
 use proto::batch::PartRejection;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
@@ -73,7 +75,8 @@ impl Batch {
         let is_truncated =
             self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_truncated));
         let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
-        if stands.iter().all(|holds| *holds) && !(is_truncated && is_shared) {
+        let stands = stands.iter().all(|holds| *holds) && !(is_truncated && is_shared);
+        if stands && self.check_left_out(queue, ctx.planted) {
             self.queue_commit(ctx);
             self.stage = Stage::Committing;
             return Progress::Moved;
@@ -140,6 +143,29 @@ impl Batch {
         are_intact
     }
 
+    /// Whether each request that is left out has a watched key that really changes. A write such as
+    /// `SETNX` may change nothing. The batch is then split, so that it does not have both requests.
+    fn check_left_out(&mut self, queue: &mut Queue, planted: Planted) -> bool {
+        for participant in self.participants.values() {
+            let unwritten = participant.vote().into_iter().flat_map(|vote| &vote.unwritten_watches);
+            for watch in unwritten.filter_map(|watch| participant.part.watches.get(*watch as usize)) {
+                self.run.watched.note_unchanged(&watch.key);
+            }
+        }
+        let has_no_reason = |(queued, is_executed): (&Queued, &bool)| {
+            queued.is_live()
+                && !is_executed
+                && !queued.is_watch_broken
+                && !self.run.watched.are_written(queued.request.watches(), planted)
+        };
+        let Some(index) = self.requests.iter().zip(&self.executed).position(has_no_reason) else {
+            return true;
+        };
+        let is_first = !self.requests[..index].iter().any(Queued::is_live);
+        self.truncate(index + usize::from(is_first), queue);
+        false
+    }
+
     /// The tentative writes on which the programs may depend.
     pub(super) fn dots_read(&self) -> Dots {
         let mut dots = Dots::NONE;
@@ -184,7 +210,8 @@ impl Batch {
                     steps.iter().any(|(_, step)| matches!(step, Step::Write(write) if grows_there(write)))
                 }
                 CrossShardRequest::Program(_) => {
-                    self.run.results.get(&index).is_some_and(|ran| ran.transaction.writes().any(grows_there))
+                    let mut effects = self.run.results.get(&index).into_iter().flat_map(Ran::effects);
+                    effects.any(|(write, cause)| grows(counted(write, cause)) && is_there(write))
                 }
             };
             if is_writer {

@@ -515,7 +515,10 @@ impl ShardMachine {
             // No leader puts a script or a request for the sequencer into the log.
             (
                 None,
-                EntryAction::Nothing | EntryAction::Read(_) | EntryAction::Run(_) | EntryAction::Sequence(_),
+                EntryAction::Nothing
+                | EntryAction::Read(_)
+                | EntryAction::Run(_)
+                | EntryAction::Sequence { .. },
             ) => Outcome::Failed(Failure::unknown()),
             (None, EntryAction::RejectLocked) => {
                 Outcome::Failed(Failure::new(ErrorKind::NoQuorum, stored_errors::KEY_LOCKED))

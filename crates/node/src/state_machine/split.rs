@@ -1,14 +1,14 @@
 //! Executes a write on copies of keys from several shards, and expresses the result as writes of
 //! one key each. Each shard can apply its own writes if the keys have not changed since.
 
-use super::apply::{apply, single_key};
+use super::apply::{apply, grows, single_key};
 use super::arbitration::keys_of;
 use bytes::Bytes;
-use proto::batch::Effect;
+use proto::batch::{BatchPart, Effect};
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COPIED_BYTES;
-use proto::ops::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write};
+use proto::ops::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write};
 use proto::reply::Reply;
 use std::collections::BTreeMap;
 use storage::state::{ShardState, encode_item};
@@ -32,12 +32,14 @@ pub(crate) fn apply_split(
         (Write::List(ListWrite::Move { from, to, from_end, to_end }), Reply::Bulk(element)) if from != to => {
             let pop = ListWrite::Pop { key: from.clone(), end: *from_end, count: None };
             let (key, values, end) = (to.clone(), vec![element.clone()], *to_end);
-            vec![Write::List(pop), Write::List(ListWrite::Push { key, values, end, only_if_present: false })]
+            let push = ListWrite::Push { key, values, end, only_if_present: false };
+            return Some((reply, moved(write, Write::List(pop), Write::List(push))));
         }
         (Write::Set(SetWrite::Move { from, to, member }), Reply::Int(1)) if from != to => {
             let members = vec![member.clone()];
             let remove = SetWrite::Remove { key: from.clone(), members: members.clone() };
-            vec![Write::Set(remove), Write::Set(SetWrite::Add { key: to.clone(), members })]
+            let add = SetWrite::Add { key: to.clone(), members };
+            return Some((reply, moved(write, Write::Set(remove), Write::Set(add))));
         }
         (Write::List(ListWrite::Move { .. }), Reply::Bulk(_)) => vec![write.clone()],
         (Write::List(ListWrite::Move { .. }) | Write::Set(SetWrite::Move { .. }), _) => Vec::new(),
@@ -61,6 +63,24 @@ pub(crate) fn apply_split(
         }
     };
     Some((reply, writes.into_iter().map(|write| Effect { write, cause: None }).collect()))
+}
+
+/// The effects of a command that moves an element.
+fn moved(command: &Write, removal: Write, addition: Write) -> Vec<Effect> {
+    let cause = Some(Box::new(command.clone()));
+    vec![Effect { write: removal, cause: None }, Effect { write: addition, cause }]
+}
+
+/// The write whose growth counts against the limits on memory and disk space. A command that only
+/// moves data is allowed at those limits, as it is within one shard.
+pub(crate) fn counted<'a>(write: &'a Write, cause: Option<&'a Write>) -> &'a Write {
+    cause.filter(|cause| !grows(cause)).unwrap_or(write)
+}
+
+/// The writes of a part, as those limits count them.
+pub(crate) fn counted_writes(part: &BatchPart) -> impl Iterator<Item = &Write> {
+    let effects = part.effects.iter().map(|effect| counted(&effect.write, effect.cause.as_deref()));
+    effects.chain(part.steps.iter().filter_map(Step::as_write))
 }
 
 /// The write that sets a key to the value of its copy.

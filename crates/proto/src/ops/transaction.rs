@@ -61,6 +61,11 @@ impl Watch {
 }
 
 impl Step {
+    /// Its write, if it is one.
+    pub fn as_write(&self) -> Option<&Write> {
+        if let Step::Write(write) = self { Some(write) } else { None }
+    }
+
     /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {

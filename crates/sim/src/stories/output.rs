@@ -133,7 +133,9 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Write { action: EntryAction::RejectLocked, .. } => {
             Some("a locked-key rejection".to_owned())
         }
-        LogEntry::Write { action: EntryAction::Sequence(_), .. } => Some("an unexecuted request".to_owned()),
+        LogEntry::Write { action: EntryAction::Sequence { .. }, .. } => {
+            Some("an unexecuted request".to_owned())
+        }
         LogEntry::Write { action: EntryAction::Run(_), .. } => Some("an unexecuted script".to_owned()),
         LogEntry::Write { action: EntryAction::Read(_), .. } => None,
         LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. } => {

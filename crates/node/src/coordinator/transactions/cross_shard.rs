@@ -34,13 +34,14 @@ pub struct StepReplies {
 pub(in crate::coordinator) type Plan = (Gather, Vec<(GroupId, Operation)>);
 
 fn plan_of(gather: Gather, request: CrossShardRequest) -> Plan {
-    (gather, vec![(SEQUENCER_CHANNEL, Operation::Together(EntryAction::Sequence(Box::new(request))))])
+    let action = EntryAction::Sequence { request: Box::new(request), lists_keys: false };
+    (gather, vec![(SEQUENCER_CHANNEL, Operation::Together(action))])
 }
 
 /// The request of a plan, if it is for the sequencer.
 pub(in crate::coordinator) fn request_in(operations: &[(GroupId, Operation)]) -> Option<&CrossShardRequest> {
     match operations {
-        [(_, Operation::Together(EntryAction::Sequence(request)))] => Some(request),
+        [(_, Operation::Together(EntryAction::Sequence { request, .. }))] => Some(request),
         _ => None,
     }
 }

@@ -5,12 +5,13 @@
 //! each take effect once.
 //!
 //! If the sequencer rejects a request because one of its shards does not respond, the coordinator
-//! sends it again until its deadline. It does so only if no later request of the connection is in
-//! flight, which the retry would follow.
+//! sends it again until its deadline. For a write, it does so only if no later request of the
+//! connection is in flight, which the retry would follow. No request overtakes a read.
 
 use super::cross_shard;
 use super::homes::has_left;
 use crate::coordinator::Coordinator;
+use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::in_flight::{Part, PartOperation};
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::write_channel::{PartId, WriteChannel};
@@ -38,11 +39,11 @@ impl Coordinator {
         replies: Vec<SequencerReply>,
         now: Mono,
     ) {
-        for SequencerReply { number, outcome, dots, written } in replies {
+        for SequencerReply { number, outcome, dots, written, keys } in replies {
             if incarnation != self.incarnation || self.postpone(number, &outcome, now) {
                 continue;
             }
-            self.written_by_reply = Some(written);
+            self.written_by_reply = Some((written, keys));
             self.handle_write_reply(
                 SEQUENCER_CHANNEL,
                 incarnation,
@@ -59,14 +60,15 @@ impl Coordinator {
     /// does not name them, so any shard may be among them.
     pub(in crate::coordinator) fn note_written(&mut self, flight: u64, committed: Timestamp) {
         let Some(flight) = self.in_flight.get_mut(&flight) else { return };
-        let mut written =
-            self.written_by_reply.take().unwrap_or_else(|| (1..=self.shards).map(GroupId).collect());
+        let any_shard = || ((1..=self.shards).map(GroupId).collect(), Vec::new());
+        let (mut written, keys) = self.written_by_reply.take().unwrap_or_else(any_shard);
         if let Some(connection) = self.connections.get_mut(&flight.connection).filter(|_| !written.is_empty())
         {
             written.iter().chain([&HOME]).for_each(|group| connection.written.committed(*group, committed));
         }
         if self.reports_commits {
             flight.observed.commits = written.drain(..).map(|group| (group, committed)).collect();
+            flight.observed.batched_keys = keys;
         }
     }
 
@@ -80,7 +82,9 @@ impl Coordinator {
         let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return false };
         let Some(connection) = self.connections.get_mut(&flight.connection) else { return false };
         let may_step_down = flight.ladder_position.has_next();
-        if flight.deadline - now < MIN_TIME_FOR_RETRY && !may_step_down || !connection.sequenced.postpone() {
+        if flight.deadline - now < MIN_TIME_FOR_RETRY && !may_step_down
+            || flight.ordering != OrderingClass::Read && !connection.sequenced.postpone()
+        {
             return false;
         }
         flight.parts[waiter.part].what = PartOperation::Postponed(Box::new(action.clone()));
@@ -105,7 +109,9 @@ impl Coordinator {
         let PartOperation::Postponed(action) = what else { return None };
         let action = std::mem::replace(&mut **action, EntryAction::Nothing);
         *what = PartOperation::Write(0);
-        if let Some(connection) = self.connections.get_mut(&flight.connection) {
+        if let Some(connection) = self.connections.get_mut(&flight.connection)
+            && flight.ordering != OrderingClass::Read
+        {
             connection.sequenced.resume();
         }
         Some(action)
@@ -124,8 +130,9 @@ impl Coordinator {
         self.send_to_sequencer(PartId { flight: id, part: 0 }, action);
     }
 
-    fn send_to_sequencer(&mut self, waiter: PartId, action: EntryAction) {
+    fn send_to_sequencer(&mut self, waiter: PartId, mut action: EntryAction) {
         let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
+        action.ask_for_keys(self.reports_commits);
         self.unsent.insert(SEQUENCER_CHANNEL);
         let channel =
             self.channels.get_or_insert_with(SEQUENCER_CHANNEL, || WriteChannel::new(SEQUENCER_CHANNEL));

@@ -7,6 +7,7 @@ use crate::group::batch::vote_message;
 use crate::resources::disk_health::growth_rejection;
 use crate::sequencer::lending::{self, LendingMessage};
 use crate::state_machine::apply::grows;
+use crate::state_machine::split::counted_writes;
 use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
@@ -72,12 +73,17 @@ impl Core {
         if self.disk_health.is_out() || !self.clock.accepts(part.id.time, self.now.wall_ms) {
             return;
         }
-        if growth_rejection(false, &self.disk_health).is_some() && part.writes().any(grows) {
+        if growth_rejection(false, &self.disk_health).is_some() && counted_writes(&part).any(grows) {
             let (to, message) = vote_message(id, &part, Err(PartRejection::DiskFull));
             return self.outbox.send(to, message);
         }
         self.with_group(id, |group, ctx| group.part_received(part, ctx));
         self.dirty.insert(id);
+        // The delayed outcomes of other shards share the part's frames and fsyncs.
+        for id in std::mem::take(&mut self.delayed_outcomes).groups {
+            self.groups.get_mut(&id).into_iter().for_each(|group| group.end_outcome_delay(self.now.mono));
+            self.dirty.insert(id);
+        }
     }
 
     fn outcome_received(&mut self, id: GroupId, batch: BatchId, committed: Option<Timestamp>) {

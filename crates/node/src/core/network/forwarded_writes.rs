@@ -79,7 +79,7 @@ impl Core {
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull
             | EntryAction::RejectLocked
-            | EntryAction::Sequence(_) => false,
+            | EntryAction::Sequence { .. } => false,
         };
         let refused = growth_rejection(false, &self.disk_health).filter(|_| grows);
         if refused.is_some() {

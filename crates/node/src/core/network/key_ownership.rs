@@ -34,7 +34,7 @@ impl Core {
                 EntryAction::Together(transaction) => self.takes_all(*group, transaction),
                 EntryAction::Prepare(part) => self.takes_all(*group, &part.transaction),
                 EntryAction::Commit(part) => self.takes_all(*group, &part.transaction),
-                EntryAction::Sequence(request) => self.is_split_by_shard(request),
+                EntryAction::Sequence { request, .. } => self.is_split_by_shard(request),
                 // A script's keys are checked when it runs.
                 EntryAction::Run(_)
                 | EntryAction::Nothing

@@ -12,7 +12,7 @@ use proto::batch::Vote;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_VOTE_REPLY_BYTES;
-use proto::ops::{KeyWrite, Read, Step, Watch, Write};
+use proto::ops::{HashRead, KeyRead, KeyWrite, Read, Step, Watch, Write};
 use proto::reply::Reply;
 use storage::state::{Item, ShardState};
 
@@ -104,7 +104,7 @@ impl ShardMachine {
             as_of: self.state.last(),
             versions: part.reads.iter().map(version).collect(),
             changed_watches: changed.map(|(index, _)| index).collect(),
-            is_late: part.time != Timestamp::ZERO && part.time.wall_ms() < prepared.earliest_ms,
+            is_late: part.time != Timestamp::ZERO && part.time.wall_ms() < self.earliest_ms(prepared),
             previous: self.batches.previous,
             ..Vote::default()
         };
@@ -114,10 +114,25 @@ impl ShardMachine {
         if prepared.locks.is_whole_shard() {
             vote.dots.join(&self.arbitration.all_dots());
         }
-        if !part.steps.is_empty() {
+        if !part.steps.is_empty() || !part.watches.is_empty() && !part.effects.is_empty() {
             self.run_steps(prepared, &mut vote);
         }
         Some(vote)
+    }
+
+    /// The earliest time at which the part may run. A key's remaining time to live must not be
+    /// counted from before the key was written.
+    fn earliest_ms(&self, prepared: &PreparedPart) -> u64 {
+        let written_ms = |step: &Step| match step {
+            Step::Read(Read::Key(KeyRead::Ttl { key, .. }) | Read::Hash(HashRead::Ttl { key, .. })) => {
+                let item = prepared.original(&self.state, key)?;
+                // The expiries of the previous batch count from its own time, which is earlier.
+                let is_of_batch = self.batches.previous.is_some_and(|(_, at)| item.version == at);
+                item.changes_at_ms().filter(|_| !is_of_batch).map(|_| item.version.wall_ms())
+            }
+            _ => None,
+        };
+        prepared.part.steps.iter().filter_map(written_ms).fold(prepared.earliest_ms, u64::max)
     }
 
     fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote) {
@@ -141,6 +156,11 @@ impl ShardMachine {
             bytes += reply.weight_bytes();
             vote.replies.push(reply);
         }
+        let version = |item: Option<&Item>| item.map(|item| item.version);
+        let is_unwritten =
+            |key: &Bytes| version(trial.copies.get(key)) == version(prepared.original(&self.state, key));
+        let unwritten = (0..).zip(&prepared.part.watches).filter(|(_, watch)| is_unwritten(&watch.key));
+        vote.unwritten_watches = unwritten.map(|(index, _)| index).collect();
     }
 
     /// Whether a watched key has changed, or has expired by the batch's time.

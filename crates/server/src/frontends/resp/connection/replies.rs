@@ -118,8 +118,7 @@ mod tests {
             dots: Dots::from_iter([Dot { origin: Origin::first_of(NodeId(2)), number: 5 }]),
             age_ms: 7,
             token: Some("t".to_owned()),
-            commits: Vec::new(),
-            is_batched: false,
+            ..Achieved::default()
         };
         assert_eq!(reply_to(done(), &achieved, ReplyShape::default()), (Reply::OK, OutcomeClass::Ok));
         let (reply, _) = reply_to(done(), &achieved, ReplyShape { meta: true, level_chosen: true });

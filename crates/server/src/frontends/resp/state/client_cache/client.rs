@@ -8,8 +8,10 @@
 //! behind the pipeline, the client would read earlier replies with a stale cache.
 
 use super::accesses::{self, Access};
+use super::own_writes::OwnWrites;
 use super::{Commit, Feed, Invalidation, Mode, Readers, Readiness};
 use bytes::Bytes;
+use proto::changed_keys::Cause;
 use proto::command::Command;
 use proto::database::plain;
 use proto::error::ErrorKind;
@@ -57,8 +59,8 @@ struct Cached {
 struct CacheEntry {
     cached: Option<Cached>,
     reads_in_flight: usize,
-    /// The changes during those reads, each with whether NOLOOP may hide it.
-    changes: Vec<(Timestamp, bool)>,
+    /// The changes during those reads, each with its cause if NOLOOP may hide it.
+    changes: Vec<(Timestamp, Option<Cause>)>,
 }
 
 /// A change that NOLOOP hides if it is the client's own.
@@ -66,6 +68,7 @@ struct CacheEntry {
 struct Unattributed {
     key: Bytes,
     at: Timestamp,
+    cause: Cause,
     /// The last write that may have caused it.
     last_write: Option<RequestId>,
 }
@@ -88,7 +91,7 @@ pub(super) struct Client {
     invalid: Vec<Bytes>,
     is_all_invalid: bool,
     /// NOLOOP: its newest writes.
-    own: VecDeque<Commit>,
+    own: OwnWrites,
     unattributed: VecDeque<Unattributed>,
     /// BCAST: its own changes that were invalidated before the feed reported them.
     announced: BTreeSet<(Timestamp, Bytes)>,
@@ -146,10 +149,8 @@ impl Client {
             Outcome::Failed(failure) => (None, failure.kind == ErrorKind::Unknown),
         };
         let (level, commits) = (achieved.level, achieved.commits.clone());
-        // The changes of a batch have other times, and are not those of one client.
-        if self.mode.skips_own && !achieved.is_batched {
-            self.own.extend(&commits);
-            self.own.drain(..self.own.len().saturating_sub(MAX_TRACKED_OWN_WRITES));
+        if self.mode.skips_own {
+            self.own.add(achieved);
         }
         request.completion = Some(Completion { as_of, level, commits, may_have_written });
     }
@@ -252,7 +253,7 @@ impl Client {
         // read, or one that began together with the tracking.
         let is_explained = !missed.is_empty() && level == Level::Linearizable;
         if shown.oldest == shown.newest && !is_explained && feed.has_changed_since(key, shown.oldest) {
-            missed = vec![(Timestamp(u64::MAX), false)];
+            missed = vec![(Timestamp(u64::MAX), None)];
         }
         missed.into_iter().for_each(|(at, may_be_own)| self.outdate(key, at, may_be_own));
     }
@@ -280,8 +281,8 @@ impl Client {
     }
 
     /// The feed reports a change of a key that the client has cached or is reading.
-    pub(super) fn changed(&mut self, key: &Bytes, at: Timestamp, is_expiry: bool, readers: &mut Readers) {
-        let may_be_own = self.mode.skips_own && !is_expiry;
+    pub(super) fn changed(&mut self, key: &Bytes, at: Timestamp, cause: Cause, readers: &mut Readers) {
+        let may_be_own = self.may_be_own(cause);
         if let Some(entry) = self.entries.get_mut(key) {
             entry.note(at, may_be_own);
         }
@@ -289,29 +290,35 @@ impl Client {
         self.release(key, readers);
     }
 
+    /// The cause of a change, if NOLOOP may hide it.
+    fn may_be_own(&self, cause: Cause) -> Option<Cause> {
+        Some(cause).filter(|_| self.mode.skips_own && cause != Cause::Expiry)
+    }
+
     /// Invalidates the cached key if it is older than this change.
-    fn outdate(&mut self, key: &Bytes, at: Timestamp, may_be_own: bool) {
+    fn outdate(&mut self, key: &Bytes, at: Timestamp, may_be_own: Option<Cause>) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let Some(cached) = entry.cached.take_if(|cached| cached.oldest < at) else { return };
         // If NOLOOP hides the change, the client keeps what it has read since.
-        if may_be_own && cached.newest >= at {
+        if may_be_own.is_some() && cached.newest >= at {
             entry.cached = Some(Cached { oldest: at, ..cached });
         }
         self.report(key, at, may_be_own);
     }
 
     /// The feed reports a change of any key, which matters in broadcast mode.
-    pub(super) fn broadcast(&mut self, key: &Bytes, at: Timestamp, is_expiry: bool) {
-        if self.prefix_of(key).is_some() && (is_expiry || !self.announced.contains(&(at, key.clone()))) {
+    pub(super) fn broadcast(&mut self, key: &Bytes, at: Timestamp, cause: Cause) {
+        let is_announced = || cause != Cause::Expiry && self.announced.contains(&(at, key.clone()));
+        if self.prefix_of(key).is_some() && !is_announced() {
             self.is_empty = false;
-            self.report(key, at, self.mode.skips_own && !is_expiry);
+            self.report(key, at, self.may_be_own(cause));
         }
     }
 
     /// The feed reports that any key may have changed at this time.
     pub(super) fn all_changed(&mut self, at: Timestamp, readers: &mut Readers) {
         for entry in self.entries.values_mut() {
-            entry.note(at, false);
+            entry.note(at, None);
             self.is_all_invalid |= entry.cached.take_if(|cached| cached.oldest < at).is_some();
         }
         self.is_all_invalid |= self.mode.prefixes.is_some() && !std::mem::replace(&mut self.is_empty, true);
@@ -325,9 +332,10 @@ impl Client {
         }
     }
 
-    fn report(&mut self, key: &Bytes, at: Timestamp, may_be_own: bool) {
-        if may_be_own && self.unattributed.len() < MAX_KEPT_INVALIDATIONS {
-            self.unattributed.push_back(Unattributed { key: key.clone(), at, last_write: self.last_write });
+    fn report(&mut self, key: &Bytes, at: Timestamp, may_be_own: Option<Cause>) {
+        if let Some(cause) = may_be_own.filter(|_| self.unattributed.len() < MAX_KEPT_INVALIDATIONS) {
+            let (key, last_write) = (key.clone(), self.last_write);
+            self.unattributed.push_back(Unattributed { key, at, cause, last_write });
         } else {
             self.invalidate(key);
         }
@@ -335,10 +343,10 @@ impl Client {
 
     /// Invalidates the changes of other clients, now that the replies up to `replied` have left.
     fn attribute(&mut self, replied: Option<RequestId>, feed: &impl Feed) {
-        while let Some(Unattributed { key, at, .. }) =
+        while let Some(Unattributed { key, at, cause, .. }) =
             self.unattributed.pop_front_if(|change| change.last_write <= replied)
         {
-            if !self.own.contains(&(feed.shard_of(&key), at)) {
+            if !self.own.have_caused(&key, at, cause, feed) {
                 self.invalidate(&key);
             }
         }
@@ -403,15 +411,15 @@ impl Client {
 
 impl CacheEntry {
     /// Keeps a change for the reads in flight. The newest one is enough, unless NOLOOP may hide it.
-    fn note(&mut self, at: Timestamp, may_be_own: bool) {
+    fn note(&mut self, at: Timestamp, may_be_own: Option<Cause>) {
         if self.reads_in_flight == 0 {
             return;
         }
-        if may_be_own && self.changes.len() < MAX_TRACKED_OWN_WRITES {
-            self.changes.push((at, true));
+        if may_be_own.is_some() && self.changes.len() < MAX_TRACKED_OWN_WRITES {
+            self.changes.push((at, may_be_own));
         } else {
             let newest = self.changes.drain(..).map(|(at, _)| at).fold(at, Timestamp::max);
-            self.changes.push((newest, false));
+            self.changes.push((newest, None));
         }
     }
 }

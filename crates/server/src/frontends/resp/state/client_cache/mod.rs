@@ -16,6 +16,7 @@
 
 mod accesses;
 mod client;
+mod own_writes;
 #[cfg(test)]
 mod tests;
 
@@ -249,7 +250,7 @@ impl ClientCaches {
 
     /// Applies changes from the feed.
     pub(crate) fn changed(&mut self, changes: &[Change]) {
-        for Change { at, key, is_expiry } in changes {
+        for Change { at, key, cause } in changes {
             let Some(key) = key else {
                 self.clients.values_mut().for_each(|client| client.all_changed(*at, &mut self.readers));
                 continue;
@@ -257,10 +258,10 @@ impl ClientCaches {
             if Database::of(key) == Database::SCRIPTS {
                 continue;
             }
-            self.clients.values_mut().for_each(|client| client.broadcast(key, *at, *is_expiry));
+            self.clients.values_mut().for_each(|client| client.broadcast(key, *at, *cause));
             for id in self.readers.0.get(key).cloned().unwrap_or_default() {
                 let client = self.clients.get_mut(&id).expect("it has read the key");
-                client.changed(key, *at, *is_expiry, &mut self.readers);
+                client.changed(key, *at, *cause, &mut self.readers);
             }
         }
     }

@@ -1,10 +1,11 @@
 //! Tests of the invalidations for given interleavings of replies and changes.
 
 use super::*;
+use proto::changed_keys::Cause;
 use proto::commands::parse;
 use proto::error::{ErrorKind, Failure};
 use proto::level::Level;
-use proto::outcome::Certificate;
+use proto::outcome::{Certificate, WrittenKey};
 use proto::reply::Reply;
 
 const ALICE: ConnectionId = ConnectionId(1);
@@ -90,7 +91,7 @@ fn reported(caches: &mut ClientCaches, changes: &[Change]) -> Vec<(ConnectionId,
 }
 
 fn change(key: &'static str, at: u64) -> Change {
-    Change { at: Timestamp(at), key: Some(Bytes::from_static(key.as_bytes())), is_expiry: false }
+    Change { at: Timestamp(at), key: Some(Bytes::from_static(key.as_bytes())), cause: Cause::Write }
 }
 
 fn of(id: ConnectionId, key: &'static str) -> (ConnectionId, Invalidation) {
@@ -167,7 +168,7 @@ fn a_flush_invalidates_each_nonempty_cache_once() {
     caches.track(ALICE, Mode::default());
     caches.track(BOB, Mode { prefixes: Some(BTreeSet::from([Bytes::new()])), ..Mode::default() });
     reads(&mut caches, ALICE, "GET a", 10);
-    let flush = [11, 12].map(|at| Change { at: Timestamp(at), key: None, is_expiry: false });
+    let flush = [11, 12].map(|at| Change { at: Timestamp(at), key: None, cause: Cause::Write });
     assert_eq!(
         reported(&mut caches, &flush),
         [(ALICE, Invalidation::Everything), (BOB, Invalidation::Everything)]
@@ -299,4 +300,28 @@ fn a_broadcast_client_that_reads_between_two_flushed_shards_is_invalidated_again
     assert_eq!(reported(&mut caches, &flush(11)), [(ALICE, Invalidation::Everything)]);
     reads(&mut caches, ALICE, "GET a", 12);
     assert_eq!(reported(&mut caches, &flush(13)), [(ALICE, Invalidation::Everything)]);
+}
+
+#[test]
+fn noloop_hides_a_change_of_a_batch_only_if_no_other_client_has_written_the_key() {
+    let mut caches = ClientCaches::default();
+    caches.track(ALICE, Mode { skips_own: true, prefixes: Some([Bytes::new()].into()), ..Mode::default() });
+    for request in [1, 2].map(RequestId) {
+        caches.submitted(ALICE, request, &command("MSET own 1 shared 1"));
+        let keys = [("own", 2), ("shared", 3)].map(|(key, writers)| WrittenKey { key: key.into(), writers });
+        let (commits, batched_keys) = (vec![(SHARD, Timestamp(10))], keys.to_vec());
+        let achieved = Achieved { commits, is_batched: true, batched_keys, ..Achieved::default() };
+        let outcome = Outcome::Done { reply: Reply::OK, certificate: Certificate::default() };
+        caches.completed(ALICE, request, &outcome, &achieved);
+        assert_eq!(send_reply(&mut caches, ALICE, request.0), []);
+    }
+    let change = |key: &'static str, committed| Change {
+        at: Timestamp(committed + 2),
+        key: Some(key.into()),
+        cause: Cause::Batch(Timestamp(committed)),
+    };
+    let push = |key: &'static str| (ALICE, Invalidation::Keys(vec![key.into()]));
+    let changes = [change("own", 10), change("shared", 10), change("other", 10)];
+    assert_eq!(reported(&mut caches, &changes), [push("shared"), push("other")]);
+    assert_eq!(reported(&mut caches, &[change("own", 20)]), [push("own")]);
 }
