@@ -128,7 +128,7 @@ impl Client {
         accesses.retain(|access| caches || !matches!(access, Access::Read(_)));
         for access in &accesses {
             match access {
-                Access::Read(_) if self.mode.prefixes.is_some() => {}
+                Access::Read(key) if !self.may_cache(key) => {}
                 Access::Read(key) => {
                     self.entries.entry(key.clone()).or_default().reads_in_flight += 1;
                     readers.add(key, self.id);
@@ -203,7 +203,7 @@ impl Client {
         };
         for access in &request.accesses {
             match access {
-                Access::Read(_) if self.mode.prefixes.is_some() => self.is_empty = false,
+                Access::Read(key) if !self.may_cache(key) => self.is_empty = false,
                 Access::Read(key) => {
                     let shown = match (completion.as_of, commit_of(key)) {
                         (None, _) => None,
@@ -214,7 +214,10 @@ impl Client {
                         (Some(newest), None) => (completion.level == Level::Linearizable)
                             .then_some(Cached { oldest: Timestamp::ZERO, newest }),
                     };
-                    self.read(key, shown, completion.level, feed);
+                    match self.mode.prefixes {
+                        Some(_) => self.read_in_broadcast_mode(key, shown),
+                        None => self.read(key, shown, completion.level, feed),
+                    }
                     self.release(key, readers);
                 }
                 Access::Write(key) => {
@@ -258,6 +261,18 @@ impl Client {
         missed.into_iter().for_each(|(at, may_be_own)| self.outdate(key, at, may_be_own));
     }
 
+    /// Repeats the invalidations that a reply does not reflect. They may have left before it,
+    /// behind the reply to an earlier write.
+    fn read_in_broadcast_mode(&mut self, key: &Bytes, shown: Option<Cached>) {
+        self.is_empty = false;
+        let Some(entry) = self.entries.get_mut(key) else { return self.invalidate(key) };
+        entry.reads_in_flight = entry.reads_in_flight.saturating_sub(1);
+        entry.changes.retain(|(at, _)| shown.is_none_or(|shown| *at > shown.oldest));
+        for (at, may_be_own) in entry.changes.clone() {
+            self.report(key, at, may_be_own);
+        }
+    }
+
     /// The client has written this key.
     fn wrote(&mut self, key: &Bytes, commit: Option<Commit>, feed: &impl Feed) {
         if self.entries.get_mut(key).is_some_and(|entry| entry.cached.take().is_some()) {
@@ -299,9 +314,11 @@ impl Client {
     fn outdate(&mut self, key: &Bytes, at: Timestamp, may_be_own: Option<Cause>) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let Some(cached) = entry.cached.take_if(|cached| cached.oldest < at) else { return };
-        // If NOLOOP hides the change, the client keeps what it has read since.
-        if may_be_own.is_some() && cached.newest >= at {
-            entry.cached = Some(Cached { oldest: at, ..cached });
+        // If NOLOOP hides the change, the client keeps what it has read since. A read in a batch
+        // has the commit time, and shows that batch's writes before any shard applies them.
+        let shown_from = if let Some(Cause::Batch(committed)) = may_be_own { committed } else { at };
+        if may_be_own.is_some() && cached.newest >= shown_from {
+            entry.cached = Some(Cached { oldest: at, newest: cached.newest.max(at) });
         }
         self.report(key, at, may_be_own);
     }
@@ -376,6 +393,11 @@ impl Client {
         let unused =
             self.entries.extract_if(.., |_, entry| entry.cached.is_none() && entry.reads_in_flight == 0);
         unused.for_each(|(key, _)| readers.remove(&key, self.id));
+    }
+
+    /// Whether the client gets invalidations for this key if it reads it.
+    fn may_cache(&self, key: &[u8]) -> bool {
+        self.mode.prefixes.is_none() || self.prefix_of(key).is_some()
     }
 
     fn prefix_of(&self, key: &[u8]) -> Option<&Bytes> {

@@ -325,3 +325,39 @@ fn noloop_hides_a_change_of_a_batch_only_if_no_other_client_has_written_the_key(
     assert_eq!(reported(&mut caches, &changes), [push("shared"), push("other")]);
     assert_eq!(reported(&mut caches, &[change("own", 20)]), [push("own")]);
 }
+
+#[test]
+fn a_key_that_is_read_in_the_batch_of_an_own_write_stays_tracked() {
+    let mut caches = ClientCaches::default();
+    caches.track(ALICE, Mode { skips_own: true, ..Mode::default() });
+    caches.submitted(ALICE, RequestId(9), &command("MSET k 1 other 1"));
+    caches.submitted(ALICE, RequestId(10), &command("GET k"));
+    let (commits, batched_keys) =
+        (vec![(SHARD, Timestamp(10))], vec![WrittenKey { key: "k".into(), writers: 1 }]);
+    let achieved = Achieved { commits, is_batched: true, batched_keys, ..Achieved::default() };
+    let outcome = Outcome::Done { reply: Reply::OK, certificate: Certificate::default() };
+    caches.completed(ALICE, RequestId(9), &outcome, &achieved);
+    assert_eq!((send_reply(&mut caches, ALICE, 9), arrives(&mut caches, ALICE, 10)), (vec![], vec![]));
+    let change = |at, cause| [Change { at: Timestamp(at), key: Some("k".into()), cause }];
+    assert_eq!(reported(&mut caches, &change(12, Cause::Batch(Timestamp(10)))), []);
+    assert_eq!(
+        reported(&mut caches, &change(20, Cause::Write)),
+        [(ALICE, Invalidation::Keys(vec!["k".into()]))]
+    );
+}
+
+#[test]
+fn a_broadcast_that_overtakes_an_older_reply_is_repeated_behind_it() {
+    let invalidation = [(ALICE, Invalidation::Keys(vec!["p:1".into()]))];
+    for (read_at, behind_it) in [(11, &invalidation[..]), (12, &[])] {
+        let mut caches = ClientCaches::default();
+        caches.track(ALICE, Mode { prefixes: Some(["p:".into()].into()), ..Mode::default() });
+        caches.submitted(ALICE, RequestId(10), &command("SET other 1"));
+        caches.submitted(ALICE, RequestId(read_at), &command("GET p:1"));
+        let change = Change { at: Timestamp(12), key: Some("p:1".into()), cause: Cause::Write };
+        assert_eq!(reported(&mut caches, &[change]), []);
+        assert_eq!(commits(&mut caches, ALICE, 10), invalidation);
+        assert_eq!(arrives(&mut caches, ALICE, read_at), behind_it);
+        assert_eq!(caches.counts()[1], 0, "broadcast mode remembers no key");
+    }
+}
