@@ -20,6 +20,9 @@ use std::time::Duration;
 /// All cores of a node, as the checkers see them.
 pub type Node = WholeNode<Core>;
 
+/// The longest time for which a core with pending work does not run.
+pub const MAX_DELAY_US: u64 = 60_000;
+
 /// The cores of one process, with their simulated scheduling.
 pub struct Cores {
     /// The cores themselves.
@@ -72,7 +75,7 @@ impl Cores {
         self.threads[core].due.get_or_insert_with(|| {
             let longest_us = match self.random.below(1_000) {
                 _ if self.is_prompt => return now,
-                0 => 60_000,
+                0 => MAX_DELAY_US,
                 1..=20 => 3_000,
                 21..=200 => 100,
                 _ => return now,

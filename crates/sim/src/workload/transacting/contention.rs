@@ -10,6 +10,7 @@
 use super::requests::{Checked, Draw};
 use super::{CLIENTS, Pending, Scenario, WORKERS, tally};
 use crate::runner::verdict::Failure;
+use crate::world::cores::MAX_DELAY_US;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World};
@@ -99,6 +100,9 @@ impl World {
     /// Runs the phase, if the cluster has a sequencer and its time agrees with the clocks. Returns
     /// whether it did.
     pub(crate) fn contend(&mut self) -> bool {
+        self.machines.iter_mut().for_each(|machine| machine.schedule_cores_promptly());
+        // A core may already be delayed.
+        self.run_until(self.now().after(MAX_DELAY_US * 1_000));
         let serving: Vec<usize> =
             (0..self.nodes()).filter(|node| self.serving_process(*node).is_some()).collect();
         // A graceful stop that began in the safety phase is still a fault.
@@ -112,7 +116,6 @@ impl World {
         };
         all.contention = Some(Contention { has_long_scripts: all.random.chance(1, 2), last_batch, round_ns });
         self.trace.add(self.schedule.now(), None, "contention", &[], String::new);
-        self.machines.iter_mut().for_each(|machine| machine.schedule_cores_promptly());
         // A write that overtakes its predecessor would wait for a resend. TCP does not reorder.
         self.network.is_steady = true;
         (0..CLIENTS - WORKERS).for_each(|client| self.schedule.after(0, Event::TransactorSends { client }));
