@@ -43,11 +43,16 @@ LOADS = [
     ("GET, 64, pipeline 16", "get --pipeline 16", None),
     ("GET, 64, pipeline 16, follows slots", "get --pipeline 16 --follow-slots", "GET, 64, pipeline 16"),
     ("SET, 64, eventual", "put --consistency eventual", "SET, 64"),
+    ("SET, 64, 4 KiB", "put --value-size 4096 --keys 10000", None),
 ]
 
 
 def speed(options):
     contestants = {"Quartet": lambda: stores.quartet(options.quartet), "Redis": stores.redis, "Redis, WAIT 1": lambda: stores.redis(replicas=2, flags=["--wait", "1"])}
+    if stores.redis_version() >= (7, 2):
+        contestants["Redis, WAITAOF 1 1"] = lambda: stores.redis(replicas=2, flags=["--wait-aof", "1"])
+    else:
+        print("skipping Redis with WAITAOF, which needs Redis 7.2 or later", file=sys.stderr)
     contestants |= {"etcd": stores.etcd} if shutil.which("etcd") else {}
     contestants |= {who: partial(stores.quartet, binary) for who, binary in options.before.items()}
     runs, syncs_us = defaultdict(list), []
@@ -60,16 +65,17 @@ def speed(options):
                 bench(options, store, f"{keys} --for 10ms")
                 for name, words, like in LOADS:
                     is_like = like and store.kind != "quartet"
-                    runs[who, name].append(runs[who, like][-1] if is_like else bench(options, store, f"{keys} --no-fill --for {options.span} --load {words}"))
+                    runs[who, name].append(runs[who, like][-1] if is_like else bench(options, store, f"{keys * ('--keys' not in words)} --no-fill --for {options.span} --load {words}"))
     others = list(contestants)[1:]
 
     def row(name):
         ours = runs["Quartet", name]
         ratios = [median(one["rate"] / other["rate"] for one, other in zip(ours, runs[who, name], strict=True)) for who in others]
         own = [median(one[figure] for one in ours) for figure in ("rate", "p50_us", "p99_us")]
-        return [name, *own, *ratios, *(median(one["cpu_us"] for one in runs[who, name]) for who in contestants)]
+        spread = f"{min(one['rate'] for one in ours):,.0f} to {max(one['rate'] for one in ours):,.0f}"
+        return [name, own[0], spread, *own[1:], *ratios, *(median(one["cpu_us"] for one in runs[who, name]) for who in contestants)]
 
-    head = ["load, connections", "ops/s", "p50 µs", "p99 µs", *(f"× {who}" for who in others), *(f"CPU µs, {who}" for who in contestants)]
+    head = ["load, connections", "ops/s", "range", "p50 µs", "p99 µs", *(f"× {who}" for who in others), *(f"CPU µs, {who}" for who in contestants)]
     table(head, [row(name) for name, *_ in LOADS])
     alone = ", ".join(f"{who} {median(one['p50_us'] for one in runs[who, 'SET, 1']):,.0f}" for who in contestants)
     print(f"p50 of one client's SET in µs: {alone}; of a bare `fdatasync`: {median(syncs_us):,.0f}\n")

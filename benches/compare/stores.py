@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import tempfile
@@ -124,6 +125,12 @@ def quartet(binary, shards=32, count=3, flags="", first_node=0, standalone=False
     with running("quartet", ports, nodes) as store:
         until("Quartet", is_even)
         yield store
+
+
+def redis_version() -> tuple[int, ...]:
+    """The major and minor version of `redis-server`."""
+    found = re.search(r"v=(\d+)\.(\d+)", says("redis-server", "--version"))
+    return tuple(map(int, found.groups())) if found else ()
 
 
 @contextmanager

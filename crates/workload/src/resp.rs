@@ -11,6 +11,15 @@ use std::io::Write;
 /// The timeout of `WAIT`. It is shorter than the reply timeout of a scenario.
 const WAIT_TIMEOUT_S: u64 = 10;
 
+/// The command that follows each write, with the number of replicas that it waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    /// `WAIT`: the replicas have received the write.
+    Received(u8),
+    /// `WAITAOF`: the primary and the replicas have fsynced it.
+    Fsynced(u8),
+}
+
 /// Matches replies to requests by counting them.
 pub struct Session {
     /// `@` and the level, appended to each command name. Empty for the server's default level.
@@ -18,8 +27,7 @@ pub struct Session {
     password: Option<String>,
     /// Whether the reply to `AUTH` is outstanding.
     awaits_auth: bool,
-    /// If set, each write is followed by `WAIT` for this many replicas.
-    replicas: Option<u8>,
+    wait: Option<Wait>,
     /// The writes whose `WAIT` is outstanding, each with its own reply once that has arrived.
     waits: VecDeque<(u64, Option<Outcome>)>,
     sent: u64,
@@ -34,7 +42,7 @@ impl Session {
             suffix,
             awaits_auth: password.is_some(),
             password,
-            replicas: None,
+            wait: None,
             waits: VecDeque::new(),
             sent: 0,
             received: 0,
@@ -42,8 +50,8 @@ impl Session {
     }
 
     /// Makes a write succeed only once this many replicas have it.
-    pub fn waiting_for(self, replicas: Option<u8>) -> Session {
-        Session { replicas, ..self }
+    pub fn waiting_for(self, wait: Option<Wait>) -> Session {
+        Session { wait, ..self }
     }
 
     /// Appends `AUTH` if there is a password.
@@ -57,11 +65,15 @@ impl Session {
     /// Appends a write and returns its id.
     pub fn set(&mut self, key: &[u8], value: &[u8], output: &mut Vec<u8>) -> u64 {
         let id = self.append_request("SET", &[key, value], output);
-        if let Some(replicas) = self.replicas {
+        if let Some(wait) = self.wait {
+            let (command, replicas) = match wait {
+                Wait::Received(replicas) => ("*3\r\n$4\r\nWAIT", replicas),
+                Wait::Fsynced(replicas) => ("*4\r\n$7\r\nWAITAOF\r\n$1\r\n1", replicas),
+            };
             let (replicas, wait_ms) = (replicas.to_string(), (WAIT_TIMEOUT_S * 1000).to_string());
             write!(
                 output,
-                "*3\r\n$4\r\nWAIT\r\n${}\r\n{replicas}\r\n${}\r\n{wait_ms}\r\n",
+                "{command}\r\n${}\r\n{replicas}\r\n${}\r\n{wait_ms}\r\n",
                 replicas.len(),
                 wait_ms.len()
             )
@@ -123,9 +135,7 @@ impl Session {
                         *written = Some(outcome);
                         continue;
                     }
-                    Some(Outcome::Written) => {
-                        outcome = check_wait_reply(bytes, self.replicas).unwrap_or(outcome)
-                    }
+                    Some(Outcome::Written) => outcome = check_wait_reply(bytes, self.wait).unwrap_or(outcome),
                     Some(rejected) => outcome = rejected,
                 }
                 self.waits.pop_front();
@@ -138,11 +148,21 @@ impl Session {
 }
 
 /// Returns an error if this `WAIT` reply reports fewer replicas than requested.
-fn check_wait_reply(reply: &[u8], wanted: Option<u8>) -> Option<Outcome> {
-    let have: u8 = str::from_utf8(reply.strip_prefix(b":")?).ok()?.trim_end().parse().ok()?;
-    let wanted = wanted.filter(|wanted| have < *wanted)?;
+fn check_wait_reply(reply: &[u8], wait: Option<Wait>) -> Option<Outcome> {
+    let (wanted, before_count, flag) = match wait? {
+        Wait::Received(wanted) => (wanted, ":", "--wait"),
+        Wait::Fsynced(wanted) => (wanted, "*2\r\n:1\r\n:", "--wait-aof"),
+    };
+    let reply = str::from_utf8(reply).ok()?;
+    if reply.starts_with("*2\r\n:0\r\n") {
+        return Some(Outcome::Rejected(format!(
+            "the primary did not fsync a write within {WAIT_TIMEOUT_S} s"
+        )));
+    }
+    let have =
+        reply.strip_prefix(before_count)?.trim_end().parse().ok().filter(|have: &u8| *have < wanted)?;
     Some(Outcome::Rejected(format!(
-        "only {have} of {wanted} replicas acknowledged a write within {WAIT_TIMEOUT_S} s; lower --wait"
+        "only {have} of {wanted} replicas acknowledged a write within {WAIT_TIMEOUT_S} s; lower {flag}"
     )))
 }
 
@@ -186,7 +206,8 @@ mod tests {
 
     #[test]
     fn write_with_too_few_replicas_is_an_error() {
-        let (mut session, mut parsed) = (Session::new(None, None).waiting_for(Some(9)), Vec::new());
+        let (mut session, mut parsed) =
+            (Session::new(None, None).waiting_for(Some(Wait::Received(9))), Vec::new());
         session.set(b"a", b"1", &mut Vec::new());
         assert_eq!(session.read(b"+OK\r\n:2\r\n", &mut parsed), Ok(9));
         let words = "only 2 of 9 replicas acknowledged a write within 10 s; lower --wait";
@@ -194,8 +215,24 @@ mod tests {
     }
 
     #[test]
+    fn a_write_with_waitaof_succeeds_only_if_the_primary_and_the_replicas_fsync_it() {
+        let (mut session, mut parsed) =
+            (Session::new(None, None).waiting_for(Some(Wait::Fsynced(1))), Vec::new());
+        let mut sent = Vec::new();
+        for _ in 0..3 {
+            session.set(b"k", b"v", &mut sent);
+        }
+        assert!(sent.ends_with(b"*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n1\r\n$5\r\n10000\r\n"));
+        let replies = b"+OK\r\n*2\r\n:1\r\n:2\r\n+OK\r\n*2\r\n:1\r\n:0\r\n+OK\r\n*2\r\n:0\r\n:1\r\n";
+        assert_eq!(session.read(replies, &mut parsed), Ok(replies.len()));
+        let written: Vec<bool> = parsed.iter().map(|(_, outcome)| *outcome == Outcome::Written).collect();
+        assert_eq!(written, [true, false, false]);
+    }
+
+    #[test]
     fn replies_complete_only_after_wait_and_the_whole_array() {
-        let (mut session, mut parsed) = (Session::new(None, None).waiting_for(Some(1)), Vec::new());
+        let (mut session, mut parsed) =
+            (Session::new(None, None).waiting_for(Some(Wait::Received(1))), Vec::new());
         session.set(b"a", b"1", &mut Vec::new());
         session.set(b"b", b"2", &mut Vec::new());
         session.get_all(&[b"a".to_vec(), b"b".to_vec()], &mut Vec::new());

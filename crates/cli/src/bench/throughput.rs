@@ -10,6 +10,7 @@ use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::progress::Progress;
 use proto::level::Level;
 use std::time::Duration;
+use workload::resp::Wait;
 use workload::scenarios::throughput::{self, Distribution, Operations, Options, Results};
 use workload::scenarios::{Protocol, Target};
 
@@ -21,7 +22,7 @@ pub(super) fn run(arguments: &Bench) -> Result<Exit, Failure> {
         Protocol::Resp { level, wait, .. } => {
             *level =
                 Some(arguments.consistency).filter(|level| view.is_some() && *level != Level::Linearizable);
-            *wait = arguments.wait;
+            *wait = arguments.wait.map(Wait::Received).or(arguments.wait_aof.map(Wait::Fsynced));
         }
         Protocol::Etcd { serializable } => *serializable = arguments.serializable,
     }
@@ -48,6 +49,8 @@ fn validate(arguments: &Bench, options: &Options) -> Result<(), Failure> {
         "--follow-slots requires Quartet and uniform keys; omit it, or use --load put, get or mixed"
     } else if is_etcd && arguments.wait.is_some() {
         "etcd does not support WAIT and always waits for a quorum; omit --wait"
+    } else if is_etcd && arguments.wait_aof.is_some() {
+        "etcd does not support WAITAOF and always waits for a quorum; omit --wait-aof"
     } else if is_etcd && load == Load::Toggle {
         "etcd does not support sets; choose another --load"
     } else if !is_etcd && arguments.serializable {

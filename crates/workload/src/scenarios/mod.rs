@@ -45,8 +45,8 @@ pub enum Protocol {
         level: Option<Level>,
         /// The password for `AUTH`.
         password: Option<String>,
-        /// If set, each write is followed by `WAIT` for this many replicas.
-        wait: Option<u8>,
+        /// The command that follows each write, if any.
+        wait: Option<resp::Wait>,
     },
     /// etcd's gRPC API.
     Etcd {
