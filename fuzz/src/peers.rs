@@ -46,10 +46,10 @@ pub fn peer_frames(bytes: &[u8]) {
     let _ = Frame::total_bytes(bytes);
     for bytes in [raw, sealed(NodeId(2), NodeId(1), bytes)] {
         if let Ok(frame) = Frame::decode(&bytes) {
-            let again = frame.encode(0);
+            let again = frame.encode();
             let decoded = Frame::decode(&again).expect("encoded bytes can be decoded");
             // Bytes are compared, because NaN is not equal to itself.
-            assert_eq!(decoded.encode(0), again);
+            assert_eq!(decoded.encode(), again);
         }
     }
 }

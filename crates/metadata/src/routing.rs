@@ -21,7 +21,7 @@ pub struct Routing {
     next_node_id: NodeId,
     metadata_replicas: Vec<NodeId>,
     protocol: u8,
-    leaders: BTreeMap<GroupId, (Term, NodeId)>,
+    leaders: Vec<Option<(Term, NodeId)>>,
 }
 
 /// A run of slots with one primary, as `CLUSTER SLOTS` lists them.
@@ -45,7 +45,7 @@ impl Routing {
             next_node_id: state.next_node_id,
             metadata_replicas: state.metadata_replicas(),
             protocol: state.protocol(),
-            leaders: BTreeMap::new(),
+            leaders: Vec::new(),
         }
     }
 
@@ -57,7 +57,9 @@ impl Routing {
         self.members = state.members.clone();
         self.metadata_replicas = state.metadata_replicas();
         self.protocol = state.protocol();
-        self.leaders.retain(|_, (_, node)| state.members.contains_key(node));
+        for leader in &mut self.leaders {
+            leader.take_if(|(_, node)| !state.members.contains_key(node));
+        }
     }
 
     /// The version of the protocol between nodes that the cluster uses.
@@ -110,18 +112,20 @@ impl Routing {
 
     /// The last leader on record of a group, with its term.
     pub fn group_leader(&self, group: GroupId) -> Option<(Term, NodeId)> {
-        self.leaders.get(&group).copied()
+        *self.leaders.get(group.0 as usize)?
     }
 
     /// Records a group's leader if the term is newer than the recorded one and the node is a
     /// member. The node need not be a listed replica, because the map may predate the group's last
     /// change. Returns whether the hint was updated.
     pub fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) -> bool {
-        let is_changed = self.leaders.get(&group).is_none_or(|(known, _)| *known < term)
+        let is_changed = self.group_leader(group).is_none_or(|(known, _)| known < term)
             && self.members.contains_key(&node)
             && !self.replicas(group).is_empty();
         if is_changed {
-            self.leaders.insert(group, (term, node));
+            let at = group.0 as usize;
+            self.leaders.resize(self.leaders.len().max(at + 1), None);
+            self.leaders[at] = Some((term, node));
         }
         is_changed
     }

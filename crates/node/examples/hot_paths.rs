@@ -29,13 +29,15 @@ fn requests(name: &str, value: &str) -> Vec<Request> {
     (0..KEYS).map(|number| one(number).expect("the command is valid").request).collect()
 }
 
-/// Sends `times` requests from clients on all three nodes, without pipelining.
-fn serve(cluster: &mut Cluster, requests: &[Request], times: usize) {
-    for some in requests.chunks(CLIENTS).cycle().take(times / CLIENTS) {
-        for (client, body) in some.iter().enumerate() {
-            cluster.send_by(client % 3, ConnectionId(client as u64), body.clone());
+/// Sends `times` requests from clients on all three nodes, in pipelines of this depth.
+fn serve(cluster: &mut Cluster, requests: &[Request], times: usize, depth: usize) {
+    for some in requests.chunks(CLIENTS * depth).cycle().take(times / CLIENTS / depth) {
+        for (client, pipeline) in some.chunks(depth).enumerate() {
+            for body in pipeline {
+                cluster.send_by(client % 3, ConnectionId(client as u64), body.clone());
+            }
         }
-        cluster.until("all replies", |cluster| cluster.answers.len() == CLIENTS);
+        cluster.until("all replies", |cluster| cluster.answers.len() == some.len());
         assert!(
             std::mem::take(&mut cluster.answers)
                 .values()
@@ -49,7 +51,7 @@ fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
     let messages = Rc::new(RefCell::new(Vec::new()));
     let seen = messages.clone();
     cluster.tampers = Some(Box::new(move |_, message| seen.borrow_mut().push(message.clone())));
-    serve(cluster, requests, CLIENTS);
+    serve(cluster, requests, CLIENTS, 1);
     let (version, source, destination) = (Versions::OURS.newest, NodeId(1), NodeId(2));
     Frame {
         version,
@@ -68,7 +70,7 @@ fn main() {
     let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
     let (times, value): (usize, _) = (times.parse().expect("TIMES must be a number"), "v".repeat(100));
     let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value));
-    serve(&mut cluster, &sets, KEYS);
+    serve(&mut cluster, &sets, KEYS, 1);
     let commands = sets.iter().map(|set| &set.command).cycle().take(times);
     match piece.as_str() {
         "parse" => {
@@ -88,9 +90,10 @@ fn main() {
         }
         "encode" => {
             let frame = frame_of(&mut cluster, &sets);
-            (0..times / CLIENTS).for_each(|_| drop(black_box(Frame::decode(&frame.encode(64 * 1024)))));
+            (0..times / CLIENTS).for_each(|_| drop(black_box(Frame::decode(&frame.encode()))));
         }
-        set if set.starts_with("SET") => serve(&mut cluster, &requests(set, &value), times),
-        get => serve(&mut cluster, &requests(get, ""), times),
+        "SET*16" => serve(&mut cluster, &sets, times, 16),
+        set if set.starts_with("SET") => serve(&mut cluster, &requests(set, &value), times, 1),
+        get => serve(&mut cluster, &requests(get, ""), times, 1),
     }
 }

@@ -260,3 +260,11 @@ pub enum Output {
         message: String,
     },
 }
+
+// Every request moves these several times. Box a new variant that would make one of them larger.
+const _: () = {
+    assert!(size_of::<Input>() <= 408);
+    assert!(size_of::<Output>() <= 224);
+    assert!(size_of::<proto::peer::Message>() <= 248);
+    assert!(size_of::<proto::log_entry::LogEntry>() <= 296);
+};

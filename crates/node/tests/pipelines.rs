@@ -111,3 +111,19 @@ fn a_pipeline_may_take_longer_than_any_of_its_commands() {
         assert_eq!(replies, [Reply::OK, text(&n.to_string())]);
     }
 }
+
+/// The frontend shortens the deadline of each command that it has queued.
+#[test]
+fn a_write_with_its_own_deadline_fails_at_that_deadline() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let at = leader(&cluster).expect("the shard has a leader");
+    cluster.cut = Some(at);
+    for deadline_ms in [20, 1_200, 3_000] {
+        let mut request =
+            proto::commands::parse_request(&crate::cluster::lines::words("SET k v")).unwrap().request;
+        request.deadline_ms = Some(deadline_ms);
+        let (begun_ms, number) = (cluster.now.wall_ms, cluster.send_request(at, request));
+        assert!(matches!(cluster.outcome_of(at, number, "SET"), Outcome::Failed(_)));
+        assert!((deadline_ms..deadline_ms + 60).contains(&(cluster.now.wall_ms - begun_ms)), "{deadline_ms}");
+    }
+}

@@ -60,12 +60,31 @@ pub(crate) fn deliver(
     outgoing(replica)
 }
 
+pub(crate) fn work_of(replica: &mut Replica) -> Option<node::consensus::Work> {
+    let mut work = node::consensus::Work::default();
+    replica.take_work(&mut work).then_some(work)
+}
+
+pub(crate) type Messages = Vec<(ReplicaId, ConsensusMessage)>;
+
+/// The messages of a work: those that are sent at once, and those that wait until it is durable.
+pub(crate) fn messages_of(replica: &Replica, work: node::consensus::Work) -> (Messages, Messages) {
+    let node::consensus::LibraryWork { mut now, mut after_persist, .. } = *work.library.unwrap_or_default();
+    for append in work.appends {
+        let entries = replica.entries(append.entries.clone()).cloned().collect();
+        now.push((append.to, ConsensusMessage { entries, ..append.message() }));
+    }
+    after_persist.extend(work.acknowledgement.map(|response| (response.to, response.message())));
+    (now, after_persist)
+}
+
 /// The messages that the replica has to send.
 pub(crate) fn outgoing(replica: &mut Replica) -> Vec<ConsensusMessage> {
     let mut said = Vec::new();
-    while let Some(work) = replica.take_work() {
+    while let Some(work) = work_of(replica) {
         let number = work.number;
-        said.extend(work.now.into_iter().chain(work.after_persist).map(|(_, message)| message));
+        let (now, later) = messages_of(replica, work);
+        said.extend(now.into_iter().chain(later).map(|(_, message)| message));
         replica.persisted(number);
     }
     said

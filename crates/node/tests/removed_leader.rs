@@ -40,19 +40,22 @@ impl Group {
     /// only if `syncs` is set.
     fn work(&mut self, id: ReplicaId, syncs: bool) -> Option<u64> {
         let replica = self.replica(id);
-        let mut work = replica.take_work()?;
-        for entry in &work.committed {
+        let work = crate::promises::work_of(replica)?;
+        let number = work.number;
+        let committed: Vec<_> = replica.entries(work.committed.clone()).cloned().collect();
+        let (mut now, mut later) = crate::promises::messages_of(replica, work);
+        for entry in &committed {
             if entry.kind != EntryKind::Normal {
                 replica.apply_configuration_change(entry);
             }
             replica.applied(entry.index, entry.term);
         }
         if syncs {
-            replica.persisted(work.number);
-            work.now.append(&mut work.after_persist);
+            replica.persisted(number);
+            now.append(&mut later);
         }
-        self.messages.extend(work.now.into_iter().map(|(to, message)| (id, to, message)));
-        Some(work.number)
+        self.messages.extend(now.into_iter().map(|(to, message)| (id, to, message)));
+        Some(number)
     }
 
     /// Runs until no work and no message is left. The disk of `stalled` completes no write.
@@ -86,7 +89,7 @@ fn a_removed_leader_steps_down_when_its_pending_write_completes() {
     let leader = group.elect();
     group.replica(leader).reconfigure(&[Reconfiguration::Remove(leader)], false);
     group.work(leader, true);
-    assert!(group.replica(leader).propose(vec![Bytes::from_static(b"entry")]));
+    assert!(group.replica(leader).propose([Bytes::from_static(b"entry")]));
     let pending = group.work(leader, false).expect("the entry has to be written");
     group.settle(Some(leader));
 

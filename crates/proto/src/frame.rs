@@ -8,20 +8,25 @@
 //!
 //! The checksum covers bytes 0 to 36, with `hops` taken as zero, and the payload. So a node never
 //! decodes a corrupt frame, and a relay does not need to read the payload. The payload is
-//! `Vec<Message>` (`peer`) in `postcard`. `hops` is the number of relays still allowed. A receiver
-//! rejects a version that it does not support (`versions`).
+//! `Vec<Message>` (`peer`) in `postcard`, except that consecutive forwarded writes and their
+//! replies share headers (`wire::message_runs`). `hops` is the number of relays still allowed. A
+//! receiver rejects a version that it does not support (`versions`).
 
-use crate::ids::{CoreId, NodeId};
+use crate::ids::{CoreId, GroupId, NodeId, ReplicaId};
 use crate::limits::MAX_FRAME_BYTES;
-use crate::peer::Message;
+use crate::peer::{ConsensusEntry, ConsensusMessage, Message};
 use crate::versions::Versions;
-use bytes::{BufMut, Bytes};
+use crate::wire::{self, MessageRuns, Reader, Wire};
+use bytes::{Buf, Bytes};
 use std::fmt;
 
 /// Bytes of a header.
 pub const HEADER_BYTES: usize = 40;
 const MAGIC: &[u8; 4] = b"QTF1";
 const HOPS_AT: usize = 5;
+/// The bounds of the room with which a frame's buffer begins.
+const MIN_ROOM_BYTES: usize = 256;
+const MAX_ROOM_BYTES: usize = 256 * 1024;
 
 /// The cores at both ends of a frame. The header has five bits for each field, the first in the
 /// lowest bits. Between single-core nodes all are zero, and earlier versions ignore them.
@@ -117,25 +122,135 @@ impl fmt::Display for FrameError {
 
 impl std::error::Error for FrameError {}
 
+/// Encodes the messages of a frame as they are added.
+#[derive(Debug, Default)]
+pub struct FrameBuilder {
+    /// Room for the header and the number of messages, then the messages.
+    bytes: Vec<u8>,
+    messages: usize,
+    /// The size of the previous frame. The next one is probably similar.
+    expected_bytes: usize,
+    runs: MessageRuns,
+}
+
+impl FrameBuilder {
+    /// The room before the first message. Their number takes at most ten bytes.
+    const HEAD_BYTES: usize = HEADER_BYTES + 10;
+
+    /// The number of messages.
+    pub fn messages(&self) -> usize {
+        self.messages
+    }
+
+    /// Their size.
+    pub fn len_bytes(&self) -> usize {
+        self.bytes.len().saturating_sub(FrameBuilder::HEAD_BYTES)
+    }
+
+    /// Adds a message, for a frame of at least this version.
+    #[inline]
+    pub fn push(&mut self, message: &Message, version: u8) {
+        self.next();
+        match version >= Versions::RUNS {
+            true => self.runs.put(message, &mut self.bytes),
+            false => message.put(&mut self.bytes),
+        }
+    }
+
+    /// Adds a `Message::Consensus` that has these entries in place of the message's own.
+    #[inline]
+    pub fn push_consensus<'a>(
+        &mut self,
+        group: GroupId,
+        replicas: (ReplicaId, ReplicaId),
+        message: &ConsensusMessage,
+        entries: impl ExactSizeIterator<Item = &'a ConsensusEntry>,
+    ) {
+        wire::put_consensus(group, replicas, message, entries, self.next());
+    }
+
+    #[inline]
+    fn next(&mut self) -> &mut Vec<u8> {
+        if self.bytes.is_empty() {
+            self.bytes.reserve_exact(self.expected_bytes.max(MIN_ROOM_BYTES));
+            self.bytes.resize(FrameBuilder::HEAD_BYTES, 0);
+        }
+        self.messages += 1;
+        &mut self.bytes
+    }
+
+    /// Drops the last message, which began when the size was `len_bytes`, and takes the others.
+    pub fn take_all_but_last(&mut self, len_bytes: usize) -> FrameBuilder {
+        self.bytes.truncate(FrameBuilder::HEAD_BYTES + len_bytes);
+        self.messages -= 1;
+        std::mem::take(self)
+    }
+
+    /// Takes the frame, with the header fields of `header`. The caller keeps the messages within
+    /// `MAX_FRAME_BYTES`.
+    pub fn finish(&mut self, header: &Frame) -> Bytes {
+        let (mut bytes, count) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.messages));
+        self.runs = MessageRuns::default();
+        bytes.resize(bytes.len().max(FrameBuilder::HEAD_BYTES), 0);
+        // Large and small frames alternate, so the expected size falls slowly.
+        self.expected_bytes =
+            (bytes.len() + bytes.len() / 4).max(self.expected_bytes * 7 / 8).min(MAX_ROOM_BYTES);
+        let mut number = [0; 10];
+        let number = postcard::to_slice(&count, &mut number).expect("ten bytes suffice");
+        let start = FrameBuilder::HEAD_BYTES - number.len() - HEADER_BYTES;
+        let frame = &mut bytes[start..];
+        let length = u32::try_from(frame.len() - HEADER_BYTES).expect("a frame is far below 4 GiB");
+        frame[..4].copy_from_slice(MAGIC);
+        (frame[4], frame[HOPS_AT]) = (header.version, header.hops_left);
+        frame[6..8].copy_from_slice(&header.cores.bits().to_le_bytes());
+        frame[8..16].copy_from_slice(&header.source.0.to_le_bytes());
+        frame[16..24].copy_from_slice(&header.destination.0.to_le_bytes());
+        frame[24..32].copy_from_slice(&header.first_sent_ms.to_le_bytes());
+        frame[32..36].copy_from_slice(&length.to_le_bytes());
+        frame[HEADER_BYTES..][..number.len()].copy_from_slice(number);
+        let checksum = checksum_of(frame);
+        frame[36..40].copy_from_slice(&checksum.to_le_bytes());
+        let mut frame = Bytes::from(bytes);
+        frame.advance(start);
+        frame
+    }
+}
+
+/// The messages of a frame that are not decoded yet.
+#[derive(Debug)]
+pub struct Payload<'a> {
+    input: Reader<'a>,
+    left: u64,
+    runs: MessageRuns,
+}
+
+impl Payload<'_> {
+    /// Decodes the next message. `None` after the last one, or at an invalid one.
+    #[inline]
+    pub fn next_message(&mut self) -> Option<Message> {
+        if self.left == 0 {
+            return None;
+        }
+        let message = self.runs.take(&mut self.input);
+        if let Some(message) = &message {
+            self.runs.follow(message);
+            self.left -= 1;
+        }
+        message
+    }
+
+    /// Checks, after `next_message` has returned `None`, that the payload was a list of messages.
+    pub fn finish(self) -> Result<(), FrameError> {
+        if self.left == 0 && self.input.is_empty() { Ok(()) } else { Err(FrameError::Payload) }
+    }
+}
+
 impl Frame {
-    /// Encodes the frame. The caller keeps the messages within `MAX_FRAME_BYTES`, and passes their
-    /// approximate size so that the buffer is allocated once.
-    pub fn encode(&self, messages_bytes: usize) -> Bytes {
-        let mut out = Vec::with_capacity(HEADER_BYTES + messages_bytes);
-        out.put_slice(MAGIC);
-        out.put_u8(self.version);
-        out.put_u8(self.hops_left);
-        out.put_u16_le(self.cores.bits());
-        out.put_u64_le(self.source.0);
-        out.put_u64_le(self.destination.0);
-        out.put_u64_le(self.first_sent_ms);
-        out.put_u64_le(0); // length and checksum, filled in below
-        let mut out = crate::encoding::appended(out, &self.messages);
-        let length = u32::try_from(out.len() - HEADER_BYTES).expect("a frame is far below 4 GiB");
-        out[32..36].copy_from_slice(&length.to_le_bytes());
-        let checksum = checksum_of(&out);
-        out[36..40].copy_from_slice(&checksum.to_le_bytes());
-        Bytes::from(out)
+    /// Encodes the frame. The caller keeps the messages within `MAX_FRAME_BYTES`.
+    pub fn encode(&self) -> Bytes {
+        let mut builder = FrameBuilder::default();
+        self.messages.iter().for_each(|message| builder.push(message, self.version));
+        builder.finish(self)
     }
 
     /// The addresses in the header of a whole frame. Neither payload nor checksum is checked.
@@ -191,6 +306,14 @@ impl Frame {
 
     /// Decodes one whole frame.
     pub fn decode(bytes: &Bytes) -> Result<Frame, FrameError> {
+        let (mut frame, mut payload) = Frame::open(bytes)?;
+        frame.messages.extend(std::iter::from_fn(|| payload.next_message()));
+        payload.finish().map(|()| frame)
+    }
+
+    /// Checks one whole frame. Returns it without its messages, and those undecoded. They may share
+    /// its memory.
+    pub fn open(bytes: &Bytes) -> Result<(Frame, Payload<'_>), FrameError> {
         if Frame::total_bytes(bytes)? != Some(bytes.len()) {
             return Err(FrameError::Length);
         }
@@ -198,20 +321,18 @@ impl Frame {
         if checksum_of(bytes) != checksum {
             return Err(FrameError::Checksum);
         }
-        let (messages, rest) = postcard::take_from_bytes::<Vec<Message>>(&bytes[HEADER_BYTES..])
-            .map_err(|_| FrameError::Payload)?;
-        if !rest.is_empty() {
-            return Err(FrameError::Payload);
-        }
-        Ok(Frame {
+        let mut input = Reader::sharing(bytes, &bytes[HEADER_BYTES..]);
+        let left = input.take().ok_or(FrameError::Payload)?;
+        let frame = Frame {
             version: bytes[4],
             source: NodeId(number_at(bytes, 8)),
             destination: NodeId(number_at(bytes, 16)),
             cores: FrameCores::of(bytes),
             hops_left: bytes[HOPS_AT],
             first_sent_ms: number_at(bytes, 24),
-            messages,
-        })
+            messages: Vec::new(),
+        };
+        Ok((frame, Payload { input, left, runs: MessageRuns::default() }))
     }
 }
 
@@ -221,6 +342,7 @@ fn number_at(bytes: &[u8], at: usize) -> u64 {
 
 /// The checksum of a frame. Relays change `hops`, so it counts as zero.
 fn checksum_of(frame: &[u8]) -> u32 {
-    let before = crc32c::crc32c_append(crc32c::crc32c(&frame[..HOPS_AT]), &[0]);
-    crc32c::crc32c_append(crc32c::crc32c_append(before, &frame[HOPS_AT + 1..36]), &frame[HEADER_BYTES..])
+    let mut header: [u8; 36] = *frame.first_chunk().expect("a whole header");
+    header[HOPS_AT] = 0;
+    crc32c::crc32c_append(crc32c::crc32c(&header), &frame[HEADER_BYTES..])
 }

@@ -225,6 +225,10 @@ pub const MAX_TAIL_BYTES_PER_GROUP: usize = 2 * 1024 * 1024;
 pub const MAX_MEMORY_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// Bytes of one group's proposals that are not yet committed.
 pub const MAX_UNCOMMITTED_BYTES_PER_GROUP: usize = 64 * 1024 * 1024;
+/// The writes in one Raft entry. Further ones begin another entry.
+pub const MAX_RUN_ENTRIES: usize = 1_024;
+/// Their size, unless there is only one.
+pub const MAX_RUN_BYTES: usize = 256 * 1024;
 /// Bytes of one snapshot chunk that is sent to another node or written to disk.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 

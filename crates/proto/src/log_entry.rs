@@ -1,11 +1,13 @@
 //! The entries of a group's Raft log. Each holds one command, the leader's clock at proposal, and
 //! the sequence number that makes it take effect once.
 //!
-//! An entry is a [`LogEntry`] in `postcard`, which is opaque to the consensus layer. The commit
+//! An entry is a [`LogEntry`] in `postcard`, which is opaque to the consensus layer. Several writes
+//! may share one Raft entry (`entry_run`). The commit
 //! timestamp is not in the entry. Each replica computes the same one when it applies it:
 //! `max(proposed, last + 1)` (`docs/internals/protocol.md`, *Time*, rule 2).
 
 use crate::batch::{BatchCommit, BatchId, BatchPart};
+use crate::entry_run;
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
 use crate::ops::{Read, Transaction, Write};
@@ -37,6 +39,14 @@ pub struct ChannelPosition {
     pub previous: u64,
     /// The coordinator has every reply up to this number, so replicas may drop them.
     pub acknowledged: u64,
+}
+
+impl ChannelPosition {
+    /// The position of the next write, if the coordinator sends both together and skips no number.
+    #[inline]
+    pub fn next(&self) -> ChannelPosition {
+        ChannelPosition { number: self.number.wrapping_add(1), previous: self.number, ..*self }
+    }
 }
 
 /// The request ID that a client gave to an idempotent write, so that it can retry safely (`WITH …
@@ -320,24 +330,13 @@ impl LogEntry {
     /// acknowledged a tentative write, and the sequencer a batch. GC floors and expiries are
     /// housekeeping.
     pub fn is_background(bytes: &[u8]) -> bool {
-        matches!(bytes, [3 | 4 | 8 | 10 | 12, ..] | [15, 0, ..])
+        matches!(bytes, [3 | 4 | 8 | 10 | 12, ..] | [15, 0, ..] | [entry_run::TAG, 0, ..])
     }
 
     /// Whether these bytes encode the part or the commit of a batch, for which all cross-shard
     /// requests wait.
     pub fn is_urgent(bytes: &[u8]) -> bool {
         matches!(bytes, [13 | 14, ..])
-    }
-
-    /// The key of a strong write, found without decoding the entry. Nearly all writes begin with
-    /// their key; for the others these are any bytes, so they serve only as a hint.
-    pub fn likely_key(bytes: &[u8]) -> Option<&[u8]> {
-        type Head<'a> = (Timestamp, ChannelPosition, Option<(&'a [u8], u64)>);
-        let [1, write @ ..] = bytes else { return None };
-        let (_, [1, _family, _kind, fields @ ..]) = postcard::take_from_bytes::<Head<'_>>(write).ok()? else {
-            return None;
-        };
-        postcard::from_bytes(fields).ok()
     }
 }
 
@@ -426,30 +425,6 @@ mod tests {
         let id = BatchId::default();
         assert!(!is_urgent(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: None }));
         assert!(!is_urgent(LogEntry::Finished { proposed, ids: vec![] }));
-    }
-
-    #[test]
-    fn the_key_of_a_write_is_found_without_decoding_its_entry() {
-        let position = ChannelPosition {
-            coordinator: CoordinatorId(1),
-            incarnation: Incarnation(1),
-            number: 300,
-            previous: 299,
-            acknowledged: 0,
-        };
-        let numbered = Some(ClientRequestId { client: Bytes::from_static(b"me"), number: 7 });
-        for line in ["SET key v", "INCR key", "HSET key f v", "LPUSH key v", "ZADD key 1 m"] {
-            let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::from_static(word.as_bytes())).collect();
-            let command = crate::commands::parse_request(&words).expect(line).request.command;
-            let crate::command::Command::Write { write, .. } = command else { panic!("{line} writes") };
-            for client in [None, numbered.clone()] {
-                let action = EntryAction::Apply(write.clone());
-                let entry = LogEntry::Write { proposed: Timestamp(1 << 60), position, client, action };
-                let bytes = postcard::to_stdvec(&entry).expect("encoding to memory cannot fail");
-                assert_eq!(LogEntry::likely_key(&bytes), Some(&b"key"[..]), "{line}");
-                assert_eq!(LogEntry::likely_key(&bytes[..12]), None);
-            }
-        }
     }
 
     fn bytes_of(write: &Option<Write>) -> Vec<u8> {

@@ -12,6 +12,17 @@ pub fn slot_of(key: &[u8]) -> Slot {
 }
 
 fn tag_of(key: &[u8]) -> &[u8] {
+    // Most keys have no tag, which this finds out eight bytes at a time.
+    let has_brace = |bytes: &[u8; 8]| {
+        let zero_at_brace = u64::from_ne_bytes(*bytes) ^ u64::from_ne_bytes([b'{'; 8]);
+        zero_at_brace.wrapping_sub(u64::from_ne_bytes([1; 8]))
+            & !zero_at_brace
+            & u64::from_ne_bytes([0x80; 8])
+            != 0
+    };
+    if key.last_chunk().is_some_and(|last| !has_brace(last) && !key.as_chunks().0.iter().any(has_brace)) {
+        return key;
+    }
     let Some(open) = key.iter().position(|&b| b == b'{') else { return key };
     let rest = &key[open + 1..];
     match rest.iter().position(|&b| b == b'}') {
@@ -51,6 +62,16 @@ fn crc16(bytes: &[u8]) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tag_is_found_at_every_position() {
+        for (before, after) in (0..20).flat_map(|before| (0..20).map(move |after| (before, after))) {
+            let key = format!("{}{{t}}{}", "z".repeat(before), "|".repeat(after));
+            assert_eq!(tag_of(key.as_bytes()), b"t");
+            let key = key.replace('{', "z");
+            assert_eq!(tag_of(key.as_bytes()), key.as_bytes());
+        }
+    }
 
     #[test]
     fn slots_are_those_of_the_redis_cluster_specification() {

@@ -87,7 +87,7 @@ impl fmt::Display for Dot {
 /// A version vector: for each of some origins, the number up to which its writes are included.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Dots(Vec<Dot>);
+pub struct Dots(pub(crate) Vec<Dot>);
 
 impl Dots {
     /// The empty set.

@@ -50,6 +50,9 @@ impl Versions {
     pub const KEEPS_TWO_VOTERS: u8 = 13;
     /// The first version in which a sequencer executes cross-shard requests in batches.
     pub const BATCHES: u8 = 13;
+    /// The first version in which a Raft entry can contain several writes, and messages share
+    /// headers.
+    pub const RUNS: u8 = 13;
 
     /// Whether both support a common version.
     pub fn overlaps(self, other: Versions) -> bool {

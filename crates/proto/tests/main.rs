@@ -2,3 +2,4 @@
 
 mod codec;
 mod stored_forms;
+mod wire;

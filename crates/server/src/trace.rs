@@ -212,7 +212,7 @@ mod tests {
             first_sent_ms: 7,
             messages,
         }
-        .encode(0)
+        .encode()
     }
 
     #[test]

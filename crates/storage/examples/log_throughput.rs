@@ -126,7 +126,7 @@ fn measure(dir: &Path, discard: bool, batch_entries: u64, entry_bytes: usize) {
                 .collect();
             *next += batch_entries / groups;
             entries += batch_entries / groups;
-            log.push_entries(GroupId(group), &batch);
+            log.push_entries(GroupId(group), batch.iter());
             if *next % 100_000 < batch_entries / groups {
                 log.push(Record::SnapshotMark {
                     group: GroupId(group),

@@ -93,7 +93,7 @@ fn peer_messages() -> Vec<u8> {
         first_sent_ms: 1,
         messages: Vec::new(),
     };
-    bytes.extend(frame.encode(0));
+    bytes.extend(frame.encode());
     bytes
 }
 

@@ -19,6 +19,7 @@ impl Replica {
             self.replicated_everywhere = matched.fold(self.last_view.committed, LogIndex::min);
         }
         self.compact(self.replicated_everywhere.min(self.last_view.applied));
+        self.raft.iter_mut().for_each(|raft| raft.mut_store().detach_old_entries());
     }
 
     /// The payloads in memory that are committed and not yet applied.

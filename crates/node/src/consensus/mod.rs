@@ -4,7 +4,7 @@
 //! `docs/internals/consensus.md` and translates between its types and ours. No other code uses the
 //! library, so replacing it would affect one module. [`Replica`] is a small state machine. Its
 //! group passes in messages and ticks, takes [`Work`] out, and reports what is durable and what is
-//! applied.
+//! applied. `replication` handles the most frequent messages without the library's copies.
 //!
 //! Invariants: work becomes durable in the order of its numbers. While a snapshot is being
 //! persisted, nothing else happens to the replica (rule 1). The library's own randomness has no
@@ -16,12 +16,13 @@ mod admit;
 mod compaction;
 mod election;
 mod forced_recovery;
+mod replication;
 mod tail;
 mod translate;
 mod view;
+mod work;
 
 use crate::marks::{Mark, reached};
-use bytes::Bytes;
 use election::Contest;
 use metadata::placement::ReplicaSet;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
@@ -31,10 +32,16 @@ use raft::{Config, INVALID_ID, RawNode, ReadOnlyOption, SnapshotStatus, StateRol
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::log::HardState;
 use tail::Tail;
+use work::Backlog;
 
 pub use admit::Inadmissible;
 pub use forced_recovery::sole_voter_changes;
+pub use replication::{Acknowledgement, Append};
 pub use view::View;
+pub use work::{LibraryWork, Work};
+
+/// One append has entries of at most this size, or a single one.
+const MAX_APPEND_BYTES: usize = 1024 * 1024;
 
 /// The timeouts of a replica, in ticks of the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,40 +72,6 @@ pub struct InitialState {
     pub pace: RaftTimeouts,
 }
 
-/// The work of one round of the Raft library. The group sends the messages of `now` immediately,
-/// queues entries and hard state for the WAL, and applies `committed`. Once the WAL batch is
-/// durable, it sends `after_persist` and calls `Replica::persisted(number)`.
-#[derive(Debug, Default)]
-pub struct Work {
-    /// The number of this work. Numbers rise.
-    pub number: u64,
-    /// Messages that are sent in parallel with the disk write. Only a leader has these.
-    pub now: Vec<(ReplicaId, ConsensusMessage)>,
-    /// Followers that need a snapshot of the currently applied state.
-    pub snapshots: Vec<(ReplicaId, SnapshotPoint)>,
-    /// Messages that must wait until this work is durable.
-    pub after_persist: Vec<(ReplicaId, ConsensusMessage)>,
-    /// Entries for the log.
-    pub entries: Vec<ConsensusEntry>,
-    /// Term, vote and commit index for the log. `None` if nothing has to be made durable.
-    pub hard_state: Option<HardState>,
-    /// Entries to apply, in order.
-    pub committed: Vec<ConsensusEntry>,
-    /// Reads for which leadership is proven. The leader serves them once it has applied this index.
-    /// The number is the one given to `read_index`.
-    pub reads: Vec<(LogIndex, u64)>,
-    /// The library has accepted a snapshot. It must be durable before anything else happens to this
-    /// replica.
-    pub restore: Option<SnapshotPoint>,
-}
-
-impl Work {
-    /// Whether this work has records for the WAL.
-    pub fn needs_log(&self) -> bool {
-        !self.entries.is_empty() || self.hard_state.is_some() || self.restore.is_some()
-    }
-}
-
 /// One step of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reconfiguration {
@@ -124,7 +97,7 @@ pub struct Replica {
     vote_hold_ticks: usize,
     /// Whether this replica is the group's preferred leader. If so, it draws short timeouts.
     preferred: bool,
-    frozen: Option<raft::Ready>,
+    backlog: Backlog,
     transferring: Option<ReplicaId>,
     poisoned: Option<String>,
     /// Whether this leader has a newer commit index than its followers, and no message in flight
@@ -147,7 +120,7 @@ impl Replica {
             raft: None,
             attempts: 0,
             preferred: false,
-            frozen: None,
+            backlog: Backlog::default(),
             transferring: None,
             poisoned: None,
             commit_unsent: false,
@@ -164,7 +137,7 @@ impl Replica {
             election_tick: self.initial.pace.election_timeout_ticks,
             heartbeat_tick: self.initial.pace.heartbeat_ticks,
             applied,
-            max_size_per_msg: 1024 * 1024,
+            max_size_per_msg: MAX_APPEND_BYTES as u64,
             max_inflight_msgs: 256,
             check_quorum: true,
             pre_vote: true,
@@ -173,13 +146,12 @@ impl Replica {
             // Rule 6: if no append carries a new commit index, the core decides when the followers
             // get it (`broadcast_commit`).
             skip_bcast_commit: true,
-            max_uncommitted_size: proto::limits::MAX_UNCOMMITTED_BYTES_PER_GROUP as u64,
-            max_committed_size_per_ready: 4 * 1024 * 1024,
             ..Config::default()
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let raft = RawNode::new(&config, tail, &logger)
             .expect("the configuration is valid and the tail cannot fail");
+        self.backlog = Backlog::new(&raft.raft);
         self.raft = Some(raft);
         self.refresh_view();
     }
@@ -227,7 +199,7 @@ impl Replica {
     /// Whether the replica waits until a snapshot is durable. Nothing may happen to it meanwhile
     /// (rule 1).
     pub fn frozen(&self) -> bool {
-        self.frozen.is_some()
+        self.backlog.restoring.is_some()
     }
 
     /// Advances one tick, unless the replica is frozen (rule 1). The core drops ticks that a stall
@@ -244,23 +216,38 @@ impl Replica {
     }
 
     /// Steps a peer's message, if it passes the checks (rule 7).
-    pub fn step(&mut self, from: ReplicaId, message: ConsensusMessage) -> Result<(), Inadmissible> {
-        let Some(raft) = self.raft.as_ref().filter(|_| self.frozen.is_none() && self.poisoned.is_none())
-        else {
+    pub fn step(&mut self, from: ReplicaId, mut message: ConsensusMessage) -> Result<(), Inadmissible> {
+        self.step_in_place(from, &mut message)
+    }
+
+    /// Like `step`. It uses the message up.
+    pub fn step_in_place(
+        &mut self,
+        from: ReplicaId,
+        message: &mut ConsensusMessage,
+    ) -> Result<(), Inadmissible> {
+        let Some(raft) = self.raft.as_ref().filter(|_| !self.frozen() && self.poisoned.is_none()) else {
             return Ok(());
         };
-        admit::check(raft, from, &message)?;
+        admit::check(raft, from, message)?;
+        if !self.step_steadily(from, message) {
+            let (entries, context) =
+                (std::mem::take(&mut message.entries), std::mem::take(&mut message.context));
+            self.step_library(from, ConsensusMessage { entries, context, ..*message });
+        }
+        Ok(())
+    }
+
+    fn step_library(&mut self, from: ReplicaId, message: ConsensusMessage) {
         if self.vote_hold_ticks > 0 && admit::asks_unforced_vote(&message) {
-            reached(Mark::VoteAskedOfTheNewlyStarted);
-            return Ok(());
+            return reached(Mark::VoteAskedOfTheNewlyStarted);
         }
         if message.kind == ConsensusKind::Heartbeat {
             self.replicated_everywhere = message.index;
         }
         let contest = self.contest(from, &message);
         if contest == Some(Contest::Tie) {
-            self.campaign();
-            return Ok(());
+            return self.campaign();
         }
         let is_forced = admit::forces_vote(&message);
         let promised = |raft: &RawNode<Tail>| {
@@ -288,7 +275,6 @@ impl Replica {
         if contest == Some(Contest::NewerLog) {
             self.campaign();
         }
-        Ok(())
     }
 
     /// Offers the library a snapshot at `point` that is complete and durable here, on behalf of the
@@ -301,41 +287,11 @@ impl Replica {
         message.to = self.initial.replica.0;
         message.term = term.0;
         message.set_snapshot(translate::snapshot_out(point));
-        if self.frozen.is_none() {
+        if !self.frozen() {
             self.guard(|raft| {
                 let _ = raft.step(message);
             });
         }
-    }
-
-    /// Proposes entries as one message (rule 6). Returns `false` if it proposed nothing; the group
-    /// tries again after the next work.
-    pub fn propose(&mut self, entries: Vec<Bytes>) -> bool {
-        if !self.last_view.leads || self.frozen.is_some() || entries.is_empty() {
-            return false;
-        }
-        let mut message = Message::default();
-        message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.initial.replica.0;
-        message.set_entries(entries.into_iter().map(translate::proposal).collect::<Vec<_>>().into());
-        let proposed = self.guard(|raft| raft.step(message).is_ok()).unwrap_or(false);
-        self.commit_unsent &= !proposed; // the appends carry the commit index
-        proposed
-    }
-
-    /// Whether the followers lack the newest commit index.
-    pub fn commit_unsent(&self) -> bool {
-        self.commit_unsent && self.last_view.leads
-    }
-
-    /// Sends the commit index to the followers. The core calls this when no proposal is in flight
-    /// that would carry it.
-    pub fn broadcast_commit(&mut self) {
-        if self.commit_unsent() && self.frozen.is_none() {
-            reached(Mark::DecisionToldByItself);
-            self.guard(|raft| raft.raft.bcast_append());
-        }
-        self.commit_unsent = false;
     }
 
     /// Proposes a membership change. Without steps, it leaves a joint configuration.
@@ -343,7 +299,7 @@ impl Replica {
     /// The library turns a badly timed change into an empty entry. So this call guarantees nothing:
     /// check the current configuration for the result.
     pub fn reconfigure(&mut self, steps: &[Reconfiguration], is_joint: bool) {
-        if self.last_view.serves && self.frozen.is_none() {
+        if self.last_view.serves && !self.frozen() {
             let change = translate::reconfiguration(steps, is_joint);
             let _ = self.guard(|raft| raft.propose_conf_change(Vec::new(), change).is_ok());
         }
@@ -357,7 +313,7 @@ impl Replica {
     /// Ends this replica's leadership. A removed leader would otherwise suppress elections forever
     /// while proposing nothing.
     pub fn step_down(&mut self) {
-        if self.last_view.leads && self.frozen.is_none() {
+        if self.last_view.leads && !self.frozen() {
             let term = self.last_view.term.0;
             self.guard(|raft| raft.raft.become_follower(term, INVALID_ID));
         }
@@ -377,14 +333,14 @@ impl Replica {
     /// Begins a quorum round that proves leadership. `number` returns in `Work::reads`. The library
     /// may drop the round silently, so the leader begins another after a while (rule 9).
     pub fn read_index(&mut self, number: u64) {
-        if self.frozen.is_none() {
+        if !self.frozen() {
             self.guard(|raft| raft.read_index(number.to_le_bytes().to_vec()));
         }
     }
 
     /// Starts a leadership transfer to `to`. The library aborts it after an election timeout.
     pub fn transfer(&mut self, to: ReplicaId) {
-        if self.last_view.leads && self.transferring.is_none() && self.frozen.is_none() {
+        if self.last_view.leads && self.transferring.is_none() && !self.frozen() {
             self.transferring = Some(to);
             self.guard(|raft| raft.transfer_leader(to.0));
         }
@@ -405,7 +361,7 @@ impl Replica {
 
     /// The link to a peer broke.
     pub fn report_unreachable(&mut self, replica: ReplicaId) {
-        if self.frozen.is_none() {
+        if !self.frozen() {
             self.guard(|raft| raft.report_unreachable(replica.0));
         }
     }
@@ -413,7 +369,7 @@ impl Replica {
     /// The transfer of a snapshot from this leader has ended (rule 11).
     pub fn report_snapshot(&mut self, replica: ReplicaId, installed: bool) {
         let status = if installed { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
-        if self.frozen.is_none() {
+        if !self.frozen() {
             self.guard(|raft| raft.report_snapshot(replica.0, status));
         }
     }
@@ -422,102 +378,6 @@ impl Replica {
     pub fn allow_snapshots(&mut self, allowed: bool) {
         if let Some(raft) = &mut self.raft {
             raft.mut_store().snapshots_allowed = allowed;
-        }
-    }
-
-    /// Takes the next work. `None` if there is none. The library can read the entries already. The
-    /// group must apply `committed` and call `applied` before the next tick (rule 3).
-    pub fn take_work(&mut self) -> Option<Work> {
-        if self.frozen.is_some() || self.poisoned.is_some() {
-            return None;
-        }
-        if !self.raft.as_mut()?.has_ready() {
-            return None;
-        }
-        let taken = self.guard(|raft| {
-            let mut ready = raft.ready();
-            let mut work = Work { number: ready.number(), ..Work::default() };
-            let mut torn = Vec::new();
-            for message in ready.take_messages() {
-                match translate::has_gap(&message) {
-                    true => torn.push(message.to),
-                    false => translate::message_out(message, &mut work.now, &mut work.snapshots),
-                }
-            }
-            for message in ready.take_persisted_messages() {
-                translate::message_out(message, &mut work.after_persist, &mut work.snapshots);
-            }
-            // The follower gets the entries that follow its log instead, as after a loss.
-            torn.into_iter().for_each(|to| raft.report_unreachable(to));
-            let entries = ready.take_entries();
-            work.reads = ready.take_read_states().into_iter().filter_map(translate::read_state).collect();
-            let committed = ready.take_committed_entries();
-            if ready.must_sync() || !entries.is_empty() {
-                let hard_state = ready.hs().cloned().unwrap_or_else(|| raft.raft.hard_state());
-                work.hard_state = Some(translate::hard_state_in(&hard_state));
-            }
-            work.committed = committed.into_iter().map(translate::entry_in).collect();
-            if !ready.snapshot().is_empty() {
-                work.restore = Some(translate::snapshot_in(ready.snapshot()));
-                work.entries = entries.iter().cloned().map(translate::entry_in).collect();
-                // The library takes its `Ready` back only when the snapshot is durable.
-                return (work, Some((ready, entries)));
-            }
-            if let Some(hard_state) = ready.hs() {
-                raft.mut_store().set_hard_state(hard_state.clone());
-            }
-            work.entries = entries.iter().cloned().map(translate::entry_in).collect();
-            raft.mut_store().append(entries);
-            raft.advance_append_async(ready);
-            (work, None)
-        })?;
-        let (mut work, restore) = taken;
-        for (_, message) in
-            work.now.iter_mut().filter(|(_, message)| message.kind == ConsensusKind::Heartbeat)
-        {
-            message.index = self.replicated_everywhere;
-        }
-        if let Some((ready, entries)) = restore {
-            // A restored log begins above the snapshot. Entries of the same `Ready` follow it.
-            let point = work.restore.clone().expect("set together");
-            if let Some(raft) = &mut self.raft {
-                if let Some(hard_state) = ready.hs() {
-                    raft.mut_store().set_hard_state(hard_state.clone());
-                }
-                raft.mut_store().restore(point);
-                raft.mut_store().append(entries);
-            }
-            self.frozen = Some(ready);
-        }
-        self.refresh_view();
-        Some(work)
-    }
-
-    /// Reports that all work up to `number` is durable. If the last of it restored a snapshot, the
-    /// replica is unfrozen and continues from the snapshot's index.
-    pub fn persisted(&mut self, number: u64) {
-        let thaw = self.frozen.as_ref().is_some_and(|ready| ready.number() <= number);
-        if thaw {
-            let ready = self.frozen.take().expect("just seen");
-            let index = ready.snapshot().get_metadata().index;
-            self.guard(|raft| {
-                raft.advance_append_async(ready);
-                raft.on_persist_ready(number);
-                raft.advance_apply_to(index);
-            });
-        } else {
-            self.guard(|raft| {
-                // The other replicas may have committed a change that removes this leader before it
-                // was durable here. The library would then panic when it looks up the leader's
-                // progress.
-                let me = raft.raft.id;
-                if raft.raft.state == StateRole::Leader && raft.raft.prs().get(me).is_none() {
-                    reached(Mark::RemovedLeaderStops);
-                    let term = raft.raft.term;
-                    raft.raft.become_follower(term, INVALID_ID);
-                }
-                raft.on_persist_ready(number);
-            });
         }
     }
 
@@ -549,7 +409,6 @@ impl Replica {
         let mut tail = raft.store().clone();
         tail.set_applied(applied, term);
         tail.keep_durable(hard_state, durable_last);
-        self.frozen = None;
         self.transferring = None;
         self.poisoned = None;
         self.vote_hold_ticks = self.initial.pace.election_timeout_ticks;
@@ -558,11 +417,19 @@ impl Replica {
 
     /// Runs `body` on the library. A panic is caught and poisons this replica (rule 13).
     fn guard<R>(&mut self, body: impl FnOnce(&mut RawNode<Tail>) -> R) -> Option<R> {
+        self.guard_with_backlog(|_, raft| body(raft))
+    }
+
+    #[inline]
+    fn guard_with_backlog<R>(
+        &mut self,
+        body: impl FnOnce(&mut Backlog, &mut RawNode<Tail>) -> R,
+    ) -> Option<R> {
         if self.poisoned.is_some() {
             return None;
         }
         let raft = self.raft.as_mut()?;
-        match catch_unwind(AssertUnwindSafe(|| body(raft))) {
+        match catch_unwind(AssertUnwindSafe(|| body(&mut self.backlog, raft))) {
             Ok(result) => {
                 self.refresh_view();
                 Some(result)

@@ -1,17 +1,22 @@
 //! The in-memory part of a group's log. The library reads it through `Storage`, which cannot fail
 //! (`docs/internals/consensus.md`, rule 12).
 //!
-//! It holds the entries above a compaction point. The library can read them immediately; they
-//! become durable with the next WAL batch, which is written elsewhere. When the library requests a
-//! snapshot, it gets only the metadata of the applied state. `group::snapshot_transfer` sends the
-//! content.
+//! It holds the entries above a compaction point, in our own type. The library can read them
+//! immediately; they become durable with the next WAL batch, which is written elsewhere. When the
+//! library requests a snapshot, it gets only the metadata of the applied state.
+//! `group::snapshot_transfer` sends the content.
+//!
+//! A follower's new entries are slices of the frames that carried them. An entry that stays for
+//! long is copied, so that it does not keep a whole frame in memory.
 
 use super::{InitialState, translate};
+use bytes::Bytes;
 use proto::ids::{LogIndex, Term};
-use proto::peer::{Configuration, SnapshotPoint};
+use proto::peer::{Configuration, ConsensusEntry, SnapshotPoint};
 use raft::eraftpb::{Entry, HardState as RaftHardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 use std::collections::VecDeque;
+use std::ops::Range;
 use storage::log::HardState;
 
 /// The log of one replica in memory.
@@ -20,8 +25,12 @@ pub(super) struct Tail {
     hard_state: RaftHardState,
     /// The last entry that was dropped, and its term.
     compacted: (u64, u64),
-    entries: VecDeque<Entry>,
+    entries: VecDeque<ConsensusEntry>,
     bytes: usize,
+    /// The entries that are copied next, if they are still here then.
+    aging: Range<u64>,
+    /// The ticks since the last copy.
+    age_ticks: u32,
     /// The point up to which the state machine has applied.
     applied: SnapshotPoint,
     /// Whether the library may begin to send a snapshot now.
@@ -32,8 +41,10 @@ pub(super) struct Tail {
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 /// The capacity that is retained after a burst, in entries.
 const KEPT_ROOM_ENTRIES: usize = 128;
+/// An entry may share the memory of its frame for between one and two times this many ticks.
+const SHARED_TICKS: u32 = 8;
 
-fn weight(entry: &Entry) -> usize {
+fn weight(entry: &ConsensusEntry) -> usize {
     entry.data.len() + entry.context.len() + ENTRY_OVERHEAD_BYTES
 }
 
@@ -45,10 +56,13 @@ impl Tail {
             compacted: (initial.point.index.0, initial.point.term.0),
             entries: VecDeque::new(),
             bytes: 0,
+            aging: 0..0,
+            age_ticks: 0,
             applied: initial.point.clone(),
             snapshots_allowed: true,
         };
-        tail.append(std::mem::take(&mut initial.entries).into_iter().map(translate::entry_out).collect());
+        std::mem::take(&mut initial.entries).into_iter().for_each(|entry| tail.push(entry));
+        tail.aging = tail.last() + 1..tail.last() + 1;
         tail.set_durable_hard_state(initial.hard_state);
         tail
     }
@@ -61,8 +75,30 @@ impl Tail {
         self.hard_state.commit = stored.commit.0.max(applied).min(last);
     }
 
-    fn last(&self) -> u64 {
+    pub(super) fn last(&self) -> u64 {
         self.compacted.0 + self.entries.len() as u64
+    }
+
+    /// The term of an entry, if it is here or was the last to be dropped.
+    pub(super) fn term_at(&self, index: u64) -> Option<u64> {
+        match index.checked_sub(self.compacted.0)? {
+            0 => Some(self.compacted.1),
+            nth => self.entries.get(nth as usize - 1).map(|entry| entry.term.0),
+        }
+    }
+
+    /// The entry with this index, which must be here.
+    pub(super) fn entry(&self, index: u64) -> &ConsensusEntry {
+        &self.entries[(index - self.compacted.0 - 1) as usize]
+    }
+
+    /// The entries with these indexes, which must be here.
+    pub(super) fn range(
+        &self,
+        indexes: Range<u64>,
+    ) -> impl ExactSizeIterator<Item = &ConsensusEntry> + Clone {
+        let at = |index: u64| (index - self.compacted.0 - 1) as usize;
+        self.entries.range(at(indexes.start)..at(indexes.end))
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -80,10 +116,6 @@ impl Tail {
         self.entries.range(at(first)..at(last.0.max(first))).map(|entry| &entry.data[..])
     }
 
-    pub(super) fn set_hard_state(&mut self, hard_state: RaftHardState) {
-        self.hard_state = hard_state;
-    }
-
     pub(super) fn set_applied(&mut self, index: LogIndex, term: Term) {
         assert!(index >= self.applied.index, "applied went back from {} to {index}", self.applied.index);
         self.applied.index = index;
@@ -94,26 +126,23 @@ impl Tail {
         self.applied.configuration = configuration;
     }
 
-    /// Appends entries. They replace those from the first new index on.
-    pub(super) fn append(&mut self, new: Vec<Entry>) {
-        let Some(first) = new.first().map(|entry| entry.index) else { return };
+    /// Appends an entry. It replaces those from its index on.
+    pub(super) fn push(&mut self, entry: ConsensusEntry) {
+        let index = entry.index.0;
         assert!(
-            first > self.compacted.0 && first <= self.last() + 1,
-            "entry {first} does not follow a log of {} to {}",
+            index > self.compacted.0 && index <= self.last() + 1,
+            "entry {index} does not follow a log of {} to {}",
             self.compacted.0,
             self.last()
         );
-        if self.last() >= first {
+        if self.last() >= index {
             crate::marks::reached(crate::marks::Mark::TailReplaced);
+            let replaced = self.entries.drain((index - self.compacted.0 - 1) as usize..);
+            self.bytes -= replaced.map(|entry| weight(&entry)).sum::<usize>();
+            self.aging = self.aging.start.min(index)..self.aging.end.min(index);
         }
-        while self.last() >= first {
-            let dropped = self.entries.pop_back().expect("the log reaches that far");
-            self.bytes -= weight(&dropped);
-        }
-        for entry in new {
-            self.bytes += weight(&entry);
-            self.entries.push_back(entry);
-        }
+        self.bytes += weight(&entry);
+        self.entries.push_back(entry);
     }
 
     /// Drops all entries, because a received snapshot replaces them.
@@ -128,12 +157,26 @@ impl Tail {
         while self.compacted.0 < index.0 {
             let Some(entry) = self.entries.pop_front() else { break };
             self.bytes -= weight(&entry);
-            self.compacted = (entry.index, entry.term);
+            self.compacted = (entry.index.0, entry.term.0);
         }
         let room = self.entries.len().max(KEPT_ROOM_ENTRIES);
         if self.entries.capacity() > 4 * room {
             self.entries.shrink_to(room);
         }
+    }
+
+    /// Gives old entries their own memory. Called once per tick.
+    pub(super) fn detach_old_entries(&mut self) {
+        self.age_ticks += 1;
+        if self.age_ticks < SHARED_TICKS {
+            return;
+        }
+        let end = self.last() + 1;
+        for index in self.aging.start.max(self.compacted.0 + 1)..self.aging.end.min(end) {
+            let data = &mut self.entries[(index - self.compacted.0 - 1) as usize].data;
+            *data = Bytes::copy_from_slice(data);
+        }
+        (self.aging, self.age_ticks) = (self.aging.end.min(end)..end, 0);
     }
 
     /// Drops the entries that are not durable, before a replica is restarted.
@@ -179,20 +222,15 @@ impl Storage for Tail {
             if !found.is_empty() && bytes > max_bytes {
                 break;
             }
-            found.push(entry.clone());
+            found.push(translate::entry_out(entry.clone()));
         }
         Ok(found)
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        if index == self.compacted.0 {
-            return Ok(self.compacted.1);
-        }
-        if index < self.compacted.0 {
-            return Err(Error::Store(StorageError::Compacted));
-        }
-        let at = usize::try_from(index - self.compacted.0 - 1).expect("within memory");
-        self.entries.get(at).map(|entry| entry.term).ok_or(Error::Store(StorageError::Unavailable))
+        let missing =
+            if index < self.compacted.0 { StorageError::Compacted } else { StorageError::Unavailable };
+        self.term_at(index).ok_or(Error::Store(missing))
     }
 
     fn first_index(&self) -> raft::Result<u64> {

@@ -4,23 +4,17 @@
 //! 15). The one exception is a committed configuration change of at most 4 KiB.
 
 use super::Reconfiguration;
-use bytes::Bytes;
 use proto::ids::{LogIndex, ReplicaId, Term};
 use proto::peer::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
 use protobuf::Message as _;
 use raft::ReadState;
 use raft::eraftpb::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry, EntryType,
-    HardState as RaftHardState, Message, MessageType, Snapshot,
+    Message, MessageType, Snapshot,
 };
-use storage::log::HardState;
 
 /// A longer configuration change is never parsed (`docs/internals/consensus.md`, rule 7).
 pub(super) const MAX_CONFIGURATION_CHANGE_BYTES: usize = 4 * 1024;
-
-pub(super) fn proposal(data: Bytes) -> Entry {
-    Entry { data, ..Entry::default() }
-}
 
 pub(super) fn entry_in(entry: Entry) -> ConsensusEntry {
     ConsensusEntry {
@@ -136,10 +130,6 @@ pub(super) fn message_in(from: ReplicaId, to: ReplicaId, message: ConsensusMessa
     out.set_msg_type(kind);
     out.set_entries(message.entries.into_iter().map(entry_out).collect::<Vec<_>>().into());
     out
-}
-
-pub(super) fn hard_state_in(state: &RaftHardState) -> HardState {
-    HardState { term: Term(state.term), vote: ReplicaId(state.vote), commit: LogIndex(state.commit) }
 }
 
 pub(super) fn configuration_in(state: &ConfState) -> Configuration {

@@ -35,7 +35,7 @@ impl View {
         View {
             term: Term(raft.term),
             leads,
-            serves: leads && raft.apply_to_current_term() && raft.lead_transferee.is_none(),
+            serves: leads && raft.store().point().term.0 == raft.term && raft.lead_transferee.is_none(),
             leader: ReplicaId(if is_forgotten { INVALID_ID } else { raft.leader_id }),
             committed: LogIndex(raft.raft_log.committed),
             applied: LogIndex(raft.raft_log.applied),

@@ -189,6 +189,7 @@ impl Coordinator {
             self.in_flight.get(&id).and_then(|flight| self.connections.get_mut(&flight.connection));
         let queued = connection.map(|connection| connection.discard_early_replies(group)).unwrap_or_default();
         for waiter in queued.into_iter().filter(|waiter| waiter.flight != id) {
+            self.promote(waiter.flight);
             let Some(part) =
                 self.in_flight.get_mut(&waiter.flight).and_then(|flight| flight.parts.get_mut(waiter.part))
             else {

@@ -40,6 +40,7 @@ use proto::ids::{GroupId, RequestId};
 use proto::level::Level;
 use proto::session::Session;
 use proto::time::Mono;
+use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -150,7 +151,7 @@ struct GroupActivity {
     /// The number of the newest weak write.
     last_weak: u64,
     /// The pending linearizable reads, in arrival order.
-    read_queue: VecDeque<PartId>,
+    read_queue: SmallVec<[PartId; 1]>,
     /// The reads whose reply arrived out of order, with the timestamp of the state that it
     /// reflects.
     early: Vec<(PartId, Timestamp)>,
@@ -218,12 +219,14 @@ impl Connection {
     /// Whether a write is in flight at a shard other than those of these operations. Announcements
     /// count only with `counts_all`.
     pub(crate) fn has_writes_elsewhere(&self, operations: &[(GroupId, Operation)], counts_all: bool) -> bool {
+        operations.iter().any(|(group, _)| self.is_writing_beside(*group, counts_all))
+    }
+
+    /// The same for an operation at one group.
+    pub(crate) fn is_writing_beside(&self, group: GroupId, counts_all: bool) -> bool {
         let is_writing =
-            |busy: &&GroupActivity| busy.writes + busy.weak > 0 && (counts_all || busy.has_record);
-        self.busy
-            .iter()
-            .filter(is_writing)
-            .any(|busy| operations.iter().any(|(group, _)| *group != busy.group))
+            |busy: &GroupActivity| busy.writes + busy.weak > 0 && (counts_all || busy.has_record);
+        self.busy.iter().any(|busy| busy.group != group && is_writing(busy))
     }
 
     /// Records that the write which has just begun at this group is no announcement.
@@ -247,10 +250,20 @@ impl Connection {
 
     /// Whether these operations may run concurrently with those in flight.
     pub(crate) fn may_begin(&self, operations: &[(GroupId, Operation)], ordering: OrderingClass) -> bool {
-        self.busy.is_empty()
-            || operations.iter().all(|(group, _)| {
-                self.busy.iter().find(|busy| busy.group == *group).is_none_or(|busy| busy.allows(ordering))
-            })
+        operations.iter().all(|(group, _)| self.allows(*group, ordering))
+    }
+
+    /// The same for an operation at one group.
+    pub(crate) fn allows(&self, group: GroupId, ordering: OrderingClass) -> bool {
+        self.busy.iter().find(|busy| busy.group == group).is_none_or(|busy| busy.allows(ordering))
+    }
+
+    /// Records the start of the strong write with this number: `begin`, `wrote` and, if
+    /// `is_record`, `note_record`.
+    pub(crate) fn begin_write(&mut self, group: GroupId, number: u64, is_record: bool) {
+        let busy = self.activity_at(group);
+        (busy.writes, busy.last_write) = (busy.writes + 1, number);
+        busy.has_record |= is_record;
     }
 
     /// Records the start of an operation of this class.
@@ -281,23 +294,28 @@ impl Connection {
 
     /// Appends a linearizable read to this group's queue.
     pub(crate) fn enqueue_read(&mut self, group: GroupId, read: PartId) {
-        self.activity_at(group).read_queue.push_back(read);
+        self.activity_at(group).read_queue.push(read);
     }
 
     /// Checks a reply that reflects the state at `as_of`. An early reply is recorded, and
     /// `dequeue_read` reports it once it is in order or stale.
     pub(crate) fn reply_order(&mut self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
-        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else {
-            return ReplyOrder::Now;
-        };
-        if as_of < busy.shown {
-            return ReplyOrder::Old;
+        let order = self.order_of_reply(group, read, as_of);
+        if order == ReplyOrder::Early {
+            self.activity_at(group).early.push((read, as_of));
         }
-        if busy.read_queue.front().is_some_and(|first| *first != read) && busy.read_queue.contains(&read) {
-            busy.early.push((read, as_of));
-            return ReplyOrder::Early;
+        order
+    }
+
+    /// Like `reply_order`, but it records nothing.
+    pub(crate) fn order_of_reply(&self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
+        match self.busy.iter().find(|busy| busy.group == group) {
+            Some(busy) if as_of < busy.shown => ReplyOrder::Old,
+            Some(busy) if busy.read_queue.first() != Some(&read) && busy.read_queue.contains(&read) => {
+                ReplyOrder::Early
+            }
+            _ => ReplyOrder::Now,
         }
-        ReplyOrder::Now
     }
 
     /// Removes a read that completed with the state at `as_of`, or was abandoned.
@@ -316,7 +334,7 @@ impl Connection {
         // Resend all stale reads together. One at a time, each would make the next one stale.
         let again =
             busy.early.extract_if(.., |(_, shows)| *shows < busy.shown).map(|(read, _)| read).collect();
-        let first = busy.read_queue.front();
+        let first = busy.read_queue.first();
         let next = busy.early.iter().position(|(early, _)| first == Some(early));
         ReadQueueUpdate { next: next.map(|at| busy.early.swap_remove(at).0), again }
     }
@@ -387,7 +405,8 @@ impl Connection {
 
     /// Records the end of an operation of this class.
     pub(crate) fn end(&mut self, group: GroupId, ordering: OrderingClass) {
-        if let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) {
+        if let Some(at) = self.busy.iter().position(|busy| busy.group == group) {
+            let busy = &mut self.busy[at];
             match ordering {
                 OrderingClass::Read => busy.reads -= 1,
                 OrderingClass::OrderedRead => {
@@ -402,8 +421,10 @@ impl Connection {
                 OrderingClass::Weak(_) => busy.weak -= 1,
                 OrderingClass::Sequenced(_) => {}
             }
+            if busy.reads + busy.writes + busy.weak == 0 {
+                self.busy.swap_remove(at);
+            }
         }
-        self.busy.retain(|busy| busy.reads > 0 || busy.writes > 0 || busy.weak > 0);
     }
 
     fn activity_at(&mut self, group: GroupId) -> &mut GroupActivity {
@@ -420,7 +441,7 @@ impl Connection {
                     weak: 0,
                     weak_order: None,
                     last_weak: 0,
-                    read_queue: VecDeque::new(),
+                    read_queue: SmallVec::new(),
                     early: Vec::new(),
                     shown: Timestamp::ZERO,
                 });

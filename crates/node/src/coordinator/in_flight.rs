@@ -204,6 +204,12 @@ impl LadderPosition {
         (ladder_position.count > 0).then_some(ladder_position)
     }
 
+    /// The position at the only step of a ladder.
+    pub(crate) fn at_only_step(level: Level, deadline: Mono) -> LadderPosition {
+        let steps = [LadderStep { level, patience_ms: None }; MAX_LADDER_STEPS];
+        LadderPosition { steps, begun: 1, count: 1, was_longer: false, deadline }
+    }
+
     /// The steps of the ladder.
     pub(crate) fn steps(&self) -> &[LadderStep] {
         &self.steps[..self.count]

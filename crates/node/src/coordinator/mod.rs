@@ -11,7 +11,8 @@
 //!
 //! `connections` and `pipelining` order the requests of a connection, and `waiting` holds requests
 //! until they can start. `in_flight` tracks a running request's ladder and its session at the
-//! start, and `step_down` acts when a step times out.
+//! start, and `step_down` acts when a step times out. The most common requests take a
+//! `short_path` past these.
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its
@@ -29,6 +30,7 @@ pub mod plan;
 pub mod reads;
 pub(crate) mod replies;
 pub(crate) mod scanning;
+mod short_path;
 mod step_down;
 pub(crate) mod stop_waiting;
 pub mod stream_reads;
@@ -47,6 +49,7 @@ use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlig
 use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
+use crate::coordinator::short_path::ShortRequest;
 use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
 use crate::coordinator::transactions::homes::Homes;
 use crate::coordinator::transactions::legacy::optimistic::{Crossings, needs_copies};
@@ -78,6 +81,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+/// A request leaves the short path after this long, far before its deadline.
+const SHORT_PATH_NS: u64 = 100_000_000;
+
 /// A reply to a client's request.
 #[derive(Debug)]
 pub struct ClientReply {
@@ -106,6 +112,8 @@ pub struct Coordinator {
     pub(crate) connections: IdMap<ConnectionId, Box<Connection>>,
     /// Boxed, because the map moves its values on insertion and removal.
     pub(crate) in_flight: IdMap<u64, Box<RequestInFlight>>,
+    /// The requests on the short path. They are numbered like those of `in_flight`.
+    short: IdMap<u64, ShortRequest>,
     /// The number of the next request in flight, or of the next WAIT.
     pub(crate) next_flight: u64,
     pub(crate) deadlines: BTreeSet<(Mono, u64)>,
@@ -169,6 +177,7 @@ impl Coordinator {
             incarnation,
             connections: IdMap::default(),
             in_flight: IdMap::default(),
+            short: IdMap::default(),
             next_flight: 1,
             deadlines: BTreeSet::new(),
             wakes: BTreeSet::new(),
@@ -205,13 +214,14 @@ impl Coordinator {
     /// The number of requests in flight or queued.
     pub fn in_progress(&self) -> usize {
         self.in_flight.len()
+            + self.short.len()
             + self.connections.values().map(|connection| connection.waiting.len()).sum::<usize>()
     }
 
     /// Whether no request is in flight. Queued requests wait behind another request of their
     /// connection, or until their session has no dots.
     pub fn is_idle(&self) -> bool {
-        self.in_flight.is_empty()
+        self.in_flight.is_empty() && self.short.is_empty()
     }
 
     /// The earliest deadline or end of a ladder step.
@@ -231,6 +241,9 @@ impl Coordinator {
         now: Mono,
         routing: &Routing,
     ) {
+        if self.start_short((connection, request), &body, now, routing) {
+            return;
+        }
         let wanted_ms = match body.command {
             // The timeout of a WAIT starts when all earlier requests have completed.
             Command::Wait { .. } | Command::Blocking(_) => MAX_DEADLINE_MS,
@@ -276,6 +289,11 @@ impl Coordinator {
         self.reply_immediately(connection, request, plain(reply));
     }
 
+    /// Gives the next request other random choices.
+    fn next_seed(&mut self) {
+        self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+    }
+
     /// Starts a request at its current ladder step. Its session must be ready.
     pub(crate) fn start(
         &mut self,
@@ -286,7 +304,7 @@ impl Coordinator {
         now: Mono,
         routing: &Routing,
     ) {
-        self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        self.next_seed();
         let connection = self.connections.entry(id).or_default();
         let has_sequencer = routing.protocol() >= Versions::BATCHES;
         let mut program = None;
@@ -527,6 +545,7 @@ impl Coordinator {
     /// Checks for reads to resend and for requests whose ladder step has timed out.
     pub fn timers(&mut self, now: Mono, routing: &Routing) {
         self.check_all_channels = true;
+        self.promote_begun_by(Mono(now.0.saturating_sub(SHORT_PATH_NS)));
         self.reads.mark_for_resend(now, routing);
         while let Some((deadline, flight)) = self.deadlines.first().copied() {
             if now < deadline {

@@ -71,6 +71,11 @@ impl SequencedActivity {
         self.counts == [0; 3]
     }
 
+    /// Whether nothing is in flight, and no request has just had to wait.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.is_empty() && !self.has_waited
+    }
+
     pub(crate) fn begin(&mut self, kind: SequencedKind) {
         self.counts[kind as usize] += 1;
     }

@@ -45,6 +45,7 @@ impl Coordinator {
     /// Whether a read may go through the log. The log does not wait for a session's dots, so a read
     /// with dots waits at the leader, and the next write waits for its reply.
     fn may_be_placed(&mut self, read: PartId) -> bool {
+        self.promote(read.flight);
         let Some(flight) = self.in_flight.get_mut(&read.flight) else { return false };
         self.watermarks.fold_session(&mut flight.session);
         // A SCAN has not reached all its shards yet, and an atomic read may be repeated.

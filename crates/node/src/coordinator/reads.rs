@@ -6,6 +6,7 @@
 //! later ones are dropped. A read addressed to a specific replica (`wait_command`) always goes to
 //! that replica.
 
+use crate::by_id::IdMap;
 use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
 use metadata::routing::Routing;
@@ -16,7 +17,6 @@ use proto::peer::{Message, ReadRequirement};
 use proto::session::Session;
 use proto::tentative::Watermark;
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long to wait for a reply before resending a read.
@@ -58,8 +58,9 @@ struct PendingRead {
 /// The pending reads of this node's clients.
 #[derive(Debug, Default)]
 pub struct PendingReads {
-    reads: BTreeMap<u64, Box<PendingRead>>,
-    unsent: BTreeSet<u64>,
+    reads: IdMap<u64, PendingRead>,
+    /// The numbers of the reads to send, in any order and possibly repeated.
+    unsent: Vec<u64>,
     newest: u64,
 }
 
@@ -93,14 +94,24 @@ impl PendingReads {
 
     fn insert(&mut self, read: PendingRead) -> u64 {
         self.newest += 1;
-        self.unsent.insert(self.newest);
-        self.reads.insert(self.newest, Box::new(read));
+        self.unsent.push(self.newest);
+        self.reads.insert(self.newest, read);
         self.newest
+    }
+
+    /// The part that waits for a pending read.
+    pub(crate) fn part_of(&self, id: u64) -> Option<PartId> {
+        self.reads.get(&id).map(|read| read.part)
+    }
+
+    /// A pending read.
+    pub(crate) fn read_of(&self, id: u64) -> Option<&Read> {
+        self.reads.get(&id).map(|pending| &pending.read)
     }
 
     /// Removes a completed or abandoned read. Returns its part.
     pub fn forget(&mut self, id: u64) -> Option<PartId> {
-        self.reads.remove(&id).map(|read| read.part)
+        self.reads.swap_remove(&id).map(|read| read.part)
     }
 
     /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
@@ -119,7 +130,7 @@ impl PendingReads {
                     *at = watermark.at.max(*at);
                 }
                 (read.target, read.send_at) = (None, Mono(0));
-                self.unsent.insert(*id);
+                self.unsent.push(*id);
             }
         }
     }
@@ -129,9 +140,10 @@ impl PendingReads {
         if self.unsent.is_empty() {
             return;
         }
-        let mut still_unsent = BTreeSet::new();
-        for id in std::mem::take(&mut self.unsent) {
-            let Some(read) = self.reads.get_mut(&id) else { continue };
+        self.unsent.sort_unstable();
+        self.unsent.dedup();
+        self.unsent.retain(|&id| {
+            let Some(read) = self.reads.get_mut(&id) else { return false };
             let target = match (read.only, &read.demand) {
                 (Some(only), _) => Some(only),
                 (None, demand) if demand.is_linearizable() => {
@@ -140,8 +152,7 @@ impl PendingReads {
                 (None, _) => next_replica(routing.replicas(read.group), read.target, outbox),
             };
             let Some(target) = target.filter(|target| now >= read.send_at && outbox.reaches(*target)) else {
-                still_unsent.insert(id);
-                continue;
+                return true;
             };
             read.target = Some(target);
             let has_nothing_to_wait_for =
@@ -158,8 +169,8 @@ impl PendingReads {
                 read: read.read.clone(),
             };
             outbox.send(target, message);
-        }
-        self.unsent = still_unsent;
+            false
+        });
     }
 
     /// Marks reads for resending if they have timed out or their leader has changed.
@@ -169,7 +180,7 @@ impl PendingReads {
             let follows_leader = read.demand.is_linearizable();
             let leader_changed = follows_leader && leader.is_some() && leader != read.target;
             if read.target.is_some() && (now >= read.send_at || leader_changed) {
-                self.unsent.insert(*id);
+                self.unsent.push(*id);
             }
         }
     }
@@ -195,7 +206,7 @@ impl PendingReads {
                 read.target = None;
             }
             read.send_at = now + RETRY_DELAY;
-            self.unsent.insert(id);
+            self.unsent.push(id);
         }
     }
 }

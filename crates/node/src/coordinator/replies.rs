@@ -54,6 +54,7 @@ impl Coordinator {
             outcome = Outcome::Failed(super::write_channel::script_withdrawn());
         }
         let Some(waiter) = channel.answered(number, now) else { return };
+        let Some(mut outcome) = self.finish_short_write(waiter.flight, outcome, dots) else { return };
         if let Some(flight) = self.in_flight.get_mut(&waiter.flight) {
             flight.observed.session.dots.join(dots);
             flight.observed.lookups.join(lookups);
@@ -86,7 +87,10 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return;
         }
-        let Some(part) = self.reads.forget(id) else { return };
+        let Some(part) = self.reads.part_of(id) else { return };
+        let answered = self.finish_short_read(part, answered);
+        self.reads.forget(id);
+        let Some(answered) = answered else { return };
         if self.waits.contains(part.flight) {
             return self.handle_wait_reply(part, &answered.outcome);
         }
@@ -170,7 +174,11 @@ impl Coordinator {
         as_of: Option<Timestamp>,
     ) {
         let Some(connection) = self.connections.get_mut(&connection) else { return };
-        let ReadQueueUpdate { next, again } = connection.dequeue_read(group, id, as_of);
+        let update = connection.dequeue_read(group, id, as_of);
+        self.update_read_queue(update);
+    }
+
+    pub(super) fn update_read_queue(&mut self, ReadQueueUpdate { next, again }: ReadQueueUpdate) {
         self.ready_reads.extend(next);
         for old in again {
             reached(Mark::ReadOlderThanTheOneBefore);
@@ -216,6 +224,7 @@ impl Coordinator {
             return;
         }
         let Some(part) = self.tentative.answered(id) else { return };
+        let Some(outcome) = self.finish_short_eventual(part.flight, outcome, dot) else { return };
         if let Some(flight) = self.in_flight.get_mut(&part.flight) {
             let observed = &mut flight.observed;
             observed.session.join(session);
@@ -263,6 +272,7 @@ impl Coordinator {
     /// Records the new number of a rejected weak write. Fails the write if later writes of its
     /// connection were already sent, because a retry would reorder them.
     fn record_retry(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
+        self.promote(part.flight);
         let Some(flight) = self.in_flight.get_mut(&part.flight) else { return };
         flight.parts[part.part].what = PartOperation::Tentative(again);
         let connection = self.connections.get_mut(&flight.connection);

@@ -119,7 +119,7 @@ impl Coordinator {
     }
 
     /// Whether a request in progress blocks all later requests of this connection.
-    fn is_held(&self, id: ConnectionId) -> bool {
+    pub(super) fn is_held(&self, id: ConnectionId) -> bool {
         let is_transacting = self.two_phase.have(id) && !self.planted.is(Planted::PipelineOvertakes);
         self.blocked.has(id) || is_transacting || self.crossings.have(id)
     }

@@ -5,11 +5,14 @@
 //! their arrival, and nothing is applied before they are served. So if a lease holds at that
 //! reading, the replies are correct at that moment, however long the process is paused afterwards.
 //!
+//! Linearizable reads that other workers and nodes have forwarded take the same path.
+//!
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
 //! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a locked key, a
 //! large reply.
 
 use crate::core::Core;
+use crate::group::leader_reads::PendingRead;
 use crate::group::reading::SMALL_EFFORT;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
@@ -18,10 +21,13 @@ use crate::siblings::direct_read::{DirectRead, DirectReadResult};
 use crate::state_machine::query;
 use crate::state_machine::types::effort::effort;
 use proto::command::{Command, InSession, Request};
-use proto::ids::{ConnectionId, RequestId};
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::Level;
-use proto::ops::Read;
-use proto::outcome::{Achieved, Certificate, Outcome};
+use proto::ops::{KeyRead, Read};
+use proto::outcome::{Achieved, Certificate, Outcome, State};
+use proto::peer::Message;
+use proto::tentative::Dots;
 
 impl Core {
     /// Handles a client's request.
@@ -45,6 +51,7 @@ impl Core {
     /// passes the rest to the coordinator.
     pub(super) fn serve_queued_requests(&mut self) {
         self.prefetch_queued();
+        self.serve_forwarded_reads();
         let mut arrived = std::mem::take(&mut self.arrived);
         self.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
@@ -60,6 +67,36 @@ impl Core {
         }
         self.arrived = arrived;
         self.exchange_reads();
+    }
+
+    /// Serves the forwarded reads that qualify, and passes the rest to their groups.
+    fn serve_forwarded_reads(&mut self) {
+        let mut forwarded = std::mem::take(&mut self.forwarded_reads);
+        for (group, read) in forwarded.drain(..) {
+            let Some(found) = self.read_for_peer(group, &read) else {
+                self.forwarded_read(group, read);
+                continue;
+            };
+            let DirectReadResult { reply, certificate, session: seen, age_ms, lookups, .. } = found;
+            let (incarnation, id, outcome) =
+                (read.incarnation, read.id, Outcome::Done { reply, certificate });
+            let (dots, state) = (Dots::NONE, State::Committed);
+            let reply = Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups };
+            self.outbox.answer(read.coordinator, reply);
+        }
+        self.forwarded_reads = forwarded;
+    }
+
+    fn read_for_peer(&self, group: GroupId, read: &PendingRead) -> Option<DirectReadResult> {
+        let shard = self.groups.get(&group)?.machine.as_shard()?;
+        // The leader keeps track of the keys of a WATCH.
+        let is_plain = read.dots.is_empty()
+            && !read.read.is_keyspace_read()
+            && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
+            && (read.after_write == 0
+                || shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write);
+        let direct = DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO };
+        is_plain.then(|| self.read_directly(direct, &read.read))?
     }
 
     /// Returns the read, unless the request or its connection requires the slow path.

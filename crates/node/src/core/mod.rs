@@ -56,7 +56,7 @@ use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::{CoreState, HeldFrames};
 use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
-use crate::group::leader_reads::LeaseTerms;
+use crate::group::leader_reads::{LeaseTerms, PendingRead};
 use crate::group::leadership::Leadership;
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshot_transfer::SnapshotTransfers;
@@ -153,6 +153,8 @@ pub struct Core {
     outbox: Outbox,
     /// Requests since the last flush, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
+    /// The linearizable reads that other coordinators have sent since the last flush.
+    forwarded_reads: Vec<(GroupId, PendingRead)>,
     sibling_reads: SiblingReads,
     coordinator: Coordinator,
     sequencer: Sequencer,
@@ -297,7 +299,7 @@ impl Core {
 
     /// The latest moment at which the core needs an `Input::Tick`.
     pub fn next_deadline(&self) -> Mono {
-        if self.needs_lease_recheck() || !self.postponed.is_empty() {
+        if self.needs_lease_recheck() || !self.postponed.is_empty() || !self.forwarded_reads.is_empty() {
             return self.now.mono;
         }
         let next = self.next_tick.min(self.next_announce);

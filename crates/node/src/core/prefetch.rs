@@ -4,14 +4,22 @@
 //! affects only speed.
 
 use crate::core::Core;
+use crate::group::Group;
 use proto::command::Command;
+use proto::entry_run;
 use proto::level::Level;
-use proto::log_entry::LogEntry;
 use proto::ops::{Read, StringRead};
-use storage::state::prefetch;
+use storage::state::{ShardState, prefetch};
 
 /// More keys would evict the first ones from the cache before they are used.
 const MAX_PREFETCH_KEYS: usize = 256;
+/// A shard below this size stays in the cache, together with the others of its worker.
+const MIN_SHARD_BYTES: u64 = 32 * 1024;
+
+/// The state of a group, if prefetching its keys pays.
+fn large_state(group: &Group) -> Option<&ShardState> {
+    Some(&group.machine.as_shard()?.state).filter(|state| state.bytes() >= MIN_SHARD_BYTES)
+}
 
 impl Core {
     /// Prefetches the keys of the queued reads that this worker will serve.
@@ -22,20 +30,23 @@ impl Core {
             if body.ladder.steps().first()?.level == Level::Linearizable && !group.view().serves {
                 return None;
             }
-            Some((&group.machine.as_shard()?.state, key_of(read)?))
+            Some((large_state(group)?, key_of(read)?))
         });
-        prefetch(keys.take(MAX_PREFETCH_KEYS));
+        let forwarded = self
+            .forwarded_reads
+            .iter()
+            .filter_map(|(id, pending)| Some((large_state(self.groups.get(id)?)?, key_of(&pending.read)?)));
+        prefetch(keys.chain(forwarded).take(MAX_PREFETCH_KEYS));
     }
 
     /// Prefetches the keys of the entries that the next pumps apply.
     pub(super) fn prefetch_committed(&self) {
         let groups = self.dirty.clone().filter_map(|id| self.groups.get(&id));
-        let keys = groups.filter_map(|group| Some((&group.machine.as_shard()?.state, group))).flat_map(
-            |(state, group)| {
-                let keys = group.replica_ref().unapplied().filter_map(LogEntry::likely_key);
+        let keys =
+            groups.filter_map(|group| Some((large_state(group)?, group))).flat_map(|(state, group)| {
+                let keys = group.replica_ref().unapplied().flat_map(entry_run::likely_keys);
                 keys.map(move |key| (state, key))
-            },
-        );
+            });
         prefetch(keys.take(MAX_PREFETCH_KEYS));
     }
 }

@@ -31,7 +31,7 @@ pub(super) enum Admission {
     /// It enters the log.
     Propose,
     /// This action enters the log in place of the write's own.
-    Replace(EntryAction),
+    Replace(Box<EntryAction>),
     /// The write is rejected, because the memory limit is reached.
     OutOfMemory,
     /// It stays first in the queue.
@@ -58,7 +58,7 @@ pub(super) struct Admitter<'a> {
     /// The locks after the entries so far.
     pub(super) locks: ProposedLocks,
     /// The state after the entries so far, if a script has run.
-    pub(super) sandbox: Option<Sandbox>,
+    pub(super) sandbox: Option<Box<Sandbox>>,
     /// The origins with a discarded tentative write.
     pub(super) discarded: Vec<Origin>,
 }
@@ -107,7 +107,7 @@ impl Admitter<'_> {
     fn blocked(&self) -> Admission {
         if self.is_stuck() {
             reached(Mark::StuckLockRejects);
-            return Admission::Replace(EntryAction::RejectLocked);
+            return Admission::Replace(Box::new(EntryAction::RejectLocked));
         }
         reached(Mark::WriteAwaitsLock);
         Admission::Wait
@@ -125,7 +125,9 @@ impl Admitter<'_> {
         let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
         let (replacement, mut copy) = match &forward.action {
             EntryAction::Run(program) => {
-                let Some(mut copy) = copy.or_else(|| is_first.then(fresh)) else { return Admission::Wait };
+                let Some(mut copy) = copy.or_else(|| is_first.then(fresh).map(Box::new)) else {
+                    return Admission::Wait;
+                };
                 let Some(transaction) = self.run(program, &mut copy) else {
                     self.locks.blocked_script = Some(forward.position);
                     return self.blocked();
@@ -160,8 +162,9 @@ impl Admitter<'_> {
         // Whether an idempotent write is a duplicate, which changes nothing, is known only when it
         // is applied, and so is whether a watched key has changed. No later script runs until then.
         self.sandbox = copy.filter(|_| forward.client.is_none() && !forward.action.may_do_nothing());
-        replacement
-            .map_or(Admission::Propose, |done| Admission::Replace(EntryAction::Together(Box::new(done))))
+        replacement.map_or(Admission::Propose, |done| {
+            Admission::Replace(Box::new(EntryAction::Together(Box::new(done))))
+        })
     }
 
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.

@@ -2,10 +2,13 @@
 
 use crate::state_machine::Applied;
 use crate::state_machine::arbitration::Verdict;
+use crate::state_machine::batch::BatchProgress;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
+use proto::log_entry::LogEntry;
 use proto::tentative::Dot;
+use proto::wire::Wire;
 
 /// An entry that a replica applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +17,8 @@ pub struct AppliedEntry {
     pub group: GroupId,
     /// Its index.
     pub index: LogIndex,
+    /// Its position in the run at that index (`proto::entry_run`), from 0.
+    pub offset: u32,
     /// The term of the leader that proposed it.
     pub term: Term,
     /// Its bytes. `None` if a snapshot replaced all entries up to this one.
@@ -22,6 +27,41 @@ pub struct AppliedEntry {
     pub fresh: bool,
     /// The outcome of the tentative write that it carried.
     pub decision: Option<Decision>,
+}
+
+impl AppliedEntry {
+    /// The record of an entry that is first at its index.
+    pub(crate) fn of(
+        (group, index, term): (GroupId, LogIndex, Term),
+        data: Bytes,
+        applied: &Applied,
+    ) -> AppliedEntry {
+        let fresh = matches!(
+            applied,
+            Applied::Write { fresh: true, .. }
+                | Applied::Finished { outcome: Some(_), .. }
+                | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
+        );
+        let (data, decision) = (Some(data), Decision::of(applied));
+        AppliedEntry { group, index, offset: 0, term, data, fresh, decision }
+    }
+
+    /// The bytes of an entry, as if it were not in a run.
+    pub(crate) fn encode(entry: Option<&LogEntry>) -> Bytes {
+        let mut data = Vec::new();
+        entry.inspect(|entry| entry.put(&mut data));
+        data.into()
+    }
+
+    /// The record of a snapshot that has replaced all entries up to this one.
+    pub(crate) fn restored(group: GroupId, index: LogIndex, term: Term) -> AppliedEntry {
+        AppliedEntry { group, index, offset: 0, term, data: None, fresh: false, decision: None }
+    }
+
+    /// Its index and offset, which order the entries of a group.
+    pub fn place(&self) -> (LogIndex, u32) {
+        (self.index, self.offset)
+    }
 }
 
 /// How an entry resolved the tentative write that it carried.

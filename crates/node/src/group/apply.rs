@@ -1,86 +1,119 @@
 //! Applies committed entries to the state machine and distributes the results.
 
-use crate::group::applied_entry::{AppliedEntry, Decision};
+use crate::group::applied_entry::AppliedEntry;
 use crate::group::state_digests::EVERY_ENTRIES;
 use crate::group::{Group, GroupContext};
+use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::batch::BatchProgress;
 use crate::state_machine::{Applied, Touched};
 use bytes::Bytes;
 use proto::changed_keys::Cause;
-use proto::peer::{ConsensusEntry, EntryKind};
+use proto::entry_run;
+use proto::ids::{LogIndex, Term};
+use proto::log_entry::LogEntry;
+use proto::peer::EntryKind;
+use std::ops::Range;
+
+/// Where an entry is in the log.
+#[derive(Clone, Copy)]
+struct Place {
+    index: LogIndex,
+    term: Term,
+    /// Its position in its run.
+    offset: u32,
+}
 
 impl Group {
-    pub(super) fn apply(&mut self, committed: Vec<ConsensusEntry>, ctx: &mut GroupContext<'_>) {
-        let Some((index, term)) = committed.last().map(|entry| (entry.index, entry.term)) else { return };
-        self.machine.set_key_events(ctx.key_events);
-        for entry in committed {
-            self.applied_count += 1;
-            let data = if entry.kind == EntryKind::Normal { &entry.data[..] } else { &[] };
-            if ctx.planted.is(Planted::ExpiryByReplicaClock) {
-                self.machine.expire_by(ctx.now.wall_ms);
-            }
-            let is_capture_late = ctx.planted.is(Planted::CutTooLate);
-            if !is_capture_late {
-                self.capture_point_in_time(entry.index, data, ctx);
-            }
-            let (is_followed, has_waiting) = (ctx.changed.are_wanted(self.id), !self.waiting_pops.is_empty());
-            self.machine.note_touched((is_followed || has_waiting).then(Touched::default));
-            let applied = self.machine.apply(data);
-            let touched = self.machine.take_touched();
-            if is_followed {
-                let cause = match applied {
-                    Applied::Batch(BatchProgress::Applied(_, committed)) => Cause::Batch(committed),
-                    _ => Cause::Write,
-                };
-                ctx.changed.touched(self.id, self.machine.last(), &touched, cause);
-                ctx.changed.complete(self.id, self.machine.safe_time());
-            }
-            self.waiting_pops.touched(touched.keys);
-            self.count_missing_write(data, &applied);
-            if let Applied::Batch(progress) = applied {
-                // Reads are served between this entry and the next.
-                self.applied = (entry.index, entry.term);
-                self.complete_point_in_time(progress);
-            }
-            let published = self.machine.take_published();
-            // The leader of an earlier term may already have published the messages of its own
-            // entries.
-            if self.led == Some(entry.term) {
-                self.published.extend(published);
-            }
-            if is_capture_late {
-                self.capture_point_in_time(entry.index, data, ctx);
-            }
-            let expired = self.machine.take_expired();
-            self.expired_keys += if self.led.is_some() { expired } else { 0 };
-            if let Some(recorded) = &mut self.recorded {
-                recorded.push(AppliedEntry {
-                    group: self.id,
-                    index: entry.index,
-                    term: entry.term,
-                    data: Some(Bytes::copy_from_slice(data)),
-                    fresh: matches!(
-                        applied,
-                        Applied::Write { fresh: true, .. }
-                            | Applied::Finished { outcome: Some(_), .. }
-                            | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
-                    ),
-                    decision: Decision::of(&applied),
-                });
-            }
-            if entry.kind != EntryKind::Normal {
-                self.replica.0.apply_configuration_change(&entry);
-            }
-            self.notify(applied, ctx);
-            if entry.index.0.is_multiple_of(EVERY_ENTRIES) {
-                self.hashed.push((entry.index, self.machine.digest()));
-            }
+    /// Applies the Raft entries with these indexes.
+    pub(super) fn apply(&mut self, committed: Range<u64>, ctx: &mut GroupContext<'_>) {
+        if committed.is_empty() {
+            return;
         }
-        self.applied = (index, term);
-        self.growing.applied(Some(index), ctx.memory);
+        self.machine.set_key_events(ctx.key_events);
+        let mut last = self.applied;
+        for index in committed {
+            let entry = self.replica.0.entries(index..index + 1).next().expect("the range has one entry");
+            let (index, term) = (entry.index, entry.term);
+            let change = (entry.kind != EntryKind::Normal).then(|| entry.clone());
+            let source = if change.is_none() { entry.data.clone() } else { Bytes::new() };
+            let mut place = Place { index, term, offset: 0 };
+            entry_run::entries(&source).for_each(|mut entry| {
+                self.apply_entry(place, entry.as_mut(), ctx);
+                place.offset += 1;
+            });
+            if let Some(change) = change {
+                self.replica.0.apply_configuration_change(&change);
+            }
+            if index.0.is_multiple_of(EVERY_ENTRIES) {
+                self.hashed.push((index, self.machine.digest()));
+            }
+            last = (index, term);
+        }
+        self.applied = last;
+        let expired = self.machine.take_expired();
+        self.expired_keys += if self.led.is_some() { expired } else { 0 };
+        self.growing.applied(Some(last.0), ctx.memory);
         self.growing.count(self.machine.bytes(), ctx.memory);
         ctx.clock.merge_committed(self.machine.last());
-        self.replica.0.applied(index, term);
+        self.replica.0.applied(last.0, last.1);
+    }
+
+    /// Applies one entry of a run, which is used up.
+    fn apply_entry(&mut self, place: Place, mut entry: Option<&mut LogEntry>, ctx: &mut GroupContext<'_>) {
+        self.applied_count += 1;
+        if place.offset == 1 {
+            reached(Mark::WritesShareEntry);
+        }
+        if ctx.planted.is(Planted::ExpiryByReplicaClock) {
+            self.machine.expire_by(ctx.now.wall_ms);
+        }
+        let is_capture_late = ctx.planted.is(Planted::CutTooLate);
+        if !is_capture_late {
+            self.capture_point_in_time(place.index, entry.as_deref(), ctx);
+        }
+        let is_followed = ctx.changed.are_wanted(self.id);
+        let is_watched = is_followed || !self.waiting_pops.is_empty();
+        if is_watched {
+            self.machine.note_touched(Some(Touched::default()));
+        }
+        let data = self.recorded.is_some().then(|| AppliedEntry::encode(entry.as_deref()));
+        let applied = self.machine.apply_decoded(entry.as_deref_mut());
+        if is_watched {
+            self.report_touched(&applied, is_followed, ctx);
+        }
+        self.count_missing_write(entry.as_deref(), &applied);
+        if let Applied::Batch(progress) = applied {
+            // Reads are served between this entry and the next. It is not part of a run.
+            self.applied = (place.index, place.term);
+            self.complete_point_in_time(progress);
+        }
+        // The leader of an earlier term may already have published the messages of its own entries.
+        if let Some(published) = self.machine.take_published().filter(|_| self.led == Some(place.term)) {
+            self.published.extend(published);
+        }
+        if is_capture_late {
+            self.capture_point_in_time(place.index, entry.as_deref(), ctx);
+        }
+        if let (Some(recorded), Some(data)) = (&mut self.recorded, data) {
+            let Place { index, term, offset } = place;
+            recorded
+                .push(AppliedEntry { offset, ..AppliedEntry::of((self.id, index, term), data, &applied) });
+        }
+        self.notify(applied, ctx);
+    }
+
+    /// Passes the keys that an entry has changed to client-side caching and to blocked clients.
+    fn report_touched(&mut self, applied: &Applied, is_followed: bool, ctx: &mut GroupContext<'_>) {
+        let touched = self.machine.take_touched();
+        if is_followed {
+            let cause = match applied {
+                Applied::Batch(BatchProgress::Applied(_, committed)) => Cause::Batch(*committed),
+                _ => Cause::Write,
+            };
+            ctx.changed.touched(self.id, self.machine.last(), &touched, cause);
+            ctx.changed.complete(self.id, self.machine.safe_time());
+        }
+        self.waiting_pops.touched(touched.keys);
     }
 }

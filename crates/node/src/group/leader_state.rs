@@ -9,23 +9,35 @@ use crate::group::admission::Admission;
 use crate::group::channel_order::{Acceptance, AcceptedWrites};
 use crate::group::leader_reads::Reads;
 use crate::group::membership::Leaving;
-use crate::group::proposal::{GrowthRejection, Proposal, into_entry, weight};
+use crate::group::proposal::{GrowthRejection, Proposal, push_entry, weight};
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
 use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
 use proto::batch::{BatchId, BatchPart};
+use proto::entry_run::RunBuilder;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
-use proto::limits::{MAX_BUSY_MS, MAX_UNCOMMITTED_BYTES_PER_GROUP, MAX_WRITE_CHANNEL_WINDOW};
+use proto::limits::{MAX_BUSY_MS, MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP, MAX_WRITE_CHANNEL_WINDOW};
 use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::tentative::{Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
+use proto::wire::SharedOperation;
+use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// The maximum size of the entries proposed in one batch.
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
+
+/// Proposals that are ready for the log.
+#[derive(Debug, Default)]
+pub(super) struct EncodedBatch {
+    /// The data of each Raft entry.
+    pub(super) entries: SmallVec<[Bytes; 2]>,
+    /// Whether the last one is the part of a transaction without a sequencer.
+    pub(super) prepares: bool,
+}
 
 /// The progress of the newest `Expire`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -155,12 +167,12 @@ impl LeaderState {
     }
 
     /// Queues a tentative write if it may be next. Otherwise a holder proposes it again.
-    pub fn accept_tentative(&mut self, operation: Operation, marks: &Dots) {
+    pub fn accept_tentative(&mut self, operation: SharedOperation, marks: &Dots) {
         if !self.takes_tentative(&operation, marks) {
             return reached(Mark::SubmittedOutOfOrder);
         }
         self.submitted.add(operation.dot);
-        self.push(Proposal::Tentative(Box::new(operation)));
+        self.push(Proposal::Tentative(operation));
     }
 
     /// The newest write of an origin that is resolved, for a state with these `marks`, or proposed.
@@ -311,29 +323,30 @@ impl LeaderState {
         }
     }
 
-    /// Returns the next batch of encoded entries, and their proposals for
-    /// [`LeaderState::put_back`]. `admit` decides about each proposal, and receives the number of
-    /// earlier entries in the batch. The batch ends before a proposal that must wait.
+    /// Takes the next batch of proposals, and encodes them. `admit` decides about each, and
+    /// receives the number of earlier ones in the batch. The batch ends before a proposal that must
+    /// wait. With `makes_runs`, consecutive writes share an entry.
     pub(super) fn next_batch(
         &mut self,
         now: Mono,
+        makes_runs: bool,
         mut stamp: impl FnMut() -> Timestamp,
         mut admit: impl FnMut(usize, &Proposal) -> Admission,
-    ) -> (Vec<Bytes>, Vec<Proposal>) {
-        let (mut entries, mut taken, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while let Some(next) = self.proposals.front_mut() {
-            let next_bytes = weight(next);
-            let mut program = None;
-            if bytes + next_bytes > BATCH_BYTES && !entries.is_empty() {
+    ) -> EncodedBatch {
+        let (mut batch, mut run) = (EncodedBatch::default(), RunBuilder::default());
+        let (mut count, mut bytes) = (0, 0);
+        while let Some(next) = self.proposals.front_mut().filter(|_| !batch.prepares) {
+            let queued_bytes = weight(next);
+            if bytes + queued_bytes > BATCH_BYTES && count > 0 {
                 break;
             }
             let is_void = matches!(next, Proposal::Write { deadline, refused, .. } if refused.is_some() || now >= *deadline);
-            let admission = if is_void { Admission::Propose } else { admit(entries.len(), next) };
-            let is_discarded = matches!(admission, Admission::Discard);
-            match (admission, next) {
+            let admission = if is_void { Admission::Propose } else { admit(count, next) };
+            let (is_discarded, mut entry_bytes) = (matches!(admission, Admission::Discard), queued_bytes);
+            match (admission, &mut *next) {
                 (Admission::Wait, _) => break,
                 (Admission::Replace(action), Proposal::Write { forward, .. }) => {
-                    program = Some(std::mem::replace(&mut forward.action, action));
+                    (entry_bytes, forward.action) = (action.weight_bytes(), *action);
                 }
                 (Admission::OutOfMemory, Proposal::Write { refused, .. }) => {
                     reached(Mark::WriteRefusedForMemory);
@@ -342,48 +355,33 @@ impl LeaderState {
                 (_, Proposal::BatchPart(_)) => self.queued_part = None,
                 _ => {}
             }
-            self.proposal_bytes -= next_bytes;
-            let proposal = self.proposals.pop_front().expect("just seen");
-            if is_discarded {
-                continue;
+            if !is_discarded {
+                let proposed = if let Proposal::Empty { at } = next { *at } else { stamp() };
+                self.proposed = self.proposed.max(proposed);
+                if matches!(next, Proposal::Expire(_)) {
+                    self.expiring = Expiring::Proposed(proposed);
+                }
+                let shares = makes_runs && next.may_share_entry();
+                if !(run.is_empty() || shares && run.has_room(entry_bytes)) {
+                    batch.entries.push(run.finish());
+                }
+                let queue_bytes = if shares { self.proposal_bytes.min(MAX_RUN_BYTES) } else { 0 };
+                push_entry(next, (now, proposed), &mut run, queue_bytes.max(entry_bytes));
+                if !shares {
+                    batch.entries.push(run.finish());
+                }
+                (count, bytes, batch.prepares) = (count + 1, bytes + queued_bytes, next.prepares());
             }
-            bytes += next_bytes;
-            let proposed = if let Proposal::Empty { at } = proposal { at } else { stamp() };
-            self.proposed = self.proposed.max(proposed);
-            if matches!(proposal, Proposal::Expire(_)) {
-                self.expiring = Expiring::Proposed(proposed);
-            }
-            let (entry, mut back) = into_entry(proposal, now, proposed);
-            // A program that is put back runs again, because the state may have changed by then.
-            if let (Some(program), Proposal::Write { forward, .. }) = (program, &mut back) {
-                forward.action = program;
-            }
-            entries.push(entry);
-            let is_last = back.prepares();
-            taken.push(back);
-            if is_last {
-                break;
-            }
+            self.proposal_bytes -= queued_bytes;
+            self.proposals.pop_front();
+        }
+        if !run.is_empty() {
+            batch.entries.push(run.finish());
         }
         if self.proposals.is_empty() {
             self.extended = Duration::ZERO;
         }
-        (entries, taken)
-    }
-
-    /// Returns a batch to the front of the queue, because the library did not accept it.
-    pub fn put_back(&mut self, taken: Vec<Proposal>) {
-        reached(Mark::ProposalPutBack);
-        for proposal in taken.into_iter().rev() {
-            if matches!(proposal, Proposal::Expire(_)) {
-                self.expiring = Expiring::Waits;
-            }
-            if let Proposal::BatchPart(part) = &proposal {
-                self.queued_part = Some((part.id, part.attempt));
-            }
-            self.proposal_bytes += weight(&proposal);
-            self.proposals.push_front(proposal);
-        }
+        batch
     }
 
     /// Ends a leadership. Returns every write that was not proposed and every read, to be sent back
@@ -417,6 +415,7 @@ impl LeaderState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::limits::MAX_RUN_ENTRIES;
     use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
     use proto::ops::{StringWrite, Write};
 
@@ -444,7 +443,8 @@ mod tests {
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Gap { after: 0 });
         assert_eq!(leader_state.accept(forward(1, 0), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Accepted);
-        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
+        let entries =
+            leader_state.next_batch(Mono(0), false, || Timestamp(1), |_, _| Admission::Propose).entries;
         assert_eq!(entries.len(), 2);
         assert_eq!(
             leader_state.accept(forward(2, 1), None, 0, Mono(0)),
@@ -463,7 +463,8 @@ mod tests {
         assert_eq!(leader_state.accept(newer.clone(), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(delayed, None, 0, Mono(0)), Acceptance::Stale);
         assert_eq!(leader_state.accept(newer, None, 0, Mono(0)), Acceptance::Accepted);
-        let (entries, _) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
+        let entries =
+            leader_state.next_batch(Mono(0), false, || Timestamp(1), |_, _| Admission::Propose).entries;
         assert_eq!(entries.len(), 1, "the duplicate is not proposed again");
     }
 
@@ -472,8 +473,9 @@ mod tests {
         let mut leader_state = LeaderState::default();
         leader_state.want_time(Timestamp(5));
         leader_state.want_time(Timestamp(7));
-        let (entries, _) =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose);
+        let entries = leader_state
+            .next_batch(Mono(0), false, || panic!("no new time"), |_, _| Admission::Propose)
+            .entries;
         assert_eq!(entries.len(), 1);
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!(entry, LogEntry::Empty { proposed: Timestamp(7) });
@@ -492,8 +494,9 @@ mod tests {
         leader_state.keep_up(Timestamp(5), Timestamp(8), Mono(109), interval);
         assert!(!leader_state.proposals_wait());
         leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(110), interval);
-        let (entries, _) =
-            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose);
+        let entries = leader_state
+            .next_batch(Mono(0), false, || panic!("no new time"), |_, _| Admission::Propose)
+            .entries;
         assert_eq!(entries.len(), 1);
         for now in [111, 300, 900] {
             leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(now), interval);
@@ -507,12 +510,10 @@ mod tests {
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         leader_state.expire(Timestamp(5), 7);
         leader_state.expire(Timestamp(5), 7);
-        let (entries, taken) = leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| Admission::Propose);
+        let entries =
+            leader_state.next_batch(Mono(0), true, || Timestamp(9), |_, _| Admission::Propose).entries;
         let first: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!((entries.len(), first), (2, LogEntry::Expire { proposed: Timestamp(9), most: 7 }));
-        leader_state.put_back(taken);
-        leader_state.expire(Timestamp(9), 7);
-        assert_eq!(leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| Admission::Propose).0.len(), 2);
         leader_state.expire(Timestamp(8), 7);
         assert!(!leader_state.proposals_wait());
         leader_state.expire(Timestamp(9), 7);
@@ -523,31 +524,41 @@ mod tests {
     fn a_write_past_its_deadline_is_proposed_as_nothing() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
-        let (entries, _) =
-            leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| Admission::Propose);
+        let entries = leader_state
+            .next_batch(Mono(11_000_000), false, || Timestamp(1), |_, _| Admission::Propose)
+            .entries;
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert!(matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. }));
     }
 
     #[test]
-    fn rejected_write_stays_a_rejection_when_put_back() {
+    fn a_rejected_write_is_proposed_as_its_rejection() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), Some(GrowthRejection::ForMemory), 0, Mono(0));
-        for _ in 0..2 {
-            let (entries, taken) =
-                leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
-            let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
-            assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
-            leader_state.put_back(taken);
+        let batch = leader_state.next_batch(Mono(0), true, || Timestamp(1), |_, _| Admission::Propose);
+        let entry: LogEntry = postcard::from_bytes(&batch.entries[0]).unwrap();
+        assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
+    }
+
+    #[test]
+    fn writes_share_entries_up_to_another_proposal_or_the_limit_of_a_run() {
+        let mut leader_state = LeaderState::default();
+        for number in 1..=MAX_RUN_ENTRIES as u64 + 5 {
+            leader_state.accept(forward(number, number - 1), None, 0, Mono(0));
+            if number == 3 {
+                leader_state.want_time(Timestamp(5));
+            }
         }
+        let batch = leader_state.next_batch(Mono(0), true, || Timestamp(1), |_, _| Admission::Propose);
+        let sizes: Vec<_> =
+            batch.entries.iter().map(|data| proto::entry_run::entries(data).count()).collect();
+        assert_eq!(sizes, [3, 1, MAX_RUN_ENTRIES, 2]);
     }
 
     #[test]
     fn queued_writes_are_returned_when_leadership_is_lost() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
-        let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
-        leader_state.put_back(taken);
         assert_eq!(
             leader_state.give_up(),
             vec![(CoordinatorId(1), Incarnation(1), RejectedRequest::Write(1))]

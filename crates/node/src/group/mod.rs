@@ -40,7 +40,7 @@ mod work_limit;
 
 use crate::clock::Clock;
 use crate::cluster_time::Step;
-use crate::consensus::{Inadmissible, Replica, View};
+use crate::consensus::{Inadmissible, Replica, View, Work};
 use crate::event::Event;
 use crate::group::applied_entry::AppliedEntry;
 use crate::group::batch::BatchLeader;
@@ -252,9 +252,14 @@ impl Group {
 
     /// Steps a peer's Raft message. Returns true if it proves that this replica has lost entries
     /// that it had acknowledged.
-    pub fn step(&mut self, from: ReplicaId, message: ConsensusMessage, ctx: &mut GroupContext<'_>) -> bool {
+    pub fn step(
+        &mut self,
+        from: ReplicaId,
+        message: &mut ConsensusMessage,
+        ctx: &mut GroupContext<'_>,
+    ) -> bool {
         if ctx.planted.is(Planted::VoteCountedTwice) {
-            self.count_vote_twice(from, &message);
+            self.count_vote_twice(from, message);
         }
         if ctx.planted.is(Planted::UnknownPeersIgnored) && !self.replica.0.configuration().has(from) {
             return false;
@@ -262,7 +267,7 @@ impl Group {
         if !ctx.takes_entries && message.kind == ConsensusKind::Append && !message.entries.is_empty() {
             return false; // the leader sends it again when there is space
         }
-        let Err(why) = self.replica.0.step(from, message) else { return false };
+        let Err(why) = self.replica.0.step_in_place(from, message) else { return false };
         let sentence = format!("a Raft message for group {}: {why}", self.id);
         ctx.events.push(Event::PeerRejected { node: from.node(), why: sentence });
         why == Inadmissible::Forgotten
@@ -292,9 +297,12 @@ impl Group {
                 self.begin_reads(view, ctx);
             }
             let mut worked = false;
-            while let Some(work) = self.replica.0.take_work() {
-                worked = true;
-                logged = logged.max(self.execute_work(work, ctx));
+            while self.replica.0.has_work() {
+                let mut work = Work::default();
+                worked = self.replica.0.take_work(&mut work);
+                if worked {
+                    logged = logged.max(self.execute_work(&mut work, ctx));
+                }
             }
             self.answer_reads(ctx);
             if !worked {

@@ -4,14 +4,14 @@
 //! committed entries are applied. The remaining messages stay in `Unpersisted` until everything
 //! before them is durable.
 
-use crate::consensus::Work;
+use crate::consensus::{Acknowledgement, LibraryWork, Work};
 use crate::group::applied_entry::AppliedEntry;
 use crate::group::snapshot_transfer::WantedSnapshot;
 use crate::group::{Group, GroupContext, Logged};
 use crate::planted::Planted;
 use proto::ids::{LogIndex, ReplicaId};
 use proto::log_entry::LogEntry;
-use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, Message, SnapshotPoint};
+use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
 use storage::log::{HardState, Record};
 
 /// Work of the library that is not yet durable.
@@ -21,82 +21,94 @@ pub(super) struct Unpersisted {
     in_log: bool,
     hard_state: Option<HardState>,
     last_entry: Option<LogIndex>,
-    messages: Vec<(ReplicaId, ConsensusMessage)>,
-    restore: Option<SnapshotPoint>,
+    acknowledgement: Option<Acknowledgement>,
+    library: Option<Box<LibraryWork>>,
 }
 
 impl Group {
-    pub(super) fn execute_work(&mut self, work: Work, ctx: &mut GroupContext<'_>) -> Logged {
-        let (needs_log, logged) = (work.needs_log(), self.urgency(&work));
-        self.send_all(work.now, ctx);
-        for (to, point) in work.snapshots {
+    pub(super) fn execute_work(&mut self, work: &mut Work, ctx: &mut GroupContext<'_>) -> Logged {
+        let (needs_log, logged) = (work.needs_log(), self.urgency(work));
+        let reads = match &mut work.library {
+            Some(library) => self.begin_library_work(library, needs_log, ctx),
+            None => Vec::new(),
+        };
+        for append in &work.appends {
+            let entries = self.replica.0.entries(append.entries.clone());
+            ctx.outbox.send_consensus(self.id, (self.replica.0.id(), append.to), &append.message(), entries);
+        }
+        if !work.entries.is_empty() {
+            ctx.log.push_entries(self.id, self.replica.0.entries(work.entries.clone()));
+        }
+        if let Some(state) = work.hard_state {
+            let vote = if ctx.planted.is(Planted::VoteForgotten) { ReplicaId(0) } else { state.vote };
+            ctx.log.push(Record::HardState { group: self.id, state: HardState { vote, ..state } });
+        }
+        let mut unpersisted = Unpersisted {
+            number: work.number,
+            in_log: needs_log,
+            hard_state: work.hard_state,
+            last_entry: work.entries.clone().next_back().map(LogIndex),
+            acknowledgement: work.acknowledgement,
+            library: work.library.take(),
+        };
+        let is_durable = !needs_log && self.unpersisted.is_empty();
+        if is_durable || ctx.planted.is(Planted::ReplyBeforeSync) {
+            self.send_responses(&mut unpersisted, ctx);
+        }
+        match is_durable {
+            true => self.replica.0.persisted(work.number),
+            false => self.unpersisted.push_back(unpersisted),
+        }
+        self.apply(work.committed.clone(), ctx);
+        for (index, round) in reads {
+            let term = self.view().term;
+            self.leader_state.reads.proven(round, index, term, ctx.lease);
+        }
+        logged
+    }
+
+    /// Does the part of the library's work that need not wait. Returns the proven read rounds.
+    fn begin_library_work(
+        &mut self,
+        work: &mut LibraryWork,
+        needs_log: bool,
+        ctx: &mut GroupContext<'_>,
+    ) -> Vec<(LogIndex, u64)> {
+        self.send_all(work.now.drain(..), ctx);
+        for (to, point) in work.snapshots.drain(..) {
             assert_eq!(point.index, self.applied.0, "a snapshot must match the applied index");
             let lacks_table = ctx.planted.is(Planted::DedupNotInSnapshot);
             let content =
                 if lacks_table { self.machine.freeze_without_dedup() } else { self.machine.freeze() };
             self.snapshots_wanted.push(WantedSnapshot { to, term: self.view().term, point, content });
         }
-        let last_entry = work.entries.last().map(|entry| entry.index);
-        if let Some(point) = &work.restore {
-            let SnapshotPoint { index, term, .. } = *point;
+        if let Some(SnapshotPoint { index, term, .. }) = work.restore {
             ctx.log.push(Record::SnapshotMark { group: self.id, index, term, reset: true });
         }
-        if !work.entries.is_empty() {
-            ctx.log.push(Record::Entries { group: self.id, entries: work.entries });
-        }
-        if let Some(state) = work.hard_state {
-            let vote = if ctx.planted.is(Planted::VoteForgotten) { ReplicaId(0) } else { state.vote };
-            let state = HardState { vote, ..state };
-            ctx.log.push(Record::HardState { group: self.id, state });
-        }
-        let mut late = work.after_persist;
-        let mut early: Vec<_> =
-            late.extract_if(.., |(_, message)| self.may_overtake(needs_log, message)).collect();
-        if ctx.planted.is(Planted::ReplyBeforeSync) {
-            early.append(&mut late);
-        }
-        self.send_all(early, ctx);
-        if needs_log || !self.unpersisted.is_empty() {
-            self.unpersisted.push_back(Unpersisted {
-                number: work.number,
-                in_log: needs_log,
-                hard_state: work.hard_state,
-                last_entry,
-                messages: late,
-                restore: work.restore,
-            });
-        } else {
-            self.send_all(late, ctx);
-            self.replica.0.persisted(work.number);
-        }
-        self.apply(work.committed, ctx);
-        let term = self.view().term;
-        for (index, round) in work.reads {
-            self.leader_state.reads.proven(round, index, term, ctx.lease);
-        }
-        logged
+        self.send_all(
+            work.after_persist.extract_if(.., |(_, message)| self.may_overtake(needs_log, message)),
+            ctx,
+        );
+        std::mem::take(&mut work.reads)
     }
 
     /// How urgent it is to write this work to the log. Peers wait for votes, terms and snapshots,
     /// and clients mostly for entries.
     fn urgency(&self, work: &Work) -> Logged {
-        let known = &self.durable_hard_state;
-        let is_known = |state: &HardState| (state.term, state.vote) == (known.term, known.vote);
-        let is_background = !work.entries.is_empty()
-            && work
-                .entries
-                .iter()
-                .all(|entry| entry.kind == EntryKind::Normal && LogEntry::is_background(&entry.data))
-            && work.hard_state.as_ref().is_none_or(is_known)
-            && work.restore.is_none();
-        let is_urgent =
-            |entry: &ConsensusEntry| entry.kind == EntryKind::Normal && LogEntry::is_urgent(&entry.data);
-        match work.needs_log() {
-            false => Logged::Nothing,
-            true if is_background => Logged::Deferred,
-            true if work.entries.iter().any(is_urgent) => Logged::Urgent,
-            true => Logged::Awaited,
+        let Some(state) = work.hard_state else { return Logged::Nothing };
+        if work.entries.is_empty() {
+            return Logged::Awaited;
         }
+        let of_entry = |entry: &ConsensusEntry| match entry.kind {
+            EntryKind::Normal if LogEntry::is_background(&entry.data) => Logged::Deferred,
+            EntryKind::Normal if LogEntry::is_urgent(&entry.data) => Logged::Urgent,
+            _ => Logged::Awaited,
+        };
+        let known = &self.durable_hard_state;
+        let has_only_entries =
+            (state.term, state.vote) == (known.term, known.vote) && work.restore().is_none();
+        let least = if has_only_entries { Logged::Deferred } else { Logged::Awaited };
+        self.replica.0.entries(work.entries.clone()).map(of_entry).fold(least, Logged::max)
     }
 
     /// Whether a message may be sent before earlier work is durable. A heartbeat response promises
@@ -112,10 +124,24 @@ impl Group {
                 .all(|work| work.hard_state.is_none_or(|state| state.term == message.term))
     }
 
-    fn send_all(&self, messages: Vec<(ReplicaId, ConsensusMessage)>, ctx: &mut GroupContext<'_>) {
-        let from = self.replica.0.id();
+    fn send_all(
+        &self,
+        messages: impl Iterator<Item = (ReplicaId, ConsensusMessage)>,
+        ctx: &mut GroupContext<'_>,
+    ) {
         for (to, message) in messages {
-            ctx.outbox.send(to.node(), Message::Consensus { group: self.id, from, to, message });
+            ctx.outbox.send_consensus(self.id, (self.replica.0.id(), to), &message, message.entries.iter());
+        }
+    }
+
+    /// Sends the messages that have waited for this work to be durable.
+    fn send_responses(&self, work: &mut Unpersisted, ctx: &mut GroupContext<'_>) {
+        if let Some(library) = &mut work.library {
+            self.send_all(library.after_persist.drain(..), ctx);
+        }
+        if let Some(acknowledgement) = work.acknowledgement.take() {
+            let replicas = (self.replica.0.id(), acknowledgement.to);
+            ctx.outbox.send_consensus(self.id, replicas, &acknowledgement.message(), [].iter());
         }
     }
 
@@ -125,28 +151,20 @@ impl Group {
             if work.in_log && work.number > number {
                 break;
             }
-            let work = self.unpersisted.pop_front().expect("just seen");
+            let mut work = self.unpersisted.pop_front().expect("just seen");
             if let Some(state) = work.hard_state {
                 self.durable_hard_state = state;
             }
             if let Some(last) = work.last_entry {
                 self.durable_last = last;
             }
-            self.send_all(work.messages, ctx);
+            self.send_responses(&mut work, ctx);
             self.replica.0.persisted(work.number);
-            if let Some(point) = work.restore {
+            if let Some(point) = work.library.and_then(|library| library.restore) {
                 self.durable_last = self.durable_last.max(point.index);
                 self.applied = (point.index, point.term);
                 if let Some(recorded) = &mut self.recorded {
-                    let (group, index, term) = (self.id, point.index, point.term);
-                    recorded.push(AppliedEntry {
-                        group,
-                        index,
-                        term,
-                        data: None,
-                        fresh: false,
-                        decision: None,
-                    });
+                    recorded.push(AppliedEntry::restored(self.id, point.index, point.term));
                 }
                 self.restored = Some(point);
             }

@@ -79,15 +79,20 @@ impl Group {
     }
 
     /// Captures the state for each request whose time is before the next entry.
-    pub(super) fn capture_point_in_time(&mut self, next: LogIndex, data: &[u8], ctx: &GroupContext<'_>) {
+    pub(super) fn capture_point_in_time(
+        &mut self,
+        next: LogIndex,
+        entry: Option<&LogEntry>,
+        ctx: &GroupContext<'_>,
+    ) {
         for position in 0..self.point_in_time_snapshots.len() {
             let PointInTimeSnapshot::Wanted(at) = self.point_in_time_snapshots[position] else { continue };
             let comes = match ctx.planted.is(Planted::CutByOwnClock) {
                 true => Timestamp::from_wall_ms(ctx.now.wall_ms),
-                false => self.machine.time_of(data),
+                false => self.machine.time_of(entry),
             };
             // A prepared part belongs in the snapshot if its transaction committed by that time.
-            if comes > at && !self.machine.awaits_outcome(data, at) {
+            if comes > at && !self.machine.awaits_outcome(entry, at) {
                 let index = LogIndex(next.0 - 1);
                 let point = SnapshotPoint { index, ..self.point() };
                 let content = self.machine.freeze();
@@ -131,11 +136,11 @@ impl Group {
 
     /// Counts an entry that resolved a tentative write, in each captured snapshot that is later
     /// than the write.
-    pub(super) fn count_missing_write(&mut self, data: &[u8], applied: &Applied) {
+    pub(super) fn count_missing_write(&mut self, entry: Option<&LogEntry>, applied: &Applied) {
         for snapshot in &mut self.point_in_time_snapshots {
             if let PointInTimeSnapshot::Kept(kept) | PointInTimeSnapshot::AwaitsOutcome(kept, _) = snapshot
                 && let Applied::Tentative { verdict: Verdict::Applied | Verdict::Superseded(_), .. } = applied
-                && let Ok(LogEntry::Tentative { operation, .. }) = postcard::from_bytes(data)
+                && let Some(LogEntry::Tentative { operation, .. }) = entry
                 && operation.time <= kept.at
             {
                 kept.resolved_later += 1;

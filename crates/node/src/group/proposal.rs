@@ -7,14 +7,16 @@ use crate::marks::{Mark, reached};
 use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
 use proto::batch::{BatchCommit, BatchId, BatchPart};
-use proto::encoding::appended;
+use proto::entry_run::RunBuilder;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::ReplicaId;
 use proto::log_entry::{EntryAction, LogEntry};
 use proto::peer::ForwardedWrite;
-use proto::tentative::{Operation, Origin, Watermark};
+use proto::tentative::{Origin, Watermark};
 use proto::time::Mono;
+use proto::wire::{SharedOperation, Wire, put_tentative};
+use std::mem::take;
 
 /// Why a write that grows the data is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +58,7 @@ pub enum Proposal {
         at: Timestamp,
     },
     /// A tentative write, to be resolved.
-    Tentative(Box<Operation>),
+    Tentative(SharedOperation),
     /// A new gc floor.
     GcFloor {
         /// The gc floor.
@@ -91,6 +93,12 @@ pub enum Proposal {
 }
 
 impl Proposal {
+    /// Whether it may be part of a run. The others change what may be read or proposed, which a
+    /// leader tracks by log index.
+    pub(super) fn may_share_entry(&self) -> bool {
+        matches!(self, Proposal::Write { .. } | Proposal::Tentative(_)) && !self.prepares()
+    }
+
     /// Whether nothing may follow it before it is applied.
     pub fn prepares(&self) -> bool {
         matches!(self, Proposal::Write { forward, .. } if matches!(forward.action, EntryAction::Prepare(_)))
@@ -113,81 +121,54 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
     }
 }
 
-/// Encodes a proposal. Also returns the proposal, in case the library does not accept the entry.
-pub(super) fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Proposal) {
-    // The weight includes the entry's head, so the buffer never grows.
-    let room_bytes = weight(&proposal);
-    let encode = |entry: &LogEntry| Bytes::from(appended(Vec::with_capacity(room_bytes), entry));
-    match proposal {
-        Proposal::Empty { at } => (encode(&LogEntry::Empty { proposed }), Proposal::Empty { at }),
-        Proposal::Expire(most) => (encode(&LogEntry::Expire { proposed, most }), Proposal::Expire(most)),
-        Proposal::Metadata(change) => {
-            (encode(&LogEntry::Metadata { proposed, change: change.clone() }), Proposal::Metadata(change))
-        }
-        Proposal::Admitted(replica, rebuild, base) => {
-            let Rebuild { nonce, data_dir } = rebuild;
-            let entry = LogEntry::Admitted { proposed, replica, nonce, data_dir, base };
-            (encode(&entry), Proposal::Admitted(replica, rebuild, base))
-        }
-        Proposal::Closed(origin) => {
-            (encode(&LogEntry::Closed { proposed, origin }), Proposal::Closed(origin))
-        }
-        Proposal::Left(origin, since) => {
-            (encode(&LogEntry::Left { proposed, origin, since }), Proposal::Left(origin, since))
-        }
-        Proposal::Stepped(by_ms) => {
-            (encode(&LogEntry::Stepped { proposed, by_ms }), Proposal::Stepped(by_ms))
-        }
-        Proposal::Tentative(operation) => {
-            let entry = LogEntry::Tentative { proposed, operation: *operation };
-            let bytes = encode(&entry);
-            let LogEntry::Tentative { operation, .. } = entry else { unreachable!("made above") };
-            (bytes, Proposal::Tentative(Box::new(operation)))
-        }
-        Proposal::BatchPart(part) => {
-            let entry = LogEntry::BatchPrepare { proposed, part };
-            let bytes = encode(&entry);
-            let LogEntry::BatchPrepare { part, .. } = entry else { unreachable!("made above") };
-            (bytes, Proposal::BatchPart(part))
-        }
-        Proposal::BatchCommit(commit) => {
-            let entry = LogEntry::BatchCommit { proposed, commit };
-            let bytes = encode(&entry);
-            let LogEntry::BatchCommit { commit, .. } = entry else { unreachable!("made above") };
-            (bytes, Proposal::BatchCommit(commit))
-        }
-        Proposal::BatchOutcome { id, committed, is_awaited } => {
-            (encode(&LogEntry::BatchOutcome { is_awaited, proposed, id, committed }), proposal)
-        }
-        Proposal::GcFloor { gc_floor, watermarks } => {
-            let entry = LogEntry::GcFloor { proposed, gc_floor, watermarks: watermarks.clone() };
-            (encode(&entry), Proposal::GcFloor { gc_floor, watermarks })
-        }
+/// Adds the log entry of a proposal, which is used up, to a run of about `run_bytes`.
+pub(super) fn push_entry(
+    proposal: &mut Proposal,
+    (now, proposed): (Mono, Timestamp),
+    run: &mut RunBuilder,
+    run_bytes: usize,
+) {
+    let entry = match proposal {
         Proposal::Write { forward, deadline, refused } => {
-            let ForwardedWrite { position, deadline_ms, session, client, action } = forward;
-            let action = match (refused, action) {
-                (Some(GrowthRejection::ForMemory), _) => EntryAction::RejectOutOfMemory,
-                (Some(GrowthRejection::ForDisk), _) => EntryAction::RejectDiskFull,
+            let action = match (refused, &forward.action) {
+                (Some(GrowthRejection::ForMemory), _) => &EntryAction::RejectOutOfMemory,
+                (Some(GrowthRejection::ForDisk), _) => &EntryAction::RejectDiskFull,
                 (
                     None,
-                    action @ (EntryAction::Apply(_) | EntryAction::Read(_) | EntryAction::Together(_)),
-                ) if now < deadline => action,
-                (None, action @ (EntryAction::Prepare(_) | EntryAction::Commit(_))) if now < deadline => {
-                    action
-                }
-                (None, EntryAction::RejectLocked) => EntryAction::RejectLocked,
+                    action @ (EntryAction::Apply(_)
+                    | EntryAction::Read(_)
+                    | EntryAction::Together(_)
+                    | EntryAction::Prepare(_)
+                    | EntryAction::Commit(_)),
+                ) if now < *deadline => action,
+                (None, EntryAction::RejectLocked) => &EntryAction::RejectLocked,
                 (None, _) => {
                     reached(Mark::WritePastDeadline);
-                    EntryAction::Nothing
+                    &EntryAction::Nothing
                 }
             };
-            let entry = LogEntry::Write { proposed, position, client, action };
-            let bytes = encode(&entry);
-            let LogEntry::Write { client, action, .. } = entry else { unreachable!("made above") };
-            // A rejection or an expired deadline is final, so the original write is not needed
-            // again.
-            let forward = ForwardedWrite { position, deadline_ms, session, client, action };
-            (bytes, Proposal::Write { forward, deadline, refused })
+            return run.push_write(run_bytes, (proposed, &forward.position), &forward.client, action);
         }
-    }
+        Proposal::Tentative(operation) => {
+            return run.push(run_bytes, |out| put_tentative(proposed, operation, out));
+        }
+        Proposal::Empty { .. } => LogEntry::Empty { proposed },
+        &mut Proposal::Expire(most) => LogEntry::Expire { proposed, most },
+        Proposal::Metadata(change) => LogEntry::Metadata { proposed, change: take(change) },
+        &mut Proposal::Admitted(replica, Rebuild { nonce, data_dir }, base) => {
+            LogEntry::Admitted { proposed, replica, nonce, data_dir, base }
+        }
+        &mut Proposal::Closed(origin) => LogEntry::Closed { proposed, origin },
+        &mut Proposal::Left(origin, since) => LogEntry::Left { proposed, origin, since },
+        &mut Proposal::Stepped(by_ms) => LogEntry::Stepped { proposed, by_ms },
+        Proposal::BatchPart(part) => LogEntry::BatchPrepare { proposed, part: take(part) },
+        Proposal::BatchCommit(commit) => LogEntry::BatchCommit { proposed, commit: take(commit) },
+        &mut Proposal::BatchOutcome { id, committed, is_awaited } => {
+            LogEntry::BatchOutcome { is_awaited, proposed, id, committed }
+        }
+        Proposal::GcFloor { gc_floor, watermarks } => {
+            LogEntry::GcFloor { proposed, gc_floor: *gc_floor, watermarks: take(watermarks) }
+        }
+    };
+    run.push(run_bytes, |out| entry.put(out));
 }

@@ -1,11 +1,12 @@
 //! Proposes a leader's queued writes in batches. `admission` decides which of them may go.
 
 use crate::group::admission::{Admission, Admitter};
-use crate::group::proposal::Proposal;
+use crate::group::leader_state::EncodedBatch;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use proto::key_events::KeyEvents;
+use proto::versions::Versions;
 
 impl Group {
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
@@ -39,7 +40,10 @@ impl Group {
             self.queue_outcome(ctx.now.mono, self.has_waiters());
         }
         self.spread_expiry(ctx);
-        while self.leader_state.proposals_wait() && self.propose_batch(ctx) {}
+        while self.leader_state.proposals_wait()
+            && self.replica.0.accepts_proposals()
+            && self.propose_batch(ctx)
+        {}
     }
 
     /// Proposes one batch of entries. Returns whether another may follow.
@@ -64,8 +68,9 @@ impl Group {
         if admitter.is_some() {
             self.leader_state.keep_step(ctx.step, self.machine.last());
         }
-        let (entries, taken) = self.leader_state.next_batch(
+        let EncodedBatch { entries, prepares } = self.leader_state.next_batch(
             now.mono,
+            ctx.protocol >= Versions::RUNS,
             || ctx.clock.next(now.wall_ms),
             |entries, next| {
                 admitter.as_mut().map_or(Admission::Propose, |admitter| admitter.admit(entries, next))
@@ -75,16 +80,11 @@ impl Group {
         if !discarded.is_empty() {
             self.leader_state.forget_submitted();
         }
-        let Some(prepares) = taken.last().map(Proposal::prepares) else {
-            self.batch_leader.locks = locks;
-            return false;
-        };
-        if !self.replica.0.propose(entries) {
-            self.leader_state.put_back(taken);
-            self.growing.not_proposed(ctx.memory);
+        self.batch_leader.locks = locks;
+        // Only a poisoned replica rejects them now, and that ends the leadership.
+        if entries.is_empty() || !self.replica.0.propose(entries) {
             return false;
         }
-        self.batch_leader.locks = locks;
         self.growing.proposed(self.view().last);
         if prepares {
             self.prepares();

@@ -239,9 +239,7 @@ impl RebuildingReplicas {
         };
         let mut group = Group::new(id, Replica::new(initial), machine, hard_state, index, (index, term));
         // For the simulator's checkers, a snapshot has replaced this replica's history.
-        group.recorded = config
-            .record_applied
-            .then(|| vec![AppliedEntry { group: id, index, term, data: None, fresh: false, decision: None }]);
+        group.recorded = config.record_applied.then(|| vec![AppliedEntry::restored(id, index, term)]);
         Some(RebuiltReplica { group, from, transfer, fetched_slots, kept_slots })
     }
 

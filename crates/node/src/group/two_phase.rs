@@ -63,7 +63,7 @@ impl Group {
         while let Some((id, committed)) = self.leader_state.two_phase.outcomes.pop_first() {
             let earliest = committed.filter(|_| !ctx.planted.is(Planted::TimestampPerShard));
             let proposed = ctx.clock.next(ctx.now.wall_ms).max(earliest.unwrap_or_default());
-            if !self.replica.0.propose(vec![encoded(&LogEntry::Decided { proposed, id, committed })]) {
+            if !self.replica.0.propose([encoded(&LogEntry::Decided { proposed, id, committed })]) {
                 self.leader_state.two_phase.outcomes.insert(id, committed);
                 return;
             }
@@ -144,7 +144,7 @@ impl Group {
             return;
         }
         let proposed = ctx.clock.next(ctx.now.wall_ms);
-        if self.replica.0.propose(vec![encoded(&LogEntry::Finished { proposed, ids: ids.clone() })]) {
+        if self.replica.0.propose([encoded(&LogEntry::Finished { proposed, ids: ids.clone() })]) {
             self.leader_state.two_phase.forgets.extend(ids);
         }
     }

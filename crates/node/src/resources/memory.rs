@@ -260,14 +260,6 @@ impl GroupGrowth {
         new.for_each(|write| write.index = Some(last));
     }
 
-    /// The Raft library has not accepted the new writes.
-    pub fn not_proposed(&mut self, memory: &mut Memory) {
-        while self.in_flight.back().is_some_and(|write| write.index.is_none()) {
-            let write = self.in_flight.pop_back().expect("just seen");
-            self.forget(&write, memory);
-        }
-    }
-
     /// Everything up to this index is applied. `None` means that nothing is in flight any more.
     pub fn applied(&mut self, index: Option<LogIndex>, memory: &mut Memory) {
         let is_over =
@@ -332,7 +324,7 @@ mod tests {
         growing.applied(Some(LogIndex(9)), &mut memory);
         assert_eq!((memory.next_turn(), memory.next_turn()), (Some(GROUP), None));
         assert_eq!(growing.room_for(GROUP, &state, [&far("e")], &mut memory), Room::Available);
-        growing.not_proposed(&mut memory);
+        growing.applied(None, &mut memory);
         assert_eq!((memory.in_flight_bytes, growing.argument_bytes), (0, 0));
     }
 

@@ -1,4 +1,5 @@
 //! The outbox collects the messages of one flush and builds one frame for each worker of each peer.
+//! A message for a peer is encoded when it is queued.
 //!
 //! A message to this node is never framed. It goes to the loopback queue, which the core handles in
 //! the same flush, or to a sibling as a worker message. So the code is the same for a local and a
@@ -9,22 +10,21 @@ use crate::io::Output;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
 use proto::changed_keys::ChangedKeysStep;
-use proto::frame::{Frame, FrameCores};
-use proto::ids::{CoordinatorId, CoreId, NodeId};
+use proto::frame::{Frame, FrameBuilder, FrameCores};
+use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, ReplicaId};
 use proto::limits::MAX_FORWARDED_REPLY_BYTES;
 use proto::outcome::Outcome;
-use proto::peer::{Message, SnapshotStep};
+use proto::peer::{ConsensusEntry, ConsensusMessage, Message, SnapshotStep};
 use proto::reply::Reply;
 use proto::subscribers::{SubscribersStep, ToSubscribers};
-use proto::tentative::Operation;
 use proto::time::Now;
 use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The outbox closes a frame once it holds about this much.
+/// A frame has messages of at most this size, or a single one.
 const FRAME_TARGET_BYTES: usize = 4 * 1024 * 1024;
-/// The queue capacity per peer that is retained between flushes.
+/// The queue capacity per sibling that is retained between flushes.
 const KEPT_MESSAGES: usize = 1_024;
 
 /// The routes to other nodes.
@@ -43,7 +43,10 @@ pub(crate) struct Routes {
 pub struct Outbox {
     me: NodeId,
     layout: Layout,
-    waiting: BTreeMap<(NodeId, CoreId), Vec<Message>>,
+    /// The open frame of each reachable worker that has had one, in the order of their IDs.
+    frames: Vec<((NodeId, CoreId), FrameBuilder)>,
+    /// Full frames. They precede the open ones.
+    full: Vec<((NodeId, CoreId), FrameBuilder)>,
     /// For each worker of this node.
     worker_messages: Vec<Vec<WorkerMessage>>,
     /// For direct peers, and only over their own link.
@@ -92,7 +95,8 @@ impl Outbox {
     /// Sets the nodes that can be reached from now on, each with its first hop.
     pub fn set_hops(&mut self, hops: &BTreeMap<NodeId, NodeId>) {
         self.routes.hops.clone_from(hops);
-        self.waiting.retain(|(node, _), _| hops.contains_key(node));
+        self.frames.retain(|((node, _), _)| hops.contains_key(node));
+        self.full.retain(|((node, _), _)| hops.contains_key(node));
     }
 
     /// Sets the version in which frames are written from now on.
@@ -140,21 +144,61 @@ impl Outbox {
         self.queue(to, core.unwrap_or_default(), message);
     }
 
+    /// Queues a Raft message for another node, with these entries in place of its own.
+    pub fn send_consensus<'a>(
+        &mut self,
+        group: GroupId,
+        (from, to): (ReplicaId, ReplicaId),
+        message: &ConsensusMessage,
+        entries: impl ExactSizeIterator<Item = &'a ConsensusEntry> + Clone,
+    ) {
+        let last = self.routes.last_cores.get(&to.node());
+        let core = last.map(|last| Layout { last: *last, ..self.layout }.core_of(group));
+        self.encode((to.node(), core.unwrap_or_default()), |frame, _| {
+            frame.push_consensus(group, (from, to), message, entries.clone())
+        });
+    }
+
     /// Queues a reply.
-    pub fn answer(&mut self, to: CoordinatorId, message: Message) {
+    #[inline]
+    pub fn answer(&mut self, to: CoordinatorId, mut message: Message) {
+        if to.node() != self.me {
+            replace_oversized_reply(&mut message);
+        }
         self.queue(to.node(), to.core(), message);
     }
 
+    #[inline]
     fn queue(&mut self, to: NodeId, core: CoreId, message: Message) {
         if to != self.me {
-            if self.routes.hops.contains_key(&to) {
-                self.waiting.entry((to, core)).or_default().push(message);
-            }
+            self.encode((to, core), |frame, version| frame.push(&message, version));
         } else if core == self.layout.me {
             self.loopback.push_back(message);
         } else if core <= self.layout.last {
             // An earlier incarnation may have had more workers. Replies to those are dropped.
             self.post(core, WorkerMessage::Message(self.coordinator(), message));
+        }
+    }
+
+    /// Adds one message to the frame of a peer's worker, if the peer is reachable.
+    #[inline]
+    fn encode(&mut self, to: (NodeId, CoreId), push: impl Fn(&mut FrameBuilder, u8)) {
+        let at = match self.frames.binary_search_by_key(&to, |(to, _)| *to) {
+            Ok(at) => at,
+            Err(_) if !self.routes.hops.contains_key(&to.0) => return,
+            Err(at) => {
+                self.frames.insert(at, (to, FrameBuilder::default()));
+                at
+            }
+        };
+        let frame = &mut self.frames[at].1;
+        loop {
+            let before = frame.len_bytes();
+            push(frame, self.version);
+            if frame.len_bytes() <= FRAME_TARGET_BYTES || before == 0 {
+                return;
+            }
+            self.full.push((to, frame.take_all_but_last(before)));
         }
     }
 
@@ -188,65 +232,43 @@ impl Outbox {
 
     /// Makes frames of all queued messages.
     pub fn flush(&mut self, now: Now, out: &mut Vec<Output>) {
-        for (to, mut messages) in std::mem::take(&mut self.direct) {
+        while let Some((to, messages)) = self.direct.pop_first() {
+            let first = (to, CoreId::FIRST);
             if self.routes.hops.get(&to) == Some(&to) {
-                // It joins this flush's frame for the same link.
-                self.waiting.entry((to, CoreId::FIRST)).or_default().extend(messages);
+                // They join this flush's frame for the same link.
+                messages
+                    .iter()
+                    .for_each(|message| self.encode(first, |frame, version| frame.push(message, version)));
             } else {
-                out.push(self.frame(now, (to, CoreId::FIRST), to, &mut messages, 0));
+                self.sent += messages.len() as u64;
+                out.push(Output::Send {
+                    to,
+                    frame: Frame { messages, ..self.header(now, first, to) }.encode(),
+                });
             }
         }
-        // Keep the vectors and their capacity for the next flush.
-        let mut waiting = std::mem::take(&mut self.waiting);
-        for (&to, messages) in waiting.iter_mut().filter(|(_, messages)| !messages.is_empty()) {
-            let bytes: usize = messages.iter().map(weight_bytes).sum();
+        let (mut full, mut frames) = (std::mem::take(&mut self.full), std::mem::take(&mut self.frames));
+        for (to, frame) in full.iter_mut().chain(&mut frames).filter(|(_, frame)| frame.messages() > 0) {
             let hop = self.routes.hops.get(&to.0).copied().unwrap_or(to.0);
-            if bytes <= FRAME_TARGET_BYTES {
-                out.push(self.frame(now, to, hop, messages, bytes));
-                continue;
-            }
-            let mut part = Vec::new();
-            let mut bytes = 0;
-            for mut message in std::mem::take(messages) {
-                replace_oversized_reply(&mut message);
-                let weight = weight_bytes(&message);
-                if bytes + weight > FRAME_TARGET_BYTES && !part.is_empty() {
-                    out.push(self.frame(now, to, hop, &mut part, bytes));
-                    bytes = 0;
-                }
-                bytes += weight;
-                part.push(message);
-            }
-            out.push(self.frame(now, to, hop, &mut part, bytes));
+            self.sent += frame.messages() as u64;
+            out.push(Output::Send { to: hop, frame: frame.finish(&self.header(now, *to, hop)) });
         }
-        self.waiting = waiting;
+        self.frames = frames;
     }
 
-    fn frame(
-        &mut self,
-        now: Now,
-        (to, core): (NodeId, CoreId),
-        hop: NodeId,
-        messages: &mut Vec<Message>,
-        messages_bytes: usize,
-    ) -> Output {
-        self.sent += messages.len() as u64;
+    /// A frame without messages, whose first hop is `hop`.
+    fn header(&self, now: Now, (to, core): (NodeId, CoreId), hop: NodeId) -> Frame {
         // A path through n nodes has at most n - 2 relays.
         let relays = if hop == to { 0 } else { self.routes.hops.len().saturating_sub(1) };
-        let frame = Frame {
+        Frame {
             version: self.version,
             source: self.me,
             destination: to,
             cores: FrameCores { source: self.layout.me, destination: core, last: self.layout.last },
             hops_left: u8::try_from(relays).unwrap_or(u8::MAX),
             first_sent_ms: now.mono.0 / 1_000_000,
-            messages: std::mem::take(messages),
-        };
-        let bytes = frame.encode(messages_bytes);
-        *messages = frame.messages;
-        messages.clear();
-        messages.shrink_to(KEPT_MESSAGES);
-        Output::Send { to: hop, frame: bytes }
+            messages: Vec::new(),
+        }
     }
 }
 
@@ -292,7 +314,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::ReplicateTentative { operations, .. }
             | Message::ProposeTentative { operations, .. }
             | Message::HandOffHints { operations, .. } => {
-                operations.iter().map(Operation::weight_bytes).sum()
+                operations.iter().map(|operation| operation.weight_bytes()).sum()
             }
             Message::ForwardRead { read, .. } => read.weight_bytes(),
             Message::Usage(usage) => usage.shard_bytes.len() * 12,

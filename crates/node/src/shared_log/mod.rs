@@ -13,6 +13,7 @@ pub(crate) use journals::Journals;
 use crate::siblings::Layout;
 use crate::tentative::JOURNAL;
 use proto::ids::{CoreId, GroupId, LogIndex, ReplicaId, ShardId};
+use proto::peer::ConsensusEntry;
 use std::collections::BTreeMap;
 use storage::log::{Log, Record};
 
@@ -91,6 +92,28 @@ impl SharedLog {
             Record::Entries { .. } | Record::HardState { .. } => {}
         }
         records.push(record);
+    }
+
+    /// Queues a group's entries. The first worker copies them straight into the next batch.
+    pub(crate) fn push_entries<'a>(
+        &mut self,
+        group: GroupId,
+        entries: impl ExactSizeIterator<Item = &'a ConsensusEntry> + Clone,
+    ) {
+        match &mut self.0 {
+            Role::Owner(log, _) => log.push_entries(group, entries),
+            Role::Remote { records, .. } => {
+                records.push(Record::Entries { group, entries: entries.cloned().collect() })
+            }
+        }
+    }
+
+    /// Queues an entry of this worker's tentative journal.
+    pub(crate) fn push_journal(&mut self, entry: ConsensusEntry) {
+        match &mut self.0 {
+            Role::Owner(log, None) => log.push_entries(JOURNAL, [&entry].into_iter()),
+            _ => self.push(Record::Entries { group: JOURNAL, entries: vec![entry] }),
+        }
     }
 
     /// The first worker queues a record of any worker.

@@ -12,10 +12,7 @@ use crate::state_machine::types::{
 };
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::ops::{
-    Condition, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StreamWrite, StringWrite,
-    Write,
-};
+use proto::ops::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -32,7 +29,7 @@ pub struct Applied {
 /// Applies a write at its commit timestamp. Keys that expire by then are absent first.
 pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
     state.advance(ts);
-    if let Some((key, value)) = plain_set(write) {
+    if let Some((key, value)) = write.as_plain_set() {
         state.put_string(key, value, ts);
         return Applied { reply: Reply::OK, version: ts };
     }
@@ -59,22 +56,6 @@ pub(crate) fn flush_copy(state: &mut ShardState, ts: Timestamp, flush: &Write) {
     }
     let keys: Vec<Vec<u8>> = state.iter_database(*database).map(|(key, _)| key.to_vec()).collect();
     keys.iter().for_each(|key| drop(state.remove(key, ts)));
-}
-
-/// The key and value of a SET without options. This is the most common write, and its result does
-/// not depend on the old value.
-pub(crate) fn plain_set(write: &Write) -> Option<(&Bytes, &Bytes)> {
-    match write {
-        Write::String(StringWrite::Set {
-            key,
-            value,
-            expiry: SetExpiry::Never,
-            condition: Condition::Always,
-            get: false,
-            integer_reply: false,
-        }) => Some((key, value)),
-        _ => None,
-    }
 }
 
 /// Whether a write may need more memory than it frees. Leaders and origins reject such writes at

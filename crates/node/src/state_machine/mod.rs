@@ -51,7 +51,9 @@ use proto::outcome::{Certificate, Outcome};
 use proto::stored_errors;
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots, Origin};
-use proto::two_phase::TransactionId;
+use proto::two_phase::{Prepare, TransactionId};
+use proto::wire::Reader;
+use std::mem::take;
 use storage::state::ShardState;
 use written::{empties, written_by};
 
@@ -225,72 +227,73 @@ impl StateMachine {
     }
 
     /// The commit timestamp that an entry would get if it came next.
-    pub(crate) fn time_of(&self, data: &[u8]) -> Timestamp {
-        self.stamp(decoded(data).as_ref())
+    pub(crate) fn time_of(&self, entry: Option<&LogEntry>) -> Timestamp {
+        entry.map_or(Timestamp::ZERO, LogEntry::proposed).max(self.last().next())
     }
 
     /// Whether a part has been prepared, and this entry leaves open whether it belongs to the state
     /// as of `at`, or carries it out as a part of that state.
-    pub(crate) fn awaits_outcome(&self, data: &[u8], at: Timestamp) -> bool {
+    pub(crate) fn awaits_outcome(&self, entry: Option<&LogEntry>, at: Timestamp) -> bool {
         let Some(part) = self.as_shard().and_then(|shard| shard.two_phase.prepared()) else { return false };
-        match decoded(data) {
-            Some(LogEntry::Decided { id, committed, .. }) if id == part.id => {
+        match entry {
+            Some(&LogEntry::Decided { id, committed, .. }) if id == part.id => {
                 committed.is_some_and(|committed| committed <= at)
             }
             _ => true,
         }
     }
 
-    fn stamp(&self, entry: Option<&LogEntry>) -> Timestamp {
-        entry.map_or(Timestamp::ZERO, LogEntry::proposed).max(self.last().next())
-    }
-
     /// Applies one committed entry. Bytes that do not decode, including the Raft library's own
     /// empty entries, only advance the time.
     pub fn apply(&mut self, data: &[u8]) -> Applied {
-        let entry = decoded(data);
-        let at = self.stamp(entry.as_ref());
-        match entry {
-            Some(LogEntry::Rebuilt { replica, nonce, data_dir, .. }) => {
+        self.apply_decoded(Reader::copying(data).take().as_mut())
+    }
+
+    /// Like `apply`. It takes the content out of a batch's entry. The state keeps no reference to
+    /// the memory of a plain SET.
+    #[inline]
+    pub(crate) fn apply_decoded(&mut self, entry: Option<&mut LogEntry>) -> Applied {
+        let at = self.time_of(entry.as_deref());
+        match entry.as_deref() {
+            Some(&LogEntry::Rebuilt { replica, nonce, data_dir, .. }) => {
                 self.take_in(replica, Rebuild { nonce, data_dir }, None);
             }
-            Some(LogEntry::Admitted { replica, nonce, data_dir, base, .. }) => {
+            Some(&LogEntry::Admitted { replica, nonce, data_dir, base, .. }) => {
                 self.take_in(replica, Rebuild { nonce, data_dir }, Some((at, base)));
             }
             _ => {}
         }
         match self {
             StateMachine::Shard(shard) => {
-                shard.expire(at, entry.as_ref());
-                if let (Some(touched), Some(entry)) = (&mut shard.touched, &entry)
+                shard.expire(at, entry.as_deref());
+                if let (Some(touched), Some(entry)) = (&mut shard.touched, entry.as_deref())
                     && (!shard.arbitration.planted.is(Planted::WokenByPushesOnly)
                         || matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }))
                 {
-                    touched
-                        .keys
-                        .extend(written_by(entry, &shard.two_phase, &shard.batches).into_iter().cloned());
+                    let keys = written_by(entry, &shard.two_phase, &shard.batches);
+                    touched.keys.extend(keys.into_iter().map(|key| Bytes::copy_from_slice(key)));
                     touched.is_everything |= empties(entry, &shard.two_phase, &shard.batches);
                 }
-                if let Some(LogEntry::Stepped { by_ms, .. }) = entry {
+                if let Some(&LogEntry::Stepped { by_ms, .. }) = entry.as_deref() {
                     shard.dedup.keep_longer(by_ms);
                 }
                 shard.dedup.age(at);
                 shard.two_phase.age(at);
                 let applied = match entry {
                     Some(LogEntry::Write { position, client, action, .. }) => {
-                        shard.write(at, position, client, action)
+                        shard.write(at, *position, client.as_ref(), action)
                     }
                     Some(LogEntry::Tentative { operation, .. }) => {
                         let before = shard.before(&operation.write, at);
-                        let verdict = arbitration::resolve(shard, at, &operation);
+                        let verdict = arbitration::resolve(shard, at, operation);
                         shard.notify_written(before, &operation.write, None, at);
                         Applied::Tentative { dot: operation.dot, at, verdict }
                     }
                     Some(LogEntry::GcFloor { gc_floor, watermarks, .. }) => {
-                        shard.arbitration.raise_floor(gc_floor, &watermarks);
+                        shard.arbitration.raise_floor(*gc_floor, watermarks);
                         Applied::Quietly
                     }
-                    Some(LogEntry::Closed { origin, .. }) => {
+                    Some(&mut LogEntry::Closed { origin, .. }) => {
                         shard.arbitration.close(origin);
                         shard.origins.close(origin);
                         if shard.arbitration.planted.is(Planted::DedupRowDropped) {
@@ -298,23 +301,23 @@ impl StateMachine {
                         }
                         Applied::Quietly
                     }
-                    Some(LogEntry::Decided { id, committed, .. }) => {
+                    Some(&mut LogEntry::Decided { id, committed, .. }) => {
                         shard.decided(at, id, committed.is_some())
                     }
                     Some(LogEntry::Finished { ids, .. }) => {
-                        shard.two_phase.forget(&ids);
+                        shard.two_phase.forget(ids);
                         Applied::Quietly
                     }
                     Some(LogEntry::BatchPrepare { part, .. }) => {
-                        shard.prepare_batch(at, *part).map_or(Applied::Quietly, Applied::Batch)
+                        shard.prepare_batch(at, take(part)).map_or(Applied::Quietly, Applied::Batch)
                     }
                     Some(LogEntry::BatchCommit { commit, .. }) => {
-                        shard.commit_batch(at, *commit).map_or(Applied::Quietly, Applied::Batch)
+                        shard.commit_batch(at, take(commit)).map_or(Applied::Quietly, Applied::Batch)
                     }
-                    Some(LogEntry::BatchOutcome { id, committed, .. }) => {
+                    Some(&mut LogEntry::BatchOutcome { id, committed, .. }) => {
                         shard.finish_batch(at, id, committed).map_or(Applied::Quietly, Applied::Batch)
                     }
-                    Some(LogEntry::Left { origin, since, .. }) => {
+                    Some(&mut LogEntry::Left { origin, since, .. }) => {
                         shard.origins.leave(origin, since);
                         Applied::Quietly
                     }
@@ -337,7 +340,7 @@ impl StateMachine {
             StateMachine::Metadata(metadata) => {
                 metadata.last = at;
                 match entry {
-                    Some(LogEntry::Metadata { change, .. }) => metadata.change(&change),
+                    Some(LogEntry::Metadata { change, .. }) => metadata.change(change),
                     _ => Applied::Quietly,
                 }
             }
@@ -361,7 +364,7 @@ impl StateMachine {
     /// The number of keys that have expired since the last call.
     pub(crate) fn take_expired(&mut self) -> u64 {
         match self {
-            StateMachine::Shard(shard) => std::mem::take(&mut shard.expired_keys),
+            StateMachine::Shard(shard) => take(&mut shard.expired_keys),
             StateMachine::Metadata(_) => 0,
         }
     }
@@ -389,11 +392,12 @@ impl StateMachine {
     }
 
     /// Takes the Pub/Sub messages of transactions and the keyspace notifications since the last
-    /// call.
-    pub(crate) fn take_published(&mut self) -> Vec<Publication> {
+    /// call, if there are any.
+    #[inline]
+    pub(crate) fn take_published(&mut self) -> Option<Vec<Publication>> {
         match self {
-            StateMachine::Shard(shard) => std::mem::take(&mut shard.published),
-            StateMachine::Metadata(_) => Vec::new(),
+            StateMachine::Shard(shard) if !shard.published.is_empty() => Some(take(&mut shard.published)),
+            _ => None,
         }
     }
 
@@ -467,8 +471,8 @@ impl ShardMachine {
         &mut self,
         at: Timestamp,
         position: ChannelPosition,
-        client: Option<ClientRequestId>,
-        action: EntryAction,
+        client: Option<&ClientRequestId>,
+        action: &EntryAction,
     ) -> Applied {
         let place = self.dedup.place(&position);
         match place {
@@ -492,9 +496,9 @@ impl ShardMachine {
         }
         if let EntryAction::Read(read) = action {
             self.dedup.read(&position);
-            return Applied::Read { position, read };
+            return Applied::Read { position, read: read.clone() };
         }
-        let repeated = client.as_ref().and_then(|client| self.dedup.repeated(client));
+        let repeated = client.and_then(|client| self.dedup.repeated(client));
         // A duplicate forward rarely reaches the log, because leaders reject it.
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
         let changes = matches!(
@@ -526,25 +530,25 @@ impl ShardMachine {
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
             (None, EntryAction::Apply(write)) => {
-                let applied = self.apply_write(at, &write, &mut dots);
+                let applied = self.apply_write(at, write, &mut dots);
                 let certificate =
                     Certificate { version: applied.version, as_of: at, served_by: NodeId::default() };
                 Outcome::Done { reply: applied.reply, certificate }
             }
             (None, EntryAction::Together(transaction)) => {
-                let (applied, seen) = self.apply_together(at, &transaction);
+                let (applied, seen) = self.apply_together(at, transaction);
                 dots = seen;
                 let certificate =
                     Certificate { version: applied.version, as_of: at, served_by: NodeId::default() };
                 Outcome::Done { reply: applied.reply, certificate }
             }
             (None, EntryAction::Prepare(part)) => {
-                let (outcome, seen) = self.prepare(at, *part);
+                let (outcome, seen) = self.prepare(at, Prepare::clone(part));
                 dots = seen;
                 outcome
             }
             (None, EntryAction::Commit(part)) => {
-                let (outcome, seen) = self.commit(at, &part);
+                let (outcome, seen) = self.commit(at, part);
                 dots = seen;
                 outcome
             }
@@ -552,7 +556,7 @@ impl ShardMachine {
         // A failed prepare or commit has changed nothing.
         let fresh = fresh && !matches!(outcome, Outcome::Failed(_));
         if let (true, Some(client)) = (fresh, client) {
-            self.dedup.remember(client, outcome.clone(), at);
+            self.dedup.remember(client.clone(), outcome.clone(), at);
         }
         self.dedup.applied(&position, outcome.clone());
         Applied::Write { position, outcome, dots, fresh }
@@ -566,9 +570,4 @@ impl MetadataMachine {
         }
         Applied::Metadata
     }
-}
-
-/// The entry in these bytes, if they are one.
-fn decoded(data: &[u8]) -> Option<LogEntry> {
-    if data.is_empty() { None } else { postcard::from_bytes(data).ok() }
 }

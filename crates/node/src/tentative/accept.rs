@@ -31,6 +31,7 @@ use proto::reply::Reply;
 use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Operation};
+use proto::wire::SharedOperation;
 
 /// Why the origin does not accept a write.
 enum NotAccepted {
@@ -202,7 +203,7 @@ impl Tentative {
             let seen = hidden_strong_time(machine, &write).max(listed);
             self.newest = self.layout.number_after(self.newest);
             let dot = Dot { origin, number: self.newest };
-            let operation = Operation {
+            let mut operation = SharedOperation::from(Operation {
                 dot,
                 predecessor: shard.holdings.newest_of(origin, marks),
                 time: ctx.clock.next_operation(ctx.now.wall_ms),
@@ -212,8 +213,8 @@ impl Tentative {
                 dots: session.as_ref().map(|session| session.dots.clone()).unwrap_or_default(),
                 client: client.clone(),
                 write,
-            };
-            let (operation, at) = self.journal.push_operation(ctx.log, id, operation);
+            });
+            let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
             self.own.took(dot.number);
             if !self.layout.is_alone() {

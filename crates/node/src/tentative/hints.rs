@@ -45,6 +45,7 @@ use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
+use proto::wire::SharedOperation;
 use std::collections::BTreeMap;
 
 /// The hints of one shard.
@@ -79,7 +80,7 @@ impl Hints {
         self.newest = self.newest.max(operation.dot.number);
         let hinted = self.shards.entry(group).or_default();
         if operation.dot.number > hinted.resolved_up_to && hinted.holdings.get(operation.dot).is_none() {
-            hinted.holdings.insert(operation, at, Mono(0), true);
+            hinted.holdings.insert(operation.into(), at, Mono(0), true);
         }
     }
 
@@ -105,7 +106,7 @@ impl Hints {
     /// A hint, if it is here and durable.
     pub(super) fn get(&self, group: GroupId, dot: Dot) -> Option<Operation> {
         let held = self.shards.get(&group)?.holdings.get(dot)?;
-        held.is_durable.then(|| held.operation.clone())
+        held.is_durable.then(|| Operation::clone(&held.operation))
     }
 
     /// Marks a hint as durable.
@@ -228,7 +229,7 @@ impl Tentative {
                 write,
             };
             at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));
-            hinted.holdings.insert(operation, at, ctx.now.mono, false);
+            hinted.holdings.insert(operation.into(), at, ctx.now.mono, false);
             self.pending.push_back((at, Pending::Hint(id, dot)));
             last = Some(dot);
         }
@@ -281,11 +282,11 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
         id: GroupId,
-        mut operations: Vec<Operation>,
+        mut operations: Vec<SharedOperation>,
     ) {
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
         let Some(origin) = operations.first().map(|operation| operation.dot.origin) else { return };
-        let is_hint = |operation: &Operation| {
+        let is_hint = |operation: &SharedOperation| {
             operation.dot.origin == origin
                 && origin.node == from
                 && origin.is_hints()

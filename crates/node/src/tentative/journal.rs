@@ -24,11 +24,11 @@ use crate::by_id::IdMap;
 use crate::marks::{Mark, reached};
 use crate::shared_log::SharedLog;
 use bytes::Bytes;
-use proto::encoding::appended;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
 use proto::tentative::{Dot, Operation};
+use proto::wire::SharedOperation;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use storage::log::{Record, RecoveredGroup};
@@ -40,6 +40,8 @@ pub const JOURNAL: GroupId = GroupId(u32::MAX);
 const MARK_STEP: u64 = 4_096;
 /// The maximum bytes of old entries that are rewritten per tick. At least one entry is rewritten.
 const MAX_REWRITE_BYTES: usize = 4 * 1024 * 1024;
+/// The variant number of `JournalEntry::Operation`.
+const OPERATION: u8 = 0;
 
 /// An entry of the journal.
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
@@ -131,37 +133,43 @@ impl Journal {
 
     /// Appends an entry, and returns its index.
     pub fn push(&mut self, log: &mut SharedLog, kept: &JournalEntry) -> LogIndex {
-        self.newest = LogIndex(self.newest.0 + 1);
-        /// Most records fit, and their buffer never grows.
-        const USUAL_BYTES: usize = 256;
-        let data = Bytes::from(appended(Vec::with_capacity(USUAL_BYTES), kept));
-        let (index, term, context) = (self.newest, Term(0), Bytes::new());
-        let entry = ConsensusEntry { index, term, kind: EntryKind::Normal, data, context };
-        log.push(Record::Entries { group: JOURNAL, entries: vec![entry] });
+        self.append(log, postcard::to_stdvec(kept).expect("encoding to memory cannot fail").into());
         self.book(kept);
-        index
+        self.newest
     }
 
-    /// Appends a write of a shard that this node replicates. Returns the write and its index.
+    /// Like `push` of a `JournalEntry::Operation`. The write keeps the entry's bytes as its
+    /// encoding.
     pub fn push_operation(
         &mut self,
         log: &mut SharedLog,
         group: GroupId,
-        operation: Operation,
-    ) -> (Operation, LogIndex) {
-        let kept = JournalEntry::Operation(group, operation);
-        let at = self.push(log, &kept);
-        let JournalEntry::Operation(_, operation) = kept else { unreachable!("constructed above") };
-        (operation, at)
+        operation: &mut SharedOperation,
+    ) -> LogIndex {
+        let mut prefix = [0; 6];
+        let prefix = postcard::to_slice(&(OPERATION, group), &mut prefix).expect("six bytes suffice");
+        self.append(log, operation.make_record(prefix));
+        self.book_write(group, operation.dot);
+        self.newest
+    }
+
+    fn append(&mut self, log: &mut SharedLog, data: Bytes) {
+        self.newest = LogIndex(self.newest.0 + 1);
+        let (index, term, context) = (self.newest, Term(0), Bytes::new());
+        log.push_journal(ConsensusEntry { index, term, kind: EntryKind::Normal, data, context });
+    }
+
+    fn book_write(&mut self, group: GroupId, dot: Dot) {
+        if let Some(old) = self.places.insert((group, dot), self.newest) {
+            self.live.remove(&old);
+        }
+        self.live.insert(self.newest, Live::Unresolved(group, dot));
     }
 
     fn book(&mut self, kept: &JournalEntry) {
         match kept {
             JournalEntry::Operation(group, operation) | JournalEntry::Hint(group, operation) => {
-                if let Some(old) = self.places.insert((*group, operation.dot), self.newest) {
-                    self.live.remove(&old);
-                }
-                self.live.insert(self.newest, Live::Unresolved(*group, operation.dot));
+                self.book_write(*group, operation.dot);
             }
             JournalEntry::Promise(group, _) => {
                 if let Some(old) = self.promises.insert(*group, self.newest) {
@@ -335,7 +343,7 @@ impl Tentative {
             }
             Oldest::Operation(group, dot) => {
                 let held = self.shards.get(&group)?.holdings.get(dot).filter(|held| held.is_durable)?;
-                JournalEntry::Operation(group, held.operation.clone())
+                JournalEntry::Operation(group, Operation::clone(&held.operation))
             }
             Oldest::Promise(group) => {
                 JournalEntry::Promise(group, self.shards.get(&group)?.holdings.promised)
@@ -514,7 +522,7 @@ mod tests {
                     .journal
                     .push(&mut self.log, &JournalEntry::Operation(SHARD, taken.clone()));
                 let shard = self.tentative.shards.get_mut(&SHARD).expect("it is here");
-                shard.holdings.insert(taken, at, Mono(0), true);
+                shard.holdings.insert(taken.into(), at, Mono(0), true);
             }
             self.sync();
         }

@@ -11,8 +11,9 @@ use super::lost_writes::Present;
 use super::replicate::{invalid_write_message, is_valid};
 use super::{Tentative, TentativeContext};
 use crate::event::Event;
+use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
-use proto::tentative::Operation;
+use proto::wire::SharedOperation;
 
 impl Tentative {
     /// If this node leads the shard, proposes every held write whose predecessors are proposed.
@@ -30,7 +31,7 @@ impl Tentative {
                     && ctx.clock.merge_reported(held.operation.dep_hlc, wall_ms)
                     && let Some(time) = ctx.clock.admit_operation(held.operation.time, wall_ms)
                 {
-                    leader_state.accept_tentative(Operation { time, ..held.operation.clone() }, marks);
+                    leader_state.accept_tentative(with_time(held.operation.clone(), time), marks);
                     ctx.dirty.insert(id);
                     moved = true;
                 }
@@ -45,13 +46,13 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
         id: GroupId,
-        operations: Vec<Operation>,
+        operations: Vec<SharedOperation>,
     ) {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
         let marks = machine.arbitration.marks();
         let may_lack = machine.rebuilds.was_force_recovered();
         let mut too_early = self.shards.get_mut(&id).filter(|_| may_lack).map(|shard| &mut shard.too_early);
-        for (place, mut operation) in operations.into_iter().enumerate() {
+        for (place, operation) in operations.into_iter().enumerate() {
             if !is_valid(&operation, id, ctx.routing) {
                 return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
             }
@@ -59,11 +60,11 @@ impl Tentative {
                 return; // the sender repeats it
             }
             let Some(time) = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms) else { break };
-            operation.time = time;
+            let mut operation = with_time(operation, time);
             if let Some(too_early) = &mut too_early {
                 let is_all_there = ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
                 too_early.record_arrival(
-                    &mut operation,
+                    operation.edit(),
                     place == 0,
                     &Present { leader_state, marks, is_all_there },
                 );
@@ -73,4 +74,12 @@ impl Tentative {
         ctx.dirty.insert(id);
         self.propose_held(ctx, id);
     }
+}
+
+/// The write with the time that the leader's clock has admitted, which is nearly always its own.
+fn with_time(mut operation: SharedOperation, time: Timestamp) -> SharedOperation {
+    if operation.time != time {
+        operation.edit().time = time;
+    }
+    operation
 }

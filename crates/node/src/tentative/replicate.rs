@@ -9,7 +9,7 @@
 //! order, and the state machine resolves each number once.
 
 use super::weak_requests::QUERY_INTERVAL;
-use super::{Pending, Tentative, TentativeContext, Unresolved, hints};
+use super::{Pending, PendingReply, Tentative, TentativeContext, Unresolved, hints};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -19,6 +19,7 @@ use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::peer::Message;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::wire::SharedOperation;
 use std::collections::BTreeSet;
 
 /// The largest number of a tentative write. A token has six bytes for it.
@@ -33,7 +34,7 @@ pub(crate) struct WriteBatch {
     /// The receiver must have everything up to this number.
     pub(crate) after: u64,
     /// The writes.
-    pub(crate) operations: Vec<Operation>,
+    pub(crate) operations: Vec<SharedOperation>,
     /// With these writes the receiver lacks nothing up to this number.
     pub(crate) covered: u64,
 }
@@ -97,6 +98,16 @@ impl Tentative {
     /// Replies to the writes that are on enough replicas. A resolved write is on a quorum.
     fn send_ready_replies(&mut self, ctx: &mut TentativeContext<'_>) {
         let Tentative { pending_replies, shards, journal, origin, .. } = self;
+        let is_local = |waiting: &mut PendingReply| waiting.required_replicas <= 1;
+        while let Some(ready) =
+            pending_replies.pop_front_if(|first| first.at <= journal.durable() && is_local(first))
+        {
+            ctx.outbox.answer(ready.coordinator, ready.answer);
+        }
+        // They are in journal order.
+        if pending_replies.front().is_none_or(|first| first.at > journal.durable()) {
+            return;
+        }
         pending_replies.retain_mut(|waiting| {
             let is_ready = waiting.at <= journal.durable()
                 && (waiting.required_replicas <= 1
@@ -223,11 +234,11 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         (origin, here): (Origin, u64),
-        operations: Vec<Operation>,
+        operations: Vec<SharedOperation>,
     ) -> bool {
         let Some(shard) = self.shards.get_mut(&id) else { return false };
         let mut before = here;
-        for operation in operations {
+        for mut operation in operations {
             let dot = operation.dot;
             if operation.predecessor > before {
                 reached(Mark::HeldDoesNotFollow);
@@ -241,7 +252,7 @@ impl Tentative {
                 // This is back-pressure: the sender repeats the write.
                 return false;
             }
-            let (operation, at) = self.journal.push_operation(ctx.log, id, operation);
+            let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
             self.pending.push_back((at, Pending::Operation(id, dot)));
         }
@@ -334,7 +345,7 @@ pub(super) fn invalid_write_message(id: GroupId) -> String {
 pub(super) fn held(
     group: GroupId,
     covered: Dot,
-    operations: Vec<Operation>,
+    operations: Vec<SharedOperation>,
     holdings: &Unresolved,
     marks: &Dots,
 ) -> Message {
@@ -343,8 +354,9 @@ pub(super) fn held(
         None => holdings.last_number(covered.origin).max(marks.of(covered.origin)),
     };
     // If more writes follow, coverage ends at the last write in this message.
-    let is_all =
-        operations.last().is_none_or(|last| holdings.after(covered.origin, last.dot.number, 1).is_empty());
+    let is_all = operations.last().is_none_or(|last| {
+        holdings.next(covered.origin, last.dot.number).is_none_or(|next| !next.is_durable)
+    });
     let covered_up_to = match operations.last() {
         Some(last) if !is_all => last.dot.number,
         _ => covered.number,

@@ -20,6 +20,7 @@ use proto::limits::{MAX_HELD_BYTES, MAX_HELD_OPERATIONS};
 use proto::ops::Write;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
+use proto::wire::SharedOperation;
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -27,7 +28,7 @@ use xxhash_rust::xxh3::xxh3_64;
 #[derive(Debug)]
 pub struct UnresolvedWrite {
     /// The write as its origin accepted it.
-    pub operation: Operation,
+    pub operation: SharedOperation,
     /// Its index in the journal.
     pub at: LogIndex,
     /// When it arrived.
@@ -39,8 +40,7 @@ pub struct UnresolvedWrite {
 /// The writes of one origin.
 #[derive(Debug, Default)]
 struct OriginWrites {
-    /// Boxed, because a B-tree moves its values on insertion and removal.
-    operations: BTreeMap<u64, Box<UnresolvedWrite>>,
+    operations: BTreeMap<u64, UnresolvedWrite>,
     /// Nothing up to this number is missing, but part of it may not be durable yet.
     reached: u64,
     /// Nothing up to this number is missing, and all of it is durable.
@@ -95,7 +95,7 @@ impl Unresolved {
     }
 
     /// Adds a write.
-    pub fn insert(&mut self, operation: Operation, at: LogIndex, now: Mono, is_durable: bool) {
+    pub fn insert(&mut self, operation: SharedOperation, at: LogIndex, now: Mono, is_durable: bool) {
         let dot = operation.dot;
         self.count += 1;
         self.bytes += weight(&operation);
@@ -107,7 +107,7 @@ impl Unresolved {
         origin_writes.last = origin_writes.last.max(dot.number);
         origin_writes
             .operations
-            .insert(dot.number, Box::new(UnresolvedWrite { operation, at, since: now, is_durable }));
+            .insert(dot.number, UnresolvedWrite { operation, at, since: now, is_durable });
     }
 
     /// Restores a write from the journal at startup, for a state with these `marks`.
@@ -120,7 +120,7 @@ impl Unresolved {
         origin_writes.last = origin_writes.last.max(dot.number);
         self.cover(dot.origin, dot.number);
         if dot.number > marks.of(dot.origin) && self.get(dot).is_none() {
-            self.insert(operation, at, Mono(0), true);
+            self.insert(operation.into(), at, Mono(0), true);
         }
     }
 
@@ -181,7 +181,7 @@ impl Unresolved {
 
     /// The write of this dot, if it is here.
     pub fn get(&self, dot: Dot) -> Option<&UnresolvedWrite> {
-        self.by_origin.get(&dot.origin)?.operations.get(&dot.number).map(Box::as_ref)
+        self.by_origin.get(&dot.origin)?.operations.get(&dot.number)
     }
 
     /// The origins that have writes here, or had some.
@@ -191,7 +191,7 @@ impl Unresolved {
 
     /// The first write of an origin after this number.
     pub fn next(&self, origin: Origin, number: u64) -> Option<&UnresolvedWrite> {
-        self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| &**held)
+        self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| held)
     }
 
     /// Records a write's new index in the journal.
@@ -221,7 +221,7 @@ impl Unresolved {
             .filter(|dot| dot.number > marks.of(dot.origin))
             .filter_map(|dot| self.get(dot))
             .filter(|held| held.is_durable || unsure == Some(held.operation.dot.origin))
-            .map(|held| &held.operation)
+            .map(|held| &*held.operation)
             .collect()
     }
 
@@ -289,7 +289,7 @@ impl Unresolved {
 
     /// The durable writes of an origin after this number, in their order, up to about `bytes`. They
     /// have no gap between them.
-    pub fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<Operation> {
+    pub fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<SharedOperation> {
         let mut found = Vec::new();
         let mut left = bytes;
         let Some(origin_writes) = self.by_origin.get(&origin) else { return found };
@@ -436,8 +436,8 @@ mod tests {
     #[test]
     fn only_durable_unresolved_writes_are_visible() {
         let (mut holdings, key) = (Unresolved::default(), Bytes::from_static(b"k"));
-        holdings.insert(operation(2, 4, 0), LogIndex(1), Mono(0), true);
-        holdings.insert(operation(2, 7, 4), LogIndex(2), Mono(0), false);
+        holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
+        holdings.insert(operation(2, 7, 4).into(), LogIndex(2), Mono(0), false);
         let shown = |holdings: &Unresolved, marks: &Dots, unsure: Option<Origin>| {
             let held = holdings.of_keys([&key], marks, unsure);
             held.iter().map(|operation| operation.dot.number).collect::<Vec<_>>()
@@ -460,7 +460,7 @@ mod tests {
             !holdings.has_all(&wanted, &Dots::NONE, &origins(), own),
             "nothing was received from this origin"
         );
-        holdings.insert(operation(2, 3, 0), LogIndex(1), Mono(0), true);
+        holdings.insert(operation(2, 3, 0).into(), LogIndex(1), Mono(0), true);
         holdings.cover(origin(2), 6);
         assert!(holdings.has_all(&wanted, &Dots::NONE, &origins(), own));
         assert!(!holdings.is_settled(&wanted, &Dots::NONE, &origins(), own), "3 is unresolved");
@@ -487,7 +487,7 @@ mod tests {
     fn only_durable_writes_are_forwarded_and_in_order() {
         let mut holdings = Unresolved::default();
         for (number, before, is_durable) in [(1, 0, true), (2, 1, true), (5, 2, false), (6, 5, true)] {
-            holdings.insert(operation(1, number, before), LogIndex(number), Mono(0), is_durable);
+            holdings.insert(operation(1, number, before).into(), LogIndex(number), Mono(0), is_durable);
         }
         let numbers = |after, bytes| {
             let found = holdings.after(origin(1), after, bytes);
@@ -497,8 +497,8 @@ mod tests {
         assert_eq!(numbers(1, 1 << 20), [2]);
         assert_eq!(numbers(0, 1), [1], "one at least");
         // When 4 came, 3 was resolved and had never been here.
-        holdings.insert(operation(2, 2, 0), LogIndex(7), Mono(0), true);
-        holdings.insert(operation(2, 4, 3), LogIndex(8), Mono(0), true);
+        holdings.insert(operation(2, 2, 0).into(), LogIndex(7), Mono(0), true);
+        holdings.insert(operation(2, 4, 3).into(), LogIndex(8), Mono(0), true);
         let found = holdings.after(origin(2), 0, 1 << 20);
         assert_eq!(found.len(), 1, "the writes stop at the gap");
     }

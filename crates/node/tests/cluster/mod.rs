@@ -464,14 +464,14 @@ impl Cluster {
 fn without(frame: &Bytes, lost: &mut Lost) -> Bytes {
     let mut frame = Frame::decode(frame).expect("a node encoded it");
     frame.messages.retain(|message| !lost(message));
-    frame.encode(0)
+    frame.encode()
 }
 
 /// The same frame with the messages as `tampers` has changed them.
 fn tampered(frame: &Bytes, to: usize, tampers: &mut Tampers) -> Bytes {
     let mut frame = Frame::decode(frame).expect("a node encoded it");
     frame.messages.iter_mut().for_each(|message| tampers(to, message));
-    frame.encode(0)
+    frame.encode()
 }
 
 pub(crate) fn text(text: &str) -> Reply {

@@ -245,7 +245,7 @@ fn xclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
         };
     }
     let (key, group, consumer) = (argv[1].clone(), name(&argv[2])?, name(&argv[3])?);
-    let claim = StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options };
+    let claim = StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options: Box::new(options) };
     write(&argv[1], Write::Stream(claim))
 }
 

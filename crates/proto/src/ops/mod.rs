@@ -39,6 +39,7 @@ pub use streams::{
 pub use strings::{Condition, SetExpiry, StringRead, StringWrite};
 pub use transaction::{ScriptResult, Step, Transaction, Watch};
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// An operation that may change the state. It takes effect through the shard's log.
@@ -88,6 +89,23 @@ pub enum Read {
 }
 
 impl Write {
+    /// The key and value of a SET without options. This is the most common write, and its result
+    /// does not depend on the old value.
+    #[inline]
+    pub fn as_plain_set(&self) -> Option<(&Bytes, &Bytes)> {
+        match self {
+            Write::String(StringWrite::Set {
+                key,
+                value,
+                expiry: SetExpiry::Never,
+                condition: Condition::Always,
+                get: false,
+                integer_reply: false,
+            }) => Some((key, value)),
+            _ => None,
+        }
+    }
+
     /// Whether applications commonly use this write to announce data that they have just written:
     /// a push, `XADD` or `ZADD`.
     pub fn announces(&self) -> bool {

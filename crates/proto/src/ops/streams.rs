@@ -110,7 +110,7 @@ pub enum StreamWrite {
         consumer: Bytes,
         min_idle_ms: u64,
         ids: Vec<StreamId>,
-        options: ClaimOptions,
+        options: Box<ClaimOptions>,
     },
     /// XAUTOCLAIM.
     AutoClaim {

@@ -42,6 +42,27 @@ pub struct ConsensusMessage {
     pub entries: Vec<ConsensusEntry>,
 }
 
+impl ConsensusMessage {
+    /// A message without entries, whose other fields are zero.
+    #[inline]
+    pub fn new(kind: ConsensusKind, term: Term, index: LogIndex, commit: LogIndex) -> ConsensusMessage {
+        ConsensusMessage {
+            kind,
+            term,
+            log_term: Term(0),
+            index,
+            commit,
+            commit_term: Term(0),
+            reject: false,
+            reject_hint: LogIndex(0),
+            request_snapshot: LogIndex(0),
+            priority: 0,
+            context: Bytes::new(),
+            entries: Vec::new(),
+        }
+    }
+}
+
 /// One entry of a group's Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsensusEntry {

@@ -29,8 +29,9 @@ use crate::outcome::{Lookups, Outcome, State};
 use crate::sequencer::{BatchMessage, SequencerReply};
 use crate::session::Session;
 use crate::subscribers::SubscribersStep;
-use crate::tentative::{Dot, Dots, Operation, Origin, PendingWatermark, Watermark};
+use crate::tentative::{Dot, Dots, Origin, PendingWatermark, Watermark};
 use crate::two_phase::TwoPhaseStep;
+use crate::wire::SharedOperation;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -182,7 +183,7 @@ pub enum Message {
         /// The receiver must have all writes of this origin in this shard up to here.
         after: u64,
         /// The writes that follow.
-        operations: Vec<Operation>,
+        operations: Vec<SharedOperation>,
         /// With these, the receiver lacks nothing of this origin in this shard up to this number.
         covered: u64,
     },
@@ -210,7 +211,7 @@ pub enum Message {
         /// The shard.
         group: GroupId,
         /// The writes of each origin are in order.
-        operations: Vec<Operation>,
+        operations: Vec<SharedOperation>,
     },
     /// Watermarks: how far the writes of some origins are resolved.
     Watermark {
@@ -265,7 +266,7 @@ pub enum Message {
         /// The shard.
         group: GroupId,
         /// In the order of their numbers.
-        operations: Vec<Operation>,
+        operations: Vec<SharedOperation>,
     },
     /// All hints of this origin in this shard up to a number are resolved. A replica sends this
     /// after it has applied the entries that resolved them.

@@ -144,7 +144,12 @@ fn line(kind: u8, text: &str, out: &mut BytesMut) {
 /// Writes a type byte, a decimal number and a line end. It avoids `format!`, because every reply
 /// takes this path.
 fn header(kind: u8, number: i64, out: &mut BytesMut) {
-    let mut text = [0; 24];
+    out.put_slice(header_line(kind, number, &mut [0; 24]));
+}
+
+/// The line of a type byte and a number, at the end of `text`.
+#[inline]
+pub(crate) fn header_line(kind: u8, number: i64, text: &mut [u8; 24]) -> &[u8] {
     let mut at = text.len() - 2;
     text[at..].copy_from_slice(b"\r\n");
     let mut rest = number.unsigned_abs();
@@ -162,7 +167,7 @@ fn header(kind: u8, number: i64, out: &mut BytesMut) {
     }
     at -= 1;
     text[at] = kind;
-    out.put_slice(&text[at..]);
+    &text[at..]
 }
 
 fn length(length: usize) -> i64 {

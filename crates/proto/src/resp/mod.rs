@@ -17,6 +17,7 @@ mod encode;
 mod request;
 
 pub use decode::{DecodeError, ReplyDecoder, decode_reply, decode_reply_exact};
+pub(crate) use encode::header_line;
 pub use encode::{encode, encode_for_peer, encode_to_bytes};
 pub use request::{ProtocolError, RequestDecoder};
 

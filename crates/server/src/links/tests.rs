@@ -112,7 +112,7 @@ fn frame(from: u64, to: u64) -> Bytes {
         first_sent_ms: 0,
         messages: Vec::new(),
     };
-    frame.encode(0)
+    frame.encode()
 }
 
 #[test]

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 /// One shard, up to the newest entry that any replica has applied.
 #[derive(Default)]
 struct Shard {
-    applied: LogIndex,
+    applied: (LogIndex, u32),
     last: Timestamp,
     /// The time of the part that waits for its outcome, and the strings that it writes.
     prepared: (Timestamp, Vec<Bytes>),
@@ -54,11 +54,11 @@ impl CommitTimes {
     pub(super) fn applied(&mut self, entry: &AppliedEntry) {
         let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some()) else { return };
         let shard = self.shards.entry(entry.group).or_default();
-        if entry.index <= shard.applied {
+        if entry.place() <= shard.applied {
             return;
         }
         let decoded = if data.is_empty() { None } else { postcard::from_bytes::<LogEntry>(data).ok() };
-        shard.applied = entry.index;
+        shard.applied = entry.place();
         shard.last = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed).max(shard.last.next());
         let committed = match decoded {
             Some(LogEntry::BatchPrepare { part, .. }) if entry.fresh => {

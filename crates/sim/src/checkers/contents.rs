@@ -25,6 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Default)]
 struct Shard {
     applied: LogIndex,
+    /// The position of the last applied entry in its run.
+    offset: u32,
     last: Timestamp,
     collections: Collections,
     /// How many entries each stream got.
@@ -89,11 +91,11 @@ impl Contents {
             }
             None => return Ok(()),
         };
-        if entry.index <= shard.applied || shard.is_lost {
+        if entry.place() <= (shard.applied, shard.offset) || shard.is_lost {
             return Ok(());
         }
-        shard.is_lost = entry.index.0 != shard.applied.0 + 1;
-        shard.applied = entry.index;
+        shard.is_lost = entry.offset == 0 && entry.index.0 != shard.applied.0 + 1;
+        (shard.applied, shard.offset) = entry.place();
         let decoded = if data.is_empty() { None } else { postcard::from_bytes::<LogEntry>(data).ok() };
         let proposed = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed);
         shard.last = proposed.max(shard.last.next());

@@ -20,27 +20,30 @@ pub(super) struct Entries {
     by_client: ExactlyOnce,
 }
 
+const LAST_OFFSET: u32 = 0xffff;
+
+/// One number for an index and an offset in its run, in their order.
+fn number((index, offset): (LogIndex, u32)) -> u64 {
+    index.0 << 16 | u64::from(offset)
+}
+
 impl Entries {
     /// Records that a replica loaded its state from disk at startup, or from a snapshot.
     pub(super) fn restored(&mut self, node: usize, group: GroupId, applied: LogIndex) {
         let (group, replica) = (u64::from(group.0), node as u64 + 1);
-        self.by_stream.restored(group, replica, applied.0);
-        self.by_client.restored(group, replica, applied.0);
+        self.by_stream.restored(group, replica, number((applied, LAST_OFFSET)));
+        self.by_client.restored(group, replica, number((applied, LAST_OFFSET)));
     }
 
     pub(super) fn applied(&mut self, node: usize, entry: AppliedEntry) -> Result<(), Failure> {
         let (group, replica) = (u64::from(entry.group.0), node as u64 + 1);
+        let place = number(entry.place());
         let Some(data) = entry.data else {
             self.restored(node, entry.group, entry.index);
             return Ok(());
         };
-        let observation = LogObservation {
-            replica,
-            group,
-            index: entry.index.0,
-            term: entry.term.0,
-            digest: xxh3_64(&data),
-        };
+        let observation =
+            LogObservation { replica, group, index: place, term: entry.term.0, digest: xxh3_64(&data) };
         self.agreement
             .observe(observation)
             .map_err(|broken| Failure::safety("logs agree", broken.to_string()))?;
@@ -50,13 +53,8 @@ impl Entries {
         let Ok(LogEntry::Write { position, client, .. }) = postcard::from_bytes::<LogEntry>(&data) else {
             return Ok(());
         };
-        let application = |stream: u64, number: u64| Application {
-            group,
-            replica,
-            stream,
-            number,
-            log_index: entry.index.0,
-        };
+        let application =
+            |stream: u64, number: u64| Application { group, replica, stream, number, log_index: place };
         let stream = position.coordinator.0 << 32 | position.incarnation.0;
         let mut checked = self.by_stream.applied(application(stream, position.number));
         if let Some(client) = client {

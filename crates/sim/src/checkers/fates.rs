@@ -42,10 +42,10 @@ pub const NAMES: [&str; 10] = [
 /// All verdicts so far.
 #[derive(Default)]
 pub(super) struct Fates {
-    places: BTreeMap<(GroupId, LogIndex), Decision>,
+    places: BTreeMap<(GroupId, LogIndex, u32), Decision>,
     resolved: BTreeMap<Dot, (GroupId, LogIndex, Fate)>,
     /// By group and origin: the places of the log that resolved writes, with the writes' numbers.
-    numbers: BTreeMap<(GroupId, Origin), BTreeMap<LogIndex, u64>>,
+    numbers: BTreeMap<(GroupId, Origin), BTreeMap<(LogIndex, u32), u64>>,
     /// By origin: the numbers that are resolved, with their times. By group too if clocks may be
     /// hours off.
     times: BTreeMap<(Option<GroupId>, Origin), BTreeMap<u64, Timestamp>>,
@@ -65,7 +65,7 @@ impl Fates {
     pub(super) fn applied(&mut self, node: usize, entry: &AppliedEntry, now: Instant) -> Result<(), Failure> {
         let Some(decision) = entry.decision else { return Ok(()) };
         let Decision { dot, at, verdict } = decision;
-        let place = (entry.group, entry.index);
+        let place = (entry.group, entry.index, entry.offset);
         if let Some(known) = self.places.get(&place) {
             if *known == decision {
                 return Ok(());
@@ -125,12 +125,12 @@ impl Fates {
             ));
         }
         let numbers = self.numbers.entry((place.0, dot.origin)).or_default();
-        numbers.insert(place.1, dot.number);
-        let before = numbers.range(..place.1).next_back().filter(|(_, number)| **number > dot.number);
-        let behind = numbers.range(place.1..).nth(1).filter(|(_, number)| **number < dot.number);
+        numbers.insert(entry.place(), dot.number);
+        let before = numbers.range(..entry.place()).next_back().filter(|(_, number)| **number > dot.number);
+        let behind = numbers.range(entry.place()..).nth(1).filter(|(_, number)| **number < dot.number);
         match before.or(behind) {
             None => Ok(()),
-            Some((index, number)) => wrong(format!(
+            Some(((index, _), number)) => wrong(format!(
                 "group {}: origin {} is out of order, with write {} at index {} and write {number} at index {index}",
                 place.0, dot.origin, dot.number, place.1
             )),
@@ -206,6 +206,7 @@ mod tests {
         AppliedEntry {
             group: GroupId(2),
             index: LogIndex(index),
+            offset: 0,
             term: Term(1),
             data: Some(postcard::to_stdvec(&entry).unwrap().into()),
             fresh: false,

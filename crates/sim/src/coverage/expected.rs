@@ -54,11 +54,6 @@ const RARE: &[(Family, &str, &str)] = &[
     (Family::Incidents, "a node was permanently lost and removed", "as a node left"),
     (
         Family::Branches,
-        "the Raft library did not accept proposals immediately",
-        "a leader must receive writes just as it transfers leadership or is removed",
-    ),
-    (
-        Family::Branches,
         "a forward came from an earlier incarnation of its coordinator",
         "the first forward of a start must be held up for longer than a restart takes",
     ),

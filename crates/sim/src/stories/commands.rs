@@ -178,7 +178,7 @@ impl Cluster {
             first_sent_ms: 0,
             messages: vec![Message::Consensus { group, from, to, message }],
         };
-        self.schedule.after(LATENCY_NS, Event::Arrives { to: node, from: leader, bytes: frame.encode(0) });
+        self.schedule.after(LATENCY_NS, Event::Arrives { to: node, from: leader, bytes: frame.encode() });
         self.run(20 * LATENCY_NS)
     }
 

@@ -7,8 +7,8 @@ use super::cluster::{Cluster, SEGMENT_BYTES};
 use super::output;
 use crate::world::cores::Node;
 use bytes::Bytes;
+use proto::entry_run;
 use proto::ids::{GroupId, Incarnation, LogIndex};
-use proto::log_entry::LogEntry;
 use proto::ops::{KeyRead, Read};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -137,9 +137,11 @@ impl Cluster {
         if group.mark.is_some() {
             printed += "a snapshot replaces the first entries\n";
         }
-        for entry in &group.entries {
-            let Ok(description) = postcard::from_bytes::<LogEntry>(&entry.data) else { continue };
-            let Some(description) = output::entry(&description) else { continue };
+        let runs = group.entries.iter();
+        for (entry, decoded) in
+            runs.flat_map(|entry| entry_run::entries(&entry.data).map(move |decoded| (entry, decoded)))
+        {
+            let Some(description) = decoded.as_ref().and_then(output::entry) else { continue };
             let fate = if entry.index <= decided { "" } else { ", uncommitted" };
             printed += &format!("term {}: {description}{fate}\n", self.term(shard, entry.term));
         }

@@ -118,7 +118,7 @@ impl Links {
                 Some(RuleAction::Doubled) => pass.extend([message.clone(), message]),
                 Some(RuleAction::Lost) => {}
                 Some(RuleAction::Held) => {
-                    let frame = Frame { messages: vec![message], ..frame.clone() }.encode(0);
+                    let frame = Frame { messages: vec![message], ..frame.clone() }.encode();
                     self.held.push(HeldFrame {
                         kind: kind.to_owned(),
                         from,
@@ -130,7 +130,7 @@ impl Links {
             }
         }
         frame.messages = pass;
-        (before == 0 || !frame.messages.is_empty()).then(|| frame.encode(0))
+        (before == 0 || !frame.messages.is_empty()).then(|| frame.encode())
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proto::command::Command;
 use proto::frame::Frame;
 use proto::peer::{ConsensusKind, Message};
-use proto::tentative::Operation;
+use proto::wire::SharedOperation;
 
 /// A frame: its messages, with a semicolon between them.
 pub(crate) fn frame(bytes: &Bytes) -> String {
@@ -43,7 +43,7 @@ fn has(bytes: &Bytes, kind: ConsensusKind) -> bool {
     Frame::decode(bytes).is_ok_and(|frame| frame.messages.iter().any(is_it))
 }
 
-fn dots(operations: &[Operation]) -> String {
+fn dots(operations: &[SharedOperation]) -> String {
     operations.iter().map(|operation| operation.dot.to_string()).collect::<Vec<_>>().join(" ")
 }
 

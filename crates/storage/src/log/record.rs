@@ -39,14 +39,16 @@ pub(super) enum Item {
     Group(GroupCheckpoint),
 }
 
-pub(super) fn encode_entries(out: &mut Vec<u8>, group: GroupId, entries: &[ConsensusEntry]) {
-    let bytes: usize =
-        entries.iter().map(|entry| ENTRY_FIXED_BYTES + entry.data.len() + entry.context.len()).sum();
-    out.reserve(ENTRY_FIXED_BYTES + bytes);
+pub(super) fn encode_entries<'a>(
+    out: &mut Vec<u8>,
+    group: GroupId,
+    first: LogIndex,
+    entries: impl ExactSizeIterator<Item = &'a ConsensusEntry>,
+) {
     out.push(ENTRIES);
     out.extend_from_slice(&group.0.to_le_bytes());
     out.extend_from_slice(&(entries.len() as u32).to_le_bytes());
-    out.extend_from_slice(&entries[0].index.0.to_le_bytes());
+    out.extend_from_slice(&first.0.to_le_bytes());
     for entry in entries {
         let mut fixed = [0; ENTRY_FIXED_BYTES];
         fixed[..8].copy_from_slice(&entry.term.0.to_le_bytes());

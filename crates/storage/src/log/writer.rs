@@ -24,6 +24,8 @@ use std::collections::BTreeMap;
 
 /// [`Log::pinned_by`] returns a group only if there are more segments than this.
 const PIN_AFTER_SEGMENTS: usize = 4;
+/// The most room with which the buffer of a batch begins.
+const MAX_EXPECTED_BYTES: usize = 4 * 1024 * 1024;
 
 /// The log of one node. See the module `log`.
 pub struct Log {
@@ -35,6 +37,8 @@ pub struct Log {
     heads: BTreeMap<GroupId, GroupHead>,
     /// The next batch: room for its header, then its records.
     queued: Vec<u8>,
+    /// The room with which that buffer begins.
+    expected_bytes: usize,
     queued_effects: Vec<Effect>,
     flight: Option<InFlightBatch>,
     sealed: BatchNumber,
@@ -119,6 +123,7 @@ impl Log {
             heads: heads.collect(),
             ledger: opened.ledger,
             queued: Vec::new(),
+            expected_bytes: 0,
             queued_effects: Vec::new(),
             flight: None,
             sealed: BatchNumber(0),
@@ -142,7 +147,7 @@ impl Log {
     /// * If a removed replica is not the current one.
     pub fn push(&mut self, record: Record) {
         match record {
-            Record::Entries { group, entries } => self.push_entries(group, &entries),
+            Record::Entries { group, entries } => self.push_entries(group, entries.iter()),
             Record::HardState { group, state } => {
                 self.heads.entry(group).or_default();
                 record::encode_hard_state(self.queue(), group, &state);
@@ -188,13 +193,17 @@ impl Log {
     ///
     /// # Panics
     /// As [`Log::push`].
-    pub fn push_entries(&mut self, group: GroupId, entries: &[ConsensusEntry]) {
-        let first = entries.first().expect("entries to push").index;
+    pub fn push_entries<'a>(
+        &mut self,
+        group: GroupId,
+        entries: impl ExactSizeIterator<Item = &'a ConsensusEntry> + Clone,
+    ) {
+        let first = entries.clone().next().expect("entries to push").index;
         let last = LogIndex(first.0 + entries.len() as u64 - 1);
-        let contiguous = (first.0..).zip(entries).all(|(index, entry)| entry.index.0 == index);
+        let contiguous = (first.0..).zip(entries.clone()).all(|(index, entry)| entry.index.0 == index);
         assert!(contiguous, "group {group}: entries {first} to {last} are not contiguous");
         assert!(
-            entries.is_sorted_by_key(|entry| entry.term),
+            entries.clone().is_sorted_by_key(|entry| entry.term),
             "group {group}: terms decrease in entries {first} to {last}"
         );
         let head = self.heads.entry(group).or_default();
@@ -205,9 +214,17 @@ impl Log {
         head.last = last;
         let queue = self.queue();
         let before = queue.len();
-        record::encode_entries(queue, group, entries);
+        record::encode_entries(queue, group, first, entries);
         let bytes = (queue.len() - before) as u64;
-        self.queued_effects.push(Effect::Entries { group, first, last, bytes });
+        match self.queued_effects.last_mut() {
+            // The journal pushes its entries one by one.
+            Some(Effect::Entries { group: of, last: end, bytes: sum, .. })
+                if *of == group && end.0 + 1 == first.0 =>
+            {
+                (*end, *sum) = (last, *sum + bytes);
+            }
+            _ => self.queued_effects.push(Effect::Entries { group, first, last, bytes }),
+        }
     }
 
     fn push_mark(&mut self, group: GroupId, index: LogIndex, term: Term, reset: bool) {
@@ -223,6 +240,7 @@ impl Log {
     /// The queue. It has room for the batch's header before the first record.
     fn queue(&mut self) -> &mut Vec<u8> {
         if self.queued.is_empty() {
+            self.queued.reserve_exact(self.expected_bytes);
             self.queued.resize(FRAME_HEADER_BYTES, 0);
         }
         &mut self.queued
@@ -258,7 +276,9 @@ impl Log {
             return None;
         }
         let room = frame::padded(self.queued.len() as u64) as usize;
-        let mut batch = std::mem::replace(&mut self.queued, Vec::with_capacity(room));
+        // Large and small batches alternate, so the expected size falls slowly.
+        self.expected_bytes = room.max(self.expected_bytes * 7 / 8).min(MAX_EXPECTED_BYTES);
+        let mut batch = std::mem::take(&mut self.queued);
         let mut ops = Vec::new();
         let begins = (self.tail.offset + room as u64 > self.tail.len_bytes)
             .then(|| self.begin_segment(room as u64, &mut ops));

@@ -112,6 +112,7 @@ impl Item {
         self.value.heap_bytes()
     }
 
+    #[inline]
     fn head(&self, key: &[u8], continues: u8) -> ([u8; MAX_HEAD_BYTES], usize) {
         let mut head = [0; MAX_HEAD_BYTES];
         let mut rest = &mut head[..];
@@ -151,17 +152,33 @@ impl Item {
         let content = content.as_slice();
         let content_bytes = (content.len() as u32).to_le_bytes();
         let pieces = [&head[..head_bytes], key, &content_bytes, content];
-        let total: usize = pieces.iter().map(|piece| piece.len()).sum();
-        let mut scratch = [0; 512];
-        if total <= scratch.len() {
-            let mut rest = &mut scratch[..];
-            pieces.iter().for_each(|piece| rest.put_slice(piece));
-            return xxh3_128(&scratch[..total]);
+        // Hashing one piece is several times cheaper, and so is clearing less memory.
+        match head_bytes + key.len() + content_bytes.len() + content.len() {
+            ..=192 => return hash_joined::<192>((&head, head_bytes), key, content),
+            193..=512 => return hash_joined::<512>((&head, head_bytes), key, content),
+            _ => {}
         }
         let mut hasher = Xxh3::new();
         pieces.iter().for_each(|piece| hasher.update(piece));
         hasher.digest128()
     }
+}
+
+/// The hash of a string's record, which has at most `ROOM` bytes.
+#[inline(always)]
+fn hash_joined<const ROOM: usize>(
+    (head, head_bytes): (&[u8; MAX_HEAD_BYTES], usize),
+    key: &[u8],
+    content: &[u8],
+) -> u128 {
+    let mut record = [0; ROOM];
+    record[..MAX_HEAD_BYTES].copy_from_slice(head);
+    let length_at = head_bytes + key.len();
+    let end = length_at + 4 + content.len();
+    record[head_bytes..length_at].copy_from_slice(key);
+    record[length_at..length_at + 4].copy_from_slice(&(content.len() as u32).to_le_bytes());
+    record[length_at + 4..end].copy_from_slice(content);
+    xxh3_128(&record[..end])
 }
 
 /// Appends one record: a whole string, or elements of a collection from index `from` on, as many as

@@ -16,7 +16,7 @@ use proto::commands::number::parse_u64;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{MAX_IMPORT_DATABASES, SLOT_COUNT};
-use proto::ops::{ClaimOptions, Delivered, Step, StreamWrite, Write};
+use proto::ops::{Delivered, Step, StreamWrite, Write};
 use quartet_client::{Bytes, Reply};
 use std::collections::BTreeMap;
 use storage::state::{Collection, Group, ShardState, Stream};
@@ -173,11 +173,10 @@ impl Replay {
 /// XCLAIM does not accept a delivery time in the future, and with frozen time every real time is in
 /// the future.
 fn correct_delivery_time(state: &mut ShardState, write: &StreamWrite) {
-    let StreamWrite::Claim { key, group, consumer, ids, options: ClaimOptions { delivered, .. }, .. } = write
-    else {
+    let StreamWrite::Claim { key, group, consumer, ids, options, .. } = write else {
         return;
     };
-    let at_ms = match delivered {
+    let at_ms = match &options.delivered {
         Delivered::AtMs(at_ms) => u64::try_from(*at_ms).unwrap_or(0),
         Delivered::Now | Delivered::MsAgo(_) => now_ms(),
     };

@@ -200,6 +200,7 @@ impl Core {
             lease: LeaseTerms::of(&config),
             dirty: groups.keys().copied().collect(),
             arrived: Vec::new(),
+            forwarded_reads: Vec::new(),
             sibling_reads: SiblingReads::default(),
             leased: GroupSet::default(),
             groups,
@@ -496,8 +497,8 @@ fn recover_group(
         )));
     }
     if config.planted.is(Planted::AppliedAtRecovery) {
-        for entry in &found.entries {
-            machine.apply(&entry.data);
+        for mut entry in found.entries.iter().flat_map(|entry| proto::entry_run::entries(&entry.data)) {
+            machine.apply_decoded(entry.as_mut());
         }
     }
     let hard_state = found.hard_state.unwrap_or_default();

@@ -85,7 +85,7 @@ pub(in crate::core) fn force_recover(
     if let Some((index, term)) = found.mark {
         log.push(Record::SnapshotMark { group: id, index, term, reset: true });
     }
-    log.push_entries(id, &found.entries);
+    log.push_entries(id, found.entries.iter());
     log.push(Record::HardState { group: id, state });
     let uncertain = last.0.0.saturating_sub(known.commit.max(point.index).0);
     Event::GroupForceRecovered { group: id, index: last.0, uncertain }

@@ -95,7 +95,7 @@ impl Core {
         }
         let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
         let span = (now - credited_until).min(gap.max(REPORT_SPAN));
-        self.coordinator.extend_deadlines(span);
+        self.coordinator.extend_deadlines(span, self.now.mono);
         self.sequencer.extend_deadlines(span);
         for group in self.groups.values_mut() {
             group.leader_state.extend_deadlines(span);

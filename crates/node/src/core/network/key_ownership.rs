@@ -14,7 +14,7 @@ use crate::state_machine::query;
 use bytes::Bytes;
 use proto::ids::GroupId;
 use proto::log_entry::EntryAction;
-use proto::ops::{Step, Transaction, Write};
+use proto::ops::{Read, Step, StringRead, Transaction, Write};
 use proto::peer::Message;
 use proto::sequencer::{BatchMessage, CrossShardRequest};
 use proto::slots::slot_of;
@@ -24,6 +24,9 @@ impl Core {
     /// passes, and so does one for a group that has no replica here.
     pub(in crate::core) fn owns_keys(&self, message: &Message) -> bool {
         match message {
+            Message::ForwardRead { group, read: Read::String(StringRead::Get { key }), .. } => {
+                self.holds(*group, &[key])
+            }
             Message::ForwardRead { group, read, .. } => {
                 self.holds(*group, &query::keys_of(read).unwrap_or_default())
             }
@@ -86,7 +89,10 @@ impl Core {
     }
 
     fn takes<'a>(&self, group: GroupId, writes: impl IntoIterator<Item = &'a Write>) -> bool {
-        writes.into_iter().all(|write| self.holds(group, &arbitration::keys_of(write)))
+        writes.into_iter().all(|write| match write.as_plain_set() {
+            Some((key, _)) => self.holds(group, &[key]),
+            None => self.holds(group, &arbitration::keys_of(write)),
+        })
     }
 
     fn holds(&self, group: GroupId, keys: &[&Bytes]) -> bool {

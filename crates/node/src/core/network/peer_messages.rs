@@ -23,7 +23,9 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::limits::MAX_DEADLINE_MS;
 use proto::outcome::Outcome;
-use proto::peer::{Announce, ConsensusMessage, Message, ReadRequirement, RejectReason, RejectedRequest};
+use proto::peer::{
+    Announce, ConsensusKind, ConsensusMessage, Message, ReadRequirement, RejectReason, RejectedRequest,
+};
 use proto::session::Session;
 use proto::tentative::Dots;
 use proto::time::Mono;
@@ -50,8 +52,8 @@ impl Core {
             Ok(_) => {}
             Err(why) => return self.reject(from, why.to_string()),
         }
-        let frame = match Frame::decode(bytes) {
-            Ok(frame) => frame,
+        let (frame, mut payload) = match Frame::open(bytes) {
+            Ok(opened) => opened,
             Err(why) => return self.reject(from, why.to_string()),
         };
         let source = frame.source;
@@ -66,9 +68,19 @@ impl Core {
             }
         }
         let sender = CoordinatorId::of(source, frame.cores.source);
-        self.mesh.received += frame.messages.len() as u64;
-        for message in frame.messages {
-            crate::marks::heard(&message);
+        loop {
+            // Most messages are those of Raft. They are handled where they are, without a move.
+            let mut next = payload.next_message();
+            let Some(message) = &mut next else { break };
+            self.mesh.received += 1;
+            crate::marks::heard(message);
+            if let Message::Consensus { group, from: replica, to, message } = message
+                && self.layout.has(*group)
+            {
+                self.consensus_message(source, *group, (*replica, *to), message);
+                continue;
+            }
+            let Some(message) = next else { break };
             match message {
                 // Link states are accepted only from direct peers.
                 Message::Links { states } if source == from && self.layout.is_first() => {
@@ -81,6 +93,9 @@ impl Core {
                     None => self.message_of_peer(sender, message),
                 },
             }
+        }
+        if let Err(why) = payload.finish() {
+            self.reject(from, why.to_string());
         }
     }
 
@@ -103,8 +118,8 @@ impl Core {
             Message::Announce(announce) => self.announced(from, announce),
             Message::Usage(usage) => self.usage_reported(from, usage),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
-            Message::Consensus { group, from: replica, to, message } => {
-                self.consensus_message(from, group, (replica, to), message);
+            Message::Consensus { group, from: replica, to, mut message } => {
+                self.consensus_message(from, group, (replica, to), &mut message);
             }
             Message::ForwardWrite { group, forward } => self.forwarded_write(group, forward),
             Message::WriteReply { group, incarnation, number, outcome, dots, lookups } => {
@@ -267,7 +282,7 @@ impl Core {
         from: NodeId,
         id: GroupId,
         (replica, to): (ReplicaId, ReplicaId),
-        message: ConsensusMessage,
+        message: &mut ConsensusMessage,
     ) {
         let is_here = match self.groups.get(&id) {
             Some(group) => to == group.replica_ref().id(),
@@ -279,9 +294,18 @@ impl Core {
         if replica.node() != from || !is_here {
             return self.reject(from, "a Raft message with the wrong sender or recipient".to_owned());
         }
-        let has_forgotten = self.with_group(id, |group, ctx| group.step(replica, message, ctx));
-        self.dirty.insert(id);
-        if has_forgotten == Some(true) {
+        let is_response = message.kind == ConsensusKind::AppendResponse;
+        let stepped = self.with_group(id, |group, ctx| {
+            let before = group.view();
+            let has_forgotten = group.step(replica, message, ctx);
+            // A response that commits nothing leaves nothing to do.
+            (has_forgotten, is_response && group.view() == before && !group.replica_ref().has_work())
+        });
+        let Some((has_forgotten, is_done)) = stepped else { return };
+        if !is_done {
+            self.dirty.insert(id);
+        }
+        if has_forgotten {
             self.has_forgotten(id);
         }
     }
@@ -330,8 +354,13 @@ impl Core {
     /// Routes a read to the component that can meet its `demand`.
     fn read_arrived(&mut self, id: GroupId, read: PendingRead, demand: ReadRequirement) {
         match demand {
-            ReadRequirement::Everything { after_write, dots } => {
+            // The fast path has just rejected this worker's own reads, or will not run again in
+            // this flush.
+            ReadRequirement::Everything { after_write, dots } if read.coordinator == self.coordinator.me => {
                 self.forwarded_read(id, PendingRead { after_write, dots, ..read });
+            }
+            ReadRequirement::Everything { after_write, dots } => {
+                self.forwarded_reads.push((id, PendingRead { after_write, dots, ..read }));
             }
             ReadRequirement::EverythingAt { after_write, dots, at } => {
                 self.clock.merge_session(at, self.now.wall_ms);
@@ -348,7 +377,7 @@ impl Core {
     }
 
     /// A linearizable read, for the leader of a group.
-    fn forwarded_read(&mut self, id: GroupId, read: PendingRead) {
+    pub(in crate::core) fn forwarded_read(&mut self, id: GroupId, read: PendingRead) {
         let view = self.groups.get(&id).map(Group::view);
         if let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) {
             group.machine.track_watches(&read.read);

@@ -10,6 +10,7 @@ use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Operation};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A tentative write that later ones must beat.
@@ -159,6 +160,27 @@ impl Marks {
             self.weight -= old.weight(&key);
         }
         self.order.insert(place);
+    }
+
+    /// Changes the history of a key, which begins as `new` if there is none.
+    pub(super) fn update(
+        &mut self,
+        key: &[u8],
+        new: impl FnOnce() -> KeyHistory,
+        change: impl FnOnce(&mut KeyHistory),
+    ) {
+        let key = Name::from_slice(key);
+        let mark = match self.keys.entry(Name::from_slice(&key)) {
+            Entry::Vacant(entry) => entry.insert(Box::new(new())),
+            Entry::Occupied(entry) => {
+                self.order.remove(&entry.get().place(&key));
+                self.weight -= entry.get().weight(&key);
+                entry.into_mut()
+            }
+        };
+        change(mark);
+        self.weight += mark.weight(&key);
+        self.order.insert((!mark.dots.is_empty(), mark.resolved_at, key));
     }
 
     /// The keys that have a history.

@@ -115,7 +115,7 @@ pub fn estimate(shard: &ShardMachine, operations: &[&Operation], write: &Write) 
             view.join(key, &mut dots, &mut seen);
             view.state
         }
-        None if apply::plain_set(write).is_some() => {
+        None if write.as_plain_set().is_some() => {
             return Estimate { reply: Reply::OK, version, seen, dots };
         }
         None => shard.state.excerpt(&[key]),

@@ -163,10 +163,14 @@ pub(super) fn rule(
     else {
         return Resolution::nothing();
     };
-    let base = arbitration.strong(state, key);
-    let is_unknown = arbitration.keys.get(key).is_none() && state.get(key).is_none();
-    let deleted = if is_unknown { state.version_of(key) } else { Timestamp::ZERO };
-    let decision = Resolver { state, arbitration, place, operation, key, base, deleted };
+    let (base, winner, deleted) = match arbitration.keys.get(key) {
+        Some(mark) => (mark.strong, mark.winner, Timestamp::ZERO),
+        None => match state.get(key) {
+            Some(item) => (item.version.max(arbitration.flushed), None, Timestamp::ZERO),
+            None => (arbitration.strong(state, key), None, state.version_of(key)),
+        },
+    };
+    let decision = Resolver { state, arbitration, place, operation, key, base, winner, deleted };
     match meaning {
         WeakSemantics::Assigns => decision.assign(),
         WeakSemantics::Adds => decision.add(),
@@ -185,6 +189,8 @@ struct Resolver<'a> {
     key: &'a Bytes,
     /// The key's newest strong write before this one.
     base: Timestamp,
+    /// The newest tentative write in its history.
+    winner: Option<Winner>,
     /// For an absent key without a history, its slot's newest deletion: it may have been of this
     /// key. Zero for all others.
     deleted: Timestamp,
@@ -276,20 +282,24 @@ impl Resolver<'_> {
         // have been forgotten, so it counts as a strong write from now on. Other assignments lose
         // nothing by that: whatever is above the gc floor has seen the deletion.
         let base = self.base.max(self.deleted.min(self.arbitration.gc_floor));
-        let mut mark = self.arbitration.keys.take(self.key).unwrap_or_else(|| KeyHistory::new(base));
-        let at = self.place.resolved_at();
-        note(&mut mark, at);
-        newest(&mut mark.winner, self.operation, at);
-        mark.resolved_at = mark.resolved_at.max(at);
-        mark.dots.join(&dots);
-        mark.folded = mark.folded.max(folded);
-        self.arbitration.keys.put(self.key, mark);
+        let (at, operation) = (self.place.resolved_at(), self.operation);
+        let change = |mark: &mut KeyHistory| {
+            note(mark, at);
+            newest(&mut mark.winner, operation, at);
+            mark.resolved_at = mark.resolved_at.max(at);
+            if mark.dots.is_empty() {
+                mark.dots = dots
+            } else {
+                mark.dots.join(&dots)
+            }
+            mark.folded = mark.folded.max(folded);
+        };
+        self.arbitration.keys.update(self.key, || KeyHistory::new(base), change);
     }
 
     fn assign(mut self) -> Resolution {
         let write = &self.operation.write;
-        let winner = self.mark().and_then(|mark| mark.winner);
-        let lost = self.below_floor().or_else(|| self.unseen(self.base)).or_else(|| self.newer(winner));
+        let lost = self.below_floor().or_else(|| self.unseen(self.base)).or_else(|| self.newer(self.winner));
         if let Some(why) = lost {
             return Resolution::superseded(write.clone(), why);
         }
@@ -303,7 +313,7 @@ impl Resolver<'_> {
         if keeps_value && resolution.reply == Reply::Int(0) {
             return resolution;
         }
-        if !keeps_value && self.state.get(self.key).is_none() {
+        if !keeps_value && write.as_plain_set().is_none() && self.state.get(self.key).is_none() {
             // This still counts as a write of the key: it makes the key absent from now on.
             self.state.note_absence(self.key, self.place.at());
             resolution.version = self.state.version_of(self.key);

@@ -123,7 +123,7 @@ pub(crate) fn apply(
     if let Write::Key(KeyWrite::FlushDatabase { database }) = write {
         return flush_database(state, arbitration, at, *database);
     }
-    if let Some((key, _)) = apply::plain_set(write) {
+    if let Some((key, _)) = write.as_plain_set() {
         arbitration.keys.take(key);
         return (apply::apply(state, at, write), Dots::NONE);
     }

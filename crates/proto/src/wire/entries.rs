@@ -1,0 +1,78 @@
+//! The hand-written encodings of the log entries of writes.
+
+use super::values::APPLY;
+use super::{Reader, Wire, put_derived};
+use crate::hlc::Timestamp;
+use crate::log_entry::{ChannelPosition, ClientRequestId, LogEntry};
+
+// The variant numbers of `LogEntry`.
+const WRITE: u8 = 1;
+const TENTATIVE: u8 = 3;
+
+impl Wire for LogEntry {
+    fn put(&self, out: &mut Vec<u8>) {
+        match self {
+            LogEntry::Write { proposed, position, client, action } => {
+                put_write_header(*proposed, position, client, out);
+                action.put(out);
+            }
+            LogEntry::Tentative { proposed, operation } => put_tentative(*proposed, operation, out),
+            _ => put_derived(self, out),
+        }
+    }
+
+    #[inline]
+    fn take(input: &mut Reader<'_>) -> Option<LogEntry> {
+        if input.skip([WRITE]) {
+            let (proposed, position) = (input.take()?, input.take()?);
+            Some(LogEntry::Write { proposed, position, client: input.take()?, action: input.take()? })
+        } else if input.skip([TENTATIVE]) {
+            Some(LogEntry::Tentative { proposed: input.take()?, operation: input.take()? })
+        } else {
+            input.derived()
+        }
+    }
+}
+
+/// Appends a `LogEntry::Write` up to its action.
+#[inline]
+pub(crate) fn put_write_header(
+    proposed: Timestamp,
+    position: &ChannelPosition,
+    client: &Option<ClientRequestId>,
+    out: &mut Vec<u8>,
+) {
+    out.push(WRITE);
+    proposed.put(out);
+    position.put(out);
+    client.put(out);
+}
+
+/// Appends a `LogEntry::Tentative` with an `Operation` or a `SharedOperation`.
+pub fn put_tentative(proposed: Timestamp, operation: &impl Wire, out: &mut Vec<u8>) {
+    out.push(TENTATIVE);
+    proposed.put(out);
+    operation.put(out);
+}
+
+/// The action of an encoded `LogEntry::Write`.
+pub(crate) fn skip_write_header(entry: &[u8]) -> Option<&[u8]> {
+    let mut input = Reader::copying(entry.strip_prefix(&[WRITE])?);
+    // The time and the position are six numbers. Each ends with a byte below 0x80.
+    let mut ends = 0;
+    let last = input.rest.iter().position(|byte| {
+        ends += u8::from(*byte < 0x80);
+        ends == 6
+    })?;
+    input.rest = &input.rest[last + 1..];
+    if !input.skip([0]) {
+        input.skip([1]).then(|| input.slice().zip(input.take::<u64>()))??;
+    }
+    Some(input.rest)
+}
+
+/// The first argument of the write in an encoded action.
+pub(crate) fn likely_key(action: &[u8]) -> Option<&[u8]> {
+    let [APPLY, _family, _kind, fields @ ..] = action else { return None };
+    Reader::copying(fields).slice()
+}

@@ -1,0 +1,112 @@
+//! Runs of forwarded writes and of their replies within one frame (`Versions::RUNS`).
+//!
+//! A message that continues the previous one of its kind omits the header that they share:
+//!
+//! ```text
+//! forward   | 0x7e | deadline | session | action      the next number; no request ID
+//! reply     | 0x7d | reply                            the next number and commit time; no dots
+//! ```
+
+use super::{Reader, Wire};
+use crate::hlc::Timestamp;
+use crate::ids::{GroupId, Incarnation, NodeId};
+use crate::log_entry::ChannelPosition;
+use crate::outcome::{Certificate, Lookups, Outcome};
+use crate::peer::{ForwardedWrite, Message};
+use crate::tentative::Dots;
+
+// No variant of `Message` has these numbers.
+const NEXT_FORWARD: u8 = 0x7e;
+const NEXT_REPLY: u8 = 0x7d;
+
+/// The headers that the next messages of a frame may omit. Sender and receiver each keep them.
+#[derive(Debug, Default)]
+pub(crate) struct MessageRuns {
+    forward: Option<(GroupId, ChannelPosition)>,
+    reply: Option<ReplyHeader>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct ReplyHeader {
+    group: GroupId,
+    incarnation: Incarnation,
+    number: u64,
+    at: Timestamp,
+    served_by: NodeId,
+}
+
+impl MessageRuns {
+    /// Appends a message.
+    #[inline]
+    pub(crate) fn put(&mut self, message: &Message, out: &mut Vec<u8>) {
+        match message {
+            Message::ForwardWrite { group, forward }
+                if forward.client.is_none() && self.forward == Some((*group, forward.position)) =>
+            {
+                out.push(NEXT_FORWARD);
+                forward.deadline_ms.put(out);
+                forward.session.put(out);
+                forward.action.put(out);
+            }
+            Message::WriteReply { outcome: Outcome::Done { reply, certificate }, dots, lookups, .. }
+                if self.reply == header_of_reply(message)
+                    && certificate.version == certificate.as_of
+                    && dots.is_empty()
+                    && *lookups == Lookups::default() =>
+            {
+                out.push(NEXT_REPLY);
+                reply.put(out);
+            }
+            _ => message.put(out),
+        }
+        self.follow(message);
+    }
+
+    /// Decodes the next message. The caller passes it to `follow`.
+    #[inline]
+    pub(crate) fn take(&self, input: &mut Reader<'_>) -> Option<Message> {
+        if input.skip([NEXT_FORWARD]) {
+            let (group, position) = self.forward?;
+            let (deadline_ms, session) = (input.take()?, input.take()?);
+            let forward =
+                ForwardedWrite { position, deadline_ms, session, client: None, action: input.take()? };
+            Some(Message::ForwardWrite { group, forward })
+        } else if input.skip([NEXT_REPLY]) {
+            let ReplyHeader { group, incarnation, number, at, served_by } = self.reply?;
+            let certificate = Certificate { version: at, as_of: at, served_by };
+            let (outcome, dots) = (Outcome::Done { reply: input.take()?, certificate }, Dots::NONE);
+            Some(Message::WriteReply {
+                group,
+                incarnation,
+                number,
+                outcome,
+                dots,
+                lookups: Lookups::default(),
+            })
+        } else {
+            input.take()
+        }
+    }
+
+    /// Records what may follow this message.
+    #[inline]
+    pub(crate) fn follow(&mut self, message: &Message) {
+        if let Message::ForwardWrite { group, forward } = message {
+            self.forward = Some((*group, forward.position.next()));
+        } else if let Some(header) = header_of_reply(message) {
+            self.reply =
+                Some(ReplyHeader { number: header.number.wrapping_add(1), at: header.at.next(), ..header });
+        }
+    }
+}
+
+#[inline]
+fn header_of_reply(message: &Message) -> Option<ReplyHeader> {
+    let &Message::WriteReply {
+        group, incarnation, number, outcome: Outcome::Done { certificate, .. }, ..
+    } = message
+    else {
+        return None;
+    };
+    Some(ReplyHeader { group, incarnation, number, at: certificate.as_of, served_by: certificate.served_by })
+}

@@ -1,0 +1,165 @@
+//! The hand-written encodings of the most frequent peer messages.
+
+use super::{Reader, Wire, put_derived, wire_struct};
+use crate::ids::{GroupId, LogIndex, ReplicaId, Term};
+use crate::outcome::State;
+use crate::peer::{
+    ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, ForwardedWrite, Message, ReadRequirement,
+};
+use bytes::Bytes;
+
+// The variant numbers of `Message`.
+const CONSENSUS: u8 = 3;
+const FORWARD_WRITE: u8 = 4;
+const WRITE_REPLY: u8 = 5;
+const FORWARD_READ: u8 = 7;
+const READ_REPLY: u8 = 8;
+const REPLICATE_TENTATIVE: u8 = 12;
+const PROPOSE_TENTATIVE: u8 = 15;
+
+/// The fields of a Raft message from `commit_term` to `context`. Only elections, rejections and
+/// read rounds use them.
+const UNUSED_FIELDS: [u8; 6] = [0; 6];
+
+wire_struct!(ForwardedWrite { position, deadline_ms, session, client, action });
+
+/// Implements `Wire` for the variants of `Message` whose fields all have it.
+macro_rules! wire_message {
+    ($($number:ident => $variant:ident { $($field:ident),* }),* $(,)?) => {
+        impl Wire for Message {
+            fn put(&self, out: &mut Vec<u8>) {
+                match self {
+                    Message::Consensus { group, from, to, message } => {
+                        put_consensus(*group, (*from, *to), message, message.entries.iter(), out);
+                    }
+                    $(Message::$variant { $($field),* } => {
+                        out.push($number);
+                        $($field.put(out);)*
+                    })*
+                    _ => put_derived(self, out),
+                }
+            }
+
+            #[inline]
+            fn take(input: &mut Reader<'_>) -> Option<Message> {
+                if input.skip([CONSENSUS]) {
+                    let (group, from, to) = (input.take()?, input.take()?, input.take()?);
+                    return Some(Message::Consensus { group, from, to, message: take_consensus(input)? });
+                }
+                $(if input.skip([$number]) {
+                    return Some(Message::$variant { $($field: input.take()?),* });
+                })*
+                input.derived()
+            }
+        }
+    };
+}
+
+wire_message! {
+    FORWARD_WRITE => ForwardWrite { group, forward },
+    WRITE_REPLY => WriteReply { group, incarnation, number, outcome, dots, lookups },
+    FORWARD_READ => ForwardRead { group, id, incarnation, demand, deadline_ms, read },
+    READ_REPLY => ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups },
+    REPLICATE_TENTATIVE => ReplicateTentative { group, origin, after, operations, covered },
+    PROPOSE_TENTATIVE => ProposeTentative { group, operations },
+}
+
+/// Appends a `Message::Consensus` that has these entries in place of the message's own.
+pub(crate) fn put_consensus<'a>(
+    group: GroupId,
+    (from, to): (ReplicaId, ReplicaId),
+    message: &ConsensusMessage,
+    entries: impl ExactSizeIterator<Item = &'a ConsensusEntry>,
+    out: &mut Vec<u8>,
+) {
+    let ConsensusMessage { commit_term, reject, reject_hint, request_snapshot, priority, context, .. } =
+        message;
+    out.push(CONSENSUS);
+    group.put(out);
+    from.put(out);
+    to.put(out);
+    out.push(message.kind as u8);
+    message.term.put(out);
+    message.log_term.put(out);
+    message.index.put(out);
+    message.commit.put(out);
+    match (commit_term, reject, reject_hint, request_snapshot, priority, &context[..]) {
+        (Term(0), false, LogIndex(0), LogIndex(0), 0, []) => out.extend_from_slice(&UNUSED_FIELDS),
+        _ => put_derived(&(commit_term, reject, reject_hint, request_snapshot, priority, context), out),
+    }
+    (entries.len() as u64).put(out);
+    entries.for_each(|entry| entry.put(out));
+}
+
+#[inline]
+fn take_consensus(input: &mut Reader<'_>) -> Option<ConsensusMessage> {
+    let mut ahead = *input;
+    let kind = match ahead.take::<u64>()? {
+        0 => ConsensusKind::Append,
+        1 => ConsensusKind::AppendResponse,
+        6 => ConsensusKind::Heartbeat,
+        7 => ConsensusKind::HeartbeatResponse,
+        _ => return input.derived(),
+    };
+    let (term, log_term, index, commit) = (ahead.take()?, ahead.take()?, ahead.take()?, ahead.take()?);
+    if !ahead.skip(UNUSED_FIELDS) {
+        return input.derived();
+    }
+    *input = ahead;
+    let mut message = ConsensusMessage::new(kind, term, index, commit);
+    message.log_term = log_term;
+    if !input.skip([0]) {
+        message.entries = input.take()?;
+    }
+    Some(message)
+}
+
+impl Wire for ConsensusEntry {
+    #[inline]
+    fn put(&self, out: &mut Vec<u8>) {
+        self.index.put(out);
+        self.term.put(out);
+        out.push(self.kind as u8);
+        self.data.put(out);
+        if self.context.is_empty() { out.push(0) } else { self.context.put(out) }
+    }
+
+    #[inline]
+    fn take(input: &mut Reader<'_>) -> Option<ConsensusEntry> {
+        let (index, term) = (input.take()?, input.take()?);
+        let kind = if input.skip([0]) { EntryKind::Normal } else { input.derived()? };
+        let data = input.slice().map(|data| input.share(data))?;
+        let context = if input.skip([0]) { Bytes::new() } else { input.take()? };
+        Some(ConsensusEntry { index, term, kind, data, context })
+    }
+}
+
+impl Wire for ReadRequirement {
+    #[inline]
+    fn put(&self, out: &mut Vec<u8>) {
+        let ReadRequirement::Everything { after_write, dots } = self else { return put_derived(self, out) };
+        out.push(0);
+        after_write.put(out);
+        dots.put(out);
+    }
+
+    #[inline]
+    fn take(input: &mut Reader<'_>) -> Option<ReadRequirement> {
+        if !input.skip([0]) {
+            return input.derived();
+        }
+        Some(ReadRequirement::Everything { after_write: input.take()?, dots: input.take()? })
+    }
+}
+
+impl Wire for State {
+    #[inline]
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push(*self as u8);
+    }
+
+    #[inline]
+    fn take(input: &mut Reader<'_>) -> Option<State> {
+        if input.skip([0]) { Some(State::Committed) } else { input.derived() }
+    }
+}
