@@ -50,14 +50,14 @@ use proto::time::Mono;
 use std::time::Duration;
 
 /// Commands that one connection starts before the next is served.
-pub(crate) const COMMANDS_PER_VISIT: usize = 8;
+pub(crate) const COMMANDS_PER_VISIT: usize = 16;
 /// Commands that all pipelining connections start in one turn of the event loop.
-pub(crate) const COMMANDS_PER_TURN: usize = 64;
+pub(crate) const COMMANDS_PER_TURN: usize = 128;
 /// The same for connections that had nothing in flight.
 pub(crate) const IDLE_COMMANDS_PER_TURN: usize = 1_024;
 
 /// The lowest limit. Below it, batches are so small that throughput drops for every client.
-const MIN_LIMIT: usize = 128;
+const MIN_LIMIT: usize = 256;
 /// The limit during a probe.
 const PROBE_LIMIT: usize = 16;
 /// The limit as a multiple of the commands that would be in flight without queueing.
