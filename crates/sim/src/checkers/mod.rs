@@ -129,6 +129,11 @@ impl Checkers {
         }
     }
 
+    /// Records that a node is about to get a new replica of a group, which it may have had before.
+    pub(crate) fn replica_wanted(&mut self, node: usize, group: GroupId) {
+        self.progress.replaced(node, group);
+    }
+
     /// Records that a node has bootstrapped a cluster. Fails if it differs from the first one.
     pub(crate) fn bootstrapped(&mut self, set: &BootstrapSet) -> Result<(), Failure> {
         self.one_cluster.bootstrapped(set)

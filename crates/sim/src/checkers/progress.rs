@@ -19,6 +19,11 @@ impl Progress {
         self.seen.retain(|(of, _), _| *of != node);
     }
 
+    /// Resets the progress of a group whose replica on this node is a new one.
+    pub(super) fn replaced(&mut self, node: usize, group: GroupId) {
+        self.seen.remove(&(node, group));
+    }
+
     /// Checks a replica. Returns whether it has applied anything since the last check.
     pub(super) fn look(
         &mut self,

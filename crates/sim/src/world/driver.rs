@@ -373,8 +373,13 @@ impl World {
         }
         self.note(node, "event", || format!("{observation:?}"));
         self.trace.happened(Host::Node(node), || format!("{observation:?}"));
-        if let Observation::GroupPoisoned { group, why } = observation {
-            self.fail(Failure::crash(format!("node {}, group {group}: {why}", id_of(node))));
+        match observation {
+            Observation::GroupPoisoned { group, why } => {
+                self.fail(Failure::crash(format!("node {}, group {group}: {why}", id_of(node))));
+            }
+            Observation::ReplicaWanted { group } => self.checkers.replica_wanted(node, group),
+            Observation::TransferBegun { .. } | Observation::LeaderElected { .. } => self.leader_changes(),
+            _ => {}
         }
     }
 

@@ -32,6 +32,9 @@ const TRAVEL_ROUNDS: u64 = 8;
 /// scripts that runs twice takes about eight rounds.
 const MAX_ROUNDS_WAITED: u64 = 100;
 const SLACK_NS: u64 = 400 * MILLISECOND;
+/// Leaderships are also rebalanced without faults. A node without a replica learns the new leader
+/// from an announcement, within this time. Other nodes' batches overtake its requests until then.
+const NEW_LEADER_NS: u64 = 250 * MILLISECOND;
 
 /// The state of the phase.
 pub(super) struct Contention {
@@ -72,6 +75,7 @@ impl Contention {
         outcome: Option<&Outcome>,
         now: Instant,
         batches: u64,
+        leaders_known_at: Instant,
     ) -> Result<(), Failure> {
         let request = &pending.request;
         if let Some(Outcome::Failed(failure)) = outcome
@@ -83,7 +87,9 @@ impl Contention {
             ));
         }
         let (passed, waited_ns) = (batches - pending.batches, now.0 - pending.sent.0);
-        let is_overtaken = passed > MAX_BATCHES_WAITED && waited_ns > TRAVEL_ROUNDS * self.round_ns;
+        let is_overtaken = pending.sent >= leaders_known_at
+            && passed > MAX_BATCHES_WAITED
+            && waited_ns > TRAVEL_ROUNDS * self.round_ns;
         if is_overtaken || waited_ns > SLACK_NS + MAX_ROUNDS_WAITED * self.round_ns {
             let explanation = format!(
                 "{request} has waited for {passed} batches and {} ms, and a round takes {} µs",
@@ -97,6 +103,12 @@ impl Contention {
 }
 
 impl World {
+    /// Records that a leadership is being transferred, or has begun.
+    pub(crate) fn leader_changes(&mut self) {
+        let known_at = self.now().after(NEW_LEADER_NS);
+        self.transacting.iter_mut().for_each(|all| all.leaders_known_at = known_at);
+    }
+
     /// Runs the phase, if the cluster has a sequencer and its time agrees with the clocks. Returns
     /// whether it did.
     pub(crate) fn contend(&mut self) -> bool {
@@ -130,7 +142,9 @@ impl World {
                 contention.last_batch = 0;
             }
             let Some(contention) = &all.contention else { break };
-            let checked = all.pending().try_for_each(|pending| contention.check(pending, None, now, batches));
+            let checked = all
+                .pending()
+                .try_for_each(|pending| contention.check(pending, None, now, batches, all.leaders_known_at));
             if batches >= contention.last_batch && all.pending().next().is_none() {
                 all.contention = None;
                 break;

@@ -97,12 +97,22 @@ pub(crate) struct Transacting {
     scenario: usize,
     ledger: Ledger,
     contention: Option<Contention>,
+    /// From when on every node knows the current leaders.
+    leaders_known_at: Instant,
 }
 
 impl Transacting {
     fn new(random: Random) -> Transacting {
         let (clients, ledger) = Default::default();
-        Transacting { random, clients, count: 0, scenario: 0, ledger, contention: None }
+        Transacting {
+            random,
+            clients,
+            count: 0,
+            scenario: 0,
+            ledger,
+            contention: None,
+            leaders_known_at: Instant(0),
+        }
     }
 
     /// Checks a reply. Returns its client and its request, unless no client waits for it. A reply
@@ -236,7 +246,7 @@ impl World {
         let pause_ns = match &all.contention {
             _ if at >= CLIENTS - WORKERS => None,
             Some(contention) => {
-                contention.check(&pending, Some(outcome), now, batches)?;
+                contention.check(&pending, Some(outcome), now, batches, all.leaders_known_at)?;
                 contention.pause_ns(at, batches, &mut all.random)
             }
             None => all.random.chance(3, 5).then(|| all.random.below(round_ns)),
