@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Holds the hot pieces of a request's way to the instructions of `budget.json`. They are counted by valgrind, and not timed.
+"""Checks the instructions and allocations of the request path against `budget.json`. valgrind counts them.
 
-`run.py PROGRAM` fails if a piece needs over 10 % more. `run.py PROGRAM --record` writes the budget anew.
-PROGRAM is the example `hot_paths` of the crate `node`, as `cargo test --workspace` builds it. A piece in capitals is the whole way
-of that command through three cores: for a write from the proposal to the log, and to the state of each replica.
+`run.py PROGRAM` fails if a piece needs over 10 % more. `run.py PROGRAM --record` rewrites the budget.
+PROGRAM is the example `hot_paths` of the crate `node`, as `cargo test --workspace` builds it. A piece in capitals is
+the whole path of that command through three nodes. `*16` sends it in pipelines of 16.
 """
 
 import json
@@ -12,37 +12,48 @@ import platform
 import re
 import subprocess
 import sys
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 BUDGET = Path(__file__).with_name("budget.json")
 TIMES = 2048
 TOLERANCE = 1.1
+ALLOCATOR_CALLS = re.compile(r"^cfn=(?:malloc|calloc|realloc)\b.*\ncalls=(\d+)", re.MULTILINE)
 
 
-def instructions(program, piece, times):
-    counter = ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null"]
-    said = subprocess.run([*counter, program, piece, str(times)], capture_output=True, text=True, check=True).stderr
-    return int(re.search(r"I\s+refs:\s+([\d,]+)", said)[1].replace(",", ""))
+def totals(program, piece, times):
+    """The instructions and allocations of one run."""
+    with tempfile.NamedTemporaryFile("r") as profile:
+        counter = ["valgrind", "-q", "--tool=callgrind", "--compress-strings=no", f"--callgrind-out-file={profile.name}"]
+        subprocess.run([*counter, program, piece, str(times)], check=True)
+        text = Path(profile.name).read_text()
+    allocations = sum(map(int, ALLOCATOR_CALLS.findall(text)))
+    if not allocations:
+        raise SystemExit("valgrind has found no call of the allocator")
+    return int(re.search(r"^summary: (\d+)", text, re.MULTILINE)[1]), allocations
 
 
 def main(program, option=None):
     budget = json.loads(BUDGET.read_text())
     if platform.machine() != "x86_64":
-        print(f"the budget is of x86-64\n0 passed, 0 failed, {len(budget)} skipped")
+        print(f"the budget is for x86-64\n0 passed, 0 failed, {len(budget)} skipped")
         return 0
-    # What a run needs to begin is in both counts.
+
     def count(piece):
-        return (instructions(program, piece, TIMES) - instructions(program, piece, 0)) // TIMES
+        """Subtracts the setup, which is in both runs."""
+        instructions, allocations = (all - setup for all, setup in zip(totals(program, piece, TIMES), totals(program, piece, 0), strict=True))
+        return {"instructions": instructions // TIMES, "allocations": round(allocations / TIMES, 1)}
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         counts = dict(zip(budget, pool.map(count, budget), strict=True))
     if option == "--record":
         budget = counts
-        BUDGET.write_text(json.dumps(counts, indent=2) + "\n")
-    over = [piece for piece in budget if counts[piece] > TOLERANCE * budget[piece]]
-    for piece, count in counts.items():
-        print(f"{'not ok' if piece in over else 'ok'} {piece}: {count} instructions, the budget is {budget[piece]}")
+        BUDGET.write_text("{\n" + ",\n".join(f"  {json.dumps(piece)}: {json.dumps(counts[piece])}" for piece in counts) + "\n}\n")
+    over = [piece for piece in budget if any(counts[piece][unit] > TOLERANCE * most for unit, most in budget[piece].items())]
+    for piece, counted in counts.items():
+        figures = ", ".join(f"{number} {unit} (budget {budget[piece][unit]})" for unit, number in counted.items())
+        print(f"{'not ok' if piece in over else 'ok'} {piece}: {figures}")
     print(f"{len(budget) - len(over)} passed, {len(over)} failed, 0 skipped")
     return 1 if over else 0
 
