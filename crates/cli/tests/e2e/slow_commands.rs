@@ -13,6 +13,15 @@ fn terms(cluster: &TestCluster) -> Vec<u64> {
     view.shards.iter().map(|shard| shard.local.as_ref().expect("a replica").term).collect()
 }
 
+/// The terms once no leadership is due to move.
+fn settled_terms(cluster: &mut TestCluster) -> Vec<u64> {
+    cluster.leads_evenly();
+    // Busy notices protect only the leaderships that a node has announced, which it does every
+    // 100 ms. No status shows that.
+    std::thread::sleep(Duration::from_millis(500));
+    terms(cluster)
+}
+
 /// Fills a list until sorting it takes longer than any election timeout here. Returns its length.
 fn fill_until_slow(client: &mut Socket) -> u64 {
     const BATCH: u64 = 25_000;
@@ -42,8 +51,7 @@ fn a_slow_sort_causes_no_election(cores: &str) {
     let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--cores".into(), cores.into()]));
     let mut clients: Vec<Socket> = (1..=3).map(|node| Socket::connect(&cluster.node(node).resp)).collect();
     let length = Reply::Int(fill_until_slow(&mut clients[0]) as i64);
-    cluster.leads_evenly();
-    let before = terms(&cluster);
+    let before = settled_terms(&mut cluster);
     // A read keeps the leader busy, and a write every replica.
     for client in &mut clients {
         let first = client.call("SORT_RO {a}list ALPHA LIMIT 0 1");
@@ -98,8 +106,7 @@ const ENDLESS: &str = "xpcall(function() while true do end end, function() while
 fn an_endless_script_returns_the_error_of_its_budget_and_causes_no_election() {
     let mut cluster = TestCluster::start(3);
     let mut clients: Vec<Socket> = (1..=2).map(|node| Socket::connect(&cluster.node(node).resp)).collect();
-    cluster.leads_evenly();
-    let before = terms(&cluster);
+    let before = settled_terms(&mut cluster);
     // The second script waits at the leader behind the first, beyond the default deadline.
     clients.iter_mut().for_each(|client| client.send_words(&["EVAL", ENDLESS, "1", "k"]));
     for client in &mut clients {
