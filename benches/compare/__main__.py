@@ -64,20 +64,23 @@ def speed(options):
                 keys = f"--keys {10_000 if who == 'etcd' else 100_000}"
                 bench(options, store, f"{keys} --for 10ms")
                 for name, words, like in LOADS:
+                    # A lone WAITAOF waits for an acknowledgement that Redis sends once a second.
+                    if "WAITAOF" in who and name == "SET, 1":
+                        continue
                     is_like = like and store.kind != "quartet"
                     runs[who, name].append(runs[who, like][-1] if is_like else bench(options, store, f"{keys * ('--keys' not in words)} --no-fill --for {options.span} --load {words}"))
     others = list(contestants)[1:]
 
     def row(name):
         ours = runs["Quartet", name]
-        ratios = [median(one["rate"] / other["rate"] for one, other in zip(ours, runs[who, name], strict=True)) for who in others]
+        ratios = [median(one["rate"] / max(other["rate"], 1) for one, other in zip(ours, runs[who, name], strict=True)) if runs[who, name] else "" for who in others]
         own = [median(one[figure] for one in ours) for figure in ("rate", "p50_us", "p99_us")]
         spread = f"{min(one['rate'] for one in ours):,.0f} to {max(one['rate'] for one in ours):,.0f}"
-        return [name, own[0], spread, *own[1:], *ratios, *(median(one["cpu_us"] for one in runs[who, name]) for who in contestants)]
+        return [name, own[0], spread, *own[1:], *ratios, *(median(one["cpu_us"] for one in runs[who, name]) if runs[who, name] else "" for who in contestants)]
 
     head = ["load, connections", "ops/s", "range", "p50 µs", "p99 µs", *(f"× {who}" for who in others), *(f"CPU µs, {who}" for who in contestants)]
     table(head, [row(name) for name, *_ in LOADS])
-    alone = ", ".join(f"{who} {median(one['p50_us'] for one in runs[who, 'SET, 1']):,.0f}" for who in contestants)
+    alone = ", ".join(f"{who} {median(one['p50_us'] for one in runs[who, 'SET, 1']):,.0f}" for who in contestants if runs[who, "SET, 1"])
     print(f"p50 of one client's SET in µs: {alone}; of a bare `fdatasync`: {median(syncs_us):,.0f}\n")
 
 

@@ -99,7 +99,7 @@ pub(crate) struct Bench {
     /// Follow each write with WAIT for this many replicas
     #[arg(long, value_name = "N")]
     pub(crate) wait: Option<u8>,
-    /// Follow each write with WAITAOF for the primary and this many replicas
+    /// Follow each write with WAITAOF for the primary and this many replicas (Redis 7.2 or later)
     #[arg(long, value_name = "N", conflicts_with = "wait")]
     pub(crate) wait_aof: Option<u8>,
     /// Use serializable reads, which one member serves locally (etcd only)

@@ -49,8 +49,8 @@ fn validate(arguments: &Bench, options: &Options) -> Result<(), Failure> {
         "--follow-slots requires Quartet and uniform keys; omit it, or use --load put, get or mixed"
     } else if is_etcd && arguments.wait.is_some() {
         "etcd does not support WAIT and always waits for a quorum; omit --wait"
-    } else if is_etcd && arguments.wait_aof.is_some() {
-        "etcd does not support WAITAOF and always waits for a quorum; omit --wait-aof"
+    } else if arguments.store != Store::Redis && arguments.wait_aof.is_some() {
+        "--wait-aof requires --store redis; Quartet and etcd always wait for fsync on a quorum"
     } else if is_etcd && load == Load::Toggle {
         "etcd does not support sets; choose another --load"
     } else if !is_etcd && arguments.serializable {

@@ -71,6 +71,7 @@ fn invalid_bench_options_are_rejected_before_connecting() {
     let at = listener.local_addr().expect("a local address").to_string();
     for (arguments, expected) in [
         ("--serializable", "requires --store etcd"),
+        ("--wait-aof 1", "requires --store redis"),
         ("--store etcd --load toggle", "does not support sets"),
         ("--load e --tags a", "does not support --tags"),
         ("--tags {a}", "without braces"),
