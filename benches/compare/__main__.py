@@ -62,10 +62,13 @@ def speed(options):
             print(f"run {run + 1} of {options.runs}: {who}", file=sys.stderr)
             with start() as store:
                 keys = f"--keys {10_000 if who == 'etcd' else 100_000}"
+                # The keys are written without waiting for replicas, which would take minutes.
+                flags, store.flags = store.flags, ()
                 bench(options, store, f"{keys} --for 10ms")
+                store.flags = flags
                 for name, words, like in LOADS:
-                    # A lone WAITAOF waits for an acknowledgement that Redis sends once a second.
-                    if "WAITAOF" in who and name == "SET, 1":
+                    # With these loads, WAITAOF waits for an acknowledgement that Redis sends once a second.
+                    if "WAITAOF" in who and name in ("SET, 1", "SET, 64, pipeline 16"):
                         continue
                     is_like = like and store.kind != "quartet"
                     runs[who, name].append(runs[who, like][-1] if is_like else bench(options, store, f"{keys * ('--keys' not in words)} --no-fill --for {options.span} --load {words}"))

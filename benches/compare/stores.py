@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import tempfile
 import time
@@ -82,7 +83,7 @@ class Store:
 
 @contextmanager
 def running(kind, ports, commands):
-    with tempfile.TemporaryDirectory(dir=DATA_ROOT) as data_dir:
+    with tempfile.TemporaryDirectory(dir=DATA_ROOT, ignore_cleanup_errors=True) as data_dir:
         processes = [spawn([program, *shlex.split(words)], data_dir) for program, words in commands]
         try:
             yield Store(kind, ports, processes, data_dir)
@@ -90,6 +91,8 @@ def running(kind, ports, commands):
             for process in processes:
                 process.kill()
                 process.wait()
+            # A child of Redis may still be writing a file.
+            until("the data to be removed", lambda: shutil.rmtree(data_dir, ignore_errors=True) or not os.path.exists(data_dir))
 
 
 def start(port, more):
