@@ -7,6 +7,7 @@ use super::{Finding, Tree};
 
 const LAYERS: &[(&str, u8)] = &[
     ("proto", 0),
+    ("tls", 0),
     ("storage", 1),
     ("metadata", 1),
     ("checker", 1),
