@@ -191,6 +191,7 @@ fn run(scripts: &mut LuaScripts, source: &str) -> (Result<Reply, Reply>, Budget)
         arguments: Vec::new(),
         database: Database::MAIN,
         may_write: true,
+        rights: None,
         seed: 0,
     };
     let mut data = Mirror(Budget::new(MIN_SCRIPT_BUDGET));

@@ -14,6 +14,7 @@ mod arguments;
 mod backup;
 mod bench;
 pub mod cart;
+mod certs;
 mod check;
 mod connect;
 mod data;
@@ -33,7 +34,7 @@ pub use arguments::environment_variable;
 pub use connect::view;
 pub use terminal::exit::Exit;
 
-use admin::{doctor, fault, locate, members, rebuild, recover, settings, status, trace, wait};
+use admin::{doctor, fault, locate, members, rebuild, recover, settings, status, trace, users, wait};
 use arguments::Command;
 use data::{conflicts, key_value, keys};
 use std::process::ExitCode;
@@ -72,6 +73,8 @@ pub fn run() -> ExitCode {
         Command::Leave(arguments) => members::leave(&arguments),
         Command::Plan(arguments) => members::plan(&arguments),
         Command::Settings(arguments) => settings::run(&arguments),
+        Command::Users(arguments) => users::run(&arguments),
+        Command::Certs(arguments) => certs::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),
         Command::Recover(arguments) => recover::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),

@@ -1,13 +1,16 @@
 //! `start`: runs one node in this process.
 
 use crate::arguments::Start;
-use crate::connect::secret::{self, CLUSTER_SECRET, REQUIREPASS, from_file_or_environment};
+use crate::connect::secret::{
+    self, ADMIN_PASSWORD, CLUSTER_SECRET, OLD_CLUSTER_SECRET, REQUIREPASS, from_file_or_environment,
+};
 use crate::dev;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use metadata::Address;
-use server::config::Config;
+use server::config::{Config, TlsFiles, TlsMode};
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::Command;
 
 pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
@@ -38,7 +41,7 @@ fn restart(reason: &server::ServerError) -> Failure {
 }
 
 fn config(arguments: &Start) -> Result<Config, Failure> {
-    let secret = |file: &Option<std::path::PathBuf>, name| {
+    let secret = |file: &Option<PathBuf>, name| {
         from_file_or_environment(file.as_deref(), name).map(|secret| secret.map(String::into_bytes))
     };
     let join = arguments.join.iter().map(|address| address.trim().parse::<Address>());
@@ -63,6 +66,17 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.cores = arguments.cores;
     config.password = secret(&arguments.requirepass_file, REQUIREPASS)?;
     config.secret = secret(&arguments.cluster_secret_file, CLUSTER_SECRET)?;
+    config.old_secret = secret(&arguments.old_cluster_secret_file, OLD_CLUSTER_SECRET)?;
+    config.admin_password = secret(&arguments.admin_password_file, ADMIN_PASSWORD)?;
+    let files = |certificate: &Option<PathBuf>, key: &Option<PathBuf>, ca: &Option<PathBuf>| {
+        Some(TlsFiles { certificate: certificate.clone()?, key: key.clone()?, ca: ca.clone() })
+    };
+    config.tls = files(&arguments.tls_cert, &arguments.tls_key, &arguments.tls_client_ca);
+    config.peer_tls = files(&arguments.peer_cert, &arguments.peer_key, &arguments.peer_ca);
+    if arguments.tls.as_deref() == Some("optional") {
+        config.tls_mode = TlsMode::Optional;
+    }
+    config.audit_log.clone_from(&arguments.audit_log);
     config.zone.clone_from(&arguments.zone);
     config.memory_limit_bytes = arguments.memory_limit;
     config.script_budget = arguments.script_budget;

@@ -6,10 +6,12 @@
 use crate::bootstrap::BootstrapNode;
 use crate::placement::{PlannedReplica, ReplicaSet};
 use crate::state::{DecodeError, Member, decode, encode};
+use crate::users::UserChange;
 use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId};
 use proto::limits::{
-    MAX_NODES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES, MAX_SETTINGS, MAX_ZONE_BYTES,
+    MAX_NODES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES, MAX_SETTINGS, MAX_USERS,
+    MAX_USERS_BYTES, MAX_ZONE_BYTES,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -99,6 +101,8 @@ pub enum Change {
         /// The encoded state.
         state: Bytes,
     },
+    /// Creates, changes or deletes users.
+    Users(UserChange),
 }
 
 /// The effect of a change.
@@ -149,6 +153,10 @@ pub enum Rejection {
     Unreadable,
     /// The number of replicas is out of range.
     BadReplicas,
+    /// The users are no longer at the revision that the change names.
+    UsersChanged,
+    /// The users would exceed their limits.
+    TooManyUsers,
 }
 
 impl fmt::Display for Rejection {
@@ -195,6 +203,13 @@ impl fmt::Display for Rejection {
             }
             Rejection::Unreadable => f.write_str("cannot decode the cluster metadata"),
             Rejection::BadReplicas => write!(f, "replicas must be a number from 1 to {MAX_REPLICAS}"),
+            Rejection::UsersChanged => f.write_str("the users have changed in the meantime"),
+            Rejection::TooManyUsers => {
+                write!(
+                    f,
+                    "a cluster has at most {MAX_USERS} users, with {MAX_USERS_BYTES} bytes of rules in total"
+                )
+            }
         }
     }
 }

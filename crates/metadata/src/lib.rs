@@ -1,7 +1,7 @@
 //! Cluster metadata: the members, the replicas of each shard, and their preferred leaders.
 //!
-//! The metadata group (group 0) is a small replicated state machine with the members, the shard map
-//! and the settings. It is not on any request's path, because every node caches its state. This
+//! The metadata group (group 0) is a small replicated state machine with the members, the shard map,
+//! the settings and the users. It is not on any request's path, because every node caches its state. This
 //! crate has that state and its changes, the routing table derived from it, the planners for
 //! leadership and replicas, and cluster bootstrap.
 //!
@@ -21,6 +21,7 @@ mod recovery;
 pub mod routing;
 pub mod settings;
 pub mod state;
+pub mod users;
 mod zones;
 
 pub use address::Address;

@@ -1,16 +1,19 @@
-//! The metadata group's replicated state: members, shard map, settings and each group's replicas.
+//! The metadata group's replicated state: members, shard map, settings, users and each group's
+//! replicas.
 //!
 //! `apply` is infallible and deterministic: every replica rejects the same changes. The initial
 //! state is computed from the bootstrap set, so all initial members start from the same bytes
 //! without a transfer.
 //!
 //! The state is encoded as version 1 until the first membership change. From then on it is version
-//! 2, which appends [`Membership`].
+//! 2, which appends [`Membership`]. After the first change of users it is version 3, which also
+//! appends [`Users`].
 
 use crate::address::Address;
 use crate::bootstrap::BootstrapSet;
 use crate::map::ShardMap;
 use crate::placement::{Placement, ReplicaSet};
+use crate::users::Users;
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{
@@ -21,13 +24,16 @@ use proto::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 pub use crate::change::{Change, ChangeOutcome, Rejection};
 
 /// The first byte of a state that still has its initial membership.
 const INITIAL_VERSION: u8 = 1;
-/// The first byte of any other state. Higher versions are rejected.
-const STATE_VERSION: u8 = 2;
+/// The first byte of any other state that has never had users.
+const MEMBERSHIP_VERSION: u8 = 2;
+/// The first byte of a state with users. Higher versions are rejected.
+const USERS_VERSION: u8 = 3;
 
 /// The setting with the version of the protocol that the cluster uses.
 pub const PROTOCOL_SETTING: &str = "protocol";
@@ -65,6 +71,9 @@ pub struct MetadataState {
     /// Membership changes since bootstrap, and the replicas of each group.
     #[serde(skip)]
     pub membership: Membership,
+    /// The users. They are shared, because the state is copied often.
+    #[serde(skip)]
+    pub users: Arc<Users>,
 }
 
 /// The part of the metadata that changes when nodes and replicas are added or removed.
@@ -169,6 +178,7 @@ impl MetadataState {
             settings: BTreeMap::new(),
             next_node_id: NodeId(nodes.len() as u64 + 1),
             membership: Membership::initial(&members, &map),
+            users: Arc::default(),
             map,
             members,
         }
@@ -217,6 +227,7 @@ impl MetadataState {
             Change::Remove { node, force } => self.remove(*node, *force),
             Change::Recover { group, from, node } => self.recover(*group, from, *node),
             Change::Restore { state } => self.restore(state),
+            Change::Users(change) => Arc::make_mut(&mut self.users).apply(change),
         }
     }
 
@@ -269,17 +280,18 @@ impl MetadataState {
 
     /// The state's bytes: a version, then `postcard`. Equal states give equal bytes.
     pub fn encode(&self) -> Bytes {
-        if self.membership == Membership::initial(&self.members, &self.map) {
-            return encode(INITIAL_VERSION, self);
+        if self.users.revision > 0 {
+            encode(USERS_VERSION, &(self, &self.membership, &*self.users))
+        } else if self.membership != Membership::initial(&self.members, &self.map) {
+            encode(MEMBERSHIP_VERSION, &(self, &self.membership))
+        } else {
+            encode(INITIAL_VERSION, self)
         }
-        let initial = postcard::to_extend(self, vec![STATE_VERSION]);
-        let all = initial.and_then(|bytes| postcard::to_extend(&self.membership, bytes));
-        all.expect("writing to memory cannot fail").into()
     }
 
     /// Decodes a state and checks its invariants. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<MetadataState, DecodeError> {
-        let (version, payload) = versioned(STATE_VERSION, bytes)?;
+        let (version, payload) = versioned(USERS_VERSION, bytes)?;
         let Ok((mut state, rest)) = postcard::take_from_bytes::<MetadataState>(payload) else {
             return Err(DecodeError::Damaged);
         };
@@ -287,7 +299,14 @@ impl MetadataState {
             _ if version == INITIAL_VERSION && rest.is_empty() => {
                 Membership::initial(&state.members, &state.map)
             }
-            Ok((membership, [])) if version == STATE_VERSION => membership,
+            Ok((membership, [])) if version == MEMBERSHIP_VERSION => membership,
+            Ok((membership, users)) if version == USERS_VERSION => {
+                let Ok((users, [])) = postcard::take_from_bytes(users) else {
+                    return Err(DecodeError::Damaged);
+                };
+                state.users = Arc::new(users);
+                membership
+            }
             _ => return Err(DecodeError::Damaged),
         };
         state.check().map_err(DecodeError::Broken)?;
@@ -321,6 +340,9 @@ impl MetadataState {
         };
         if self.settings.len() > MAX_SETTINGS || self.settings.iter().any(long) {
             return Err(Rejection::SettingTooLarge.to_string());
+        }
+        if !self.users.is_within_limits() {
+            return Err(Rejection::TooManyUsers.to_string());
         }
         self.check_membership()
     }

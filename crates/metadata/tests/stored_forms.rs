@@ -4,6 +4,7 @@
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, StoredBootstrap};
 use metadata::placement::{PlannedReplica, ReplicaSet};
 use metadata::state::{Change, ChangeOutcome, MetadataState};
+use metadata::users::{Rules, UserChange};
 use metadata::{Member, address::Address};
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use std::fmt::Write as _;
@@ -128,4 +129,44 @@ fn forced_recovery_changes_match_the_fixtures() {
     for (name, change) in changes {
         assert_eq!(Change::decode(&recorded(name, &change.encode())), Ok(change));
     }
+}
+
+fn changes_of_users() -> [(&'static str, Change); 2] {
+    let rules = |line: &str| Some(Rules(line.split(' ').map(str::to_owned).collect()));
+    let change = |revision, id, users: [(&str, Option<Rules>); 2]| {
+        let users = users.into_iter().map(|(name, rules)| (name.to_owned(), rules)).collect();
+        Change::Users(UserChange { revision, id, users })
+    };
+    [
+        ("create users", change(0, 300, [("ann", rules("on ~a*")), ("bob", rules("off"))])),
+        ("change and delete users", change(1, 7, [("ann", rules("on +get")), ("bob", None)])),
+    ]
+}
+
+#[test]
+fn changes_of_users_and_the_resulting_metadata_match_the_fixtures() {
+    let mut state = state();
+    for (_, change) in changes_of_members() {
+        state.apply(&change);
+    }
+    for (name, change) in changes_of_users() {
+        assert_eq!(Change::decode(&recorded(name, &change.encode())), Ok(change.clone()));
+        assert_eq!(state.apply(&change), ChangeOutcome::Applied, "{name}");
+    }
+    assert_eq!(MetadataState::decode(&recorded("state of version 3", &state.encode())), Ok(state));
+}
+
+/// Without the revision, an old change could apply again after a restart.
+#[test]
+fn the_metadata_keeps_version_3_after_the_last_user_is_deleted() {
+    let mut state = state();
+    let [(_, creation), _] = changes_of_users();
+    let users = [("ann".to_owned(), None), ("bob".to_owned(), None)].into();
+    state.apply(&creation);
+    state.apply(&Change::Users(UserChange { revision: 1, id: 7, users }));
+    assert_eq!(state.encode()[0], 3);
+    let mut decoded = MetadataState::decode(&state.encode()).expect("it was just encoded");
+    assert_eq!(decoded, state);
+    assert_eq!(decoded.apply(&creation), ChangeOutcome::Unchanged);
+    assert!(decoded.users.by_name.is_empty());
 }

@@ -70,8 +70,6 @@ pub struct Config {
     /// Whether the core records applied entries for `Core::take_applied`, which the simulator's
     /// checkers call.
     pub record_applied: bool,
-    /// Whether clients need a password. The core only shows this in its status.
-    pub has_password: bool,
     /// The newest peer protocol version that this node supports.
     pub speaks: u8,
     /// A bug that is planted to test a checker.
@@ -107,7 +105,6 @@ impl Config {
             tail_bytes: MAX_TAIL_BYTES_PER_GROUP,
             expired_at_once: 64,
             record_applied: false,
-            has_password: false,
             speaks: Versions::OURS.newest,
             planted: Planted::Nothing,
         }

@@ -11,8 +11,8 @@
 use crate::io::Output;
 use crate::resources::outbox::Outbox;
 use crate::siblings::messages::WorkerMessage;
-use crate::state_machine::types::glob;
 use bytes::Bytes;
+use proto::glob;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId, RequestId};
 use proto::peer::Message;
 use proto::reply::Reply;

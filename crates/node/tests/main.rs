@@ -47,6 +47,7 @@ mod removed_leader;
 mod resolving;
 mod rules;
 mod scans;
+mod script_rights;
 mod state_machine;
 mod statistics;
 mod stored_tables;

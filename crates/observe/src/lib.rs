@@ -6,4 +6,5 @@
 pub mod event_text;
 pub mod logging;
 pub mod metrics;
+pub mod security_metrics;
 pub mod tally;

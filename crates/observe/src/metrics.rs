@@ -5,6 +5,7 @@
 //!
 //! `docs/reference/metrics.md` is generated from the registrations here.
 
+use crate::security_metrics::SecurityMetrics;
 use crate::tally::{Latencies, Tally, bounds_s};
 use node::event::Event;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -117,6 +118,8 @@ pub struct Metrics {
     pub connections_accepted: Counter,
     /// Client connections rejected since the start.
     pub connections_refused: Counter,
+    /// TLS, logins and the audit log.
+    pub security: SecurityMetrics,
 }
 
 impl Default for Metrics {
@@ -168,6 +171,7 @@ impl Metrics {
             hints: Gauge::default(),
             connections_accepted: Counter::default(),
             connections_refused: Counter::default(),
+            security: SecurityMetrics::default(),
         };
         metrics.register();
         metrics
@@ -238,6 +242,7 @@ impl Metrics {
         r.register("connections_accepted", help, self.connections_accepted.clone());
         let help = "Redis and HTTP client connections rejected at the connection limit";
         r.register("connections_refused", help, self.connections_refused.clone());
+        self.security.register(r);
     }
 
     /// Merges a frontend's tally. `front` is its label.

@@ -5,6 +5,7 @@
 //!
 //! Invariant: this crate is deterministic. It has no clock, thread, socket, file or random source.
 
+pub mod acl;
 pub mod admin;
 pub mod batch;
 pub mod blocking;
@@ -16,6 +17,7 @@ pub mod entry_run;
 pub mod error;
 pub mod frame;
 pub mod geo;
+pub mod glob;
 pub mod hlc;
 pub mod ids;
 pub mod key_events;

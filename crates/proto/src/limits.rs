@@ -364,6 +364,42 @@ pub const MAX_BACKUPS: usize = 8;
 /// How long a node keeps the state for a backup that does not renew it, in milliseconds.
 pub const BACKUP_LEASE_MS: u64 = 60_000;
 
+/// Users of one cluster.
+pub const MAX_USERS: usize = 1_024;
+/// The longest user name.
+pub const MAX_USER_NAME_BYTES: usize = 64;
+/// The rules of one user, as `ACL LIST` shows them.
+pub const MAX_USER_BYTES: usize = 16 * 1024;
+/// The names and rules of all users.
+pub const MAX_USERS_BYTES: usize = 1024 * 1024;
+/// An ACL file.
+pub const MAX_ACL_FILE_BYTES: usize = 4 * 1024 * 1024;
+/// Changes of users whose outcome the cluster remembers. A command whose node misses more of them
+/// ends as UNKNOWN.
+pub const MAX_RECENT_USER_CHANGES: usize = 256;
+/// Commands that change users and wait on one worker. Further ones get TRYAGAIN.
+pub const MAX_PENDING_USER_CHANGES: usize = 64;
+/// Entries of a node's `ACL LOG`, whatever `acllog-max-len` says.
+pub const MAX_ACL_LOG_ENTRIES: usize = 1_024;
+/// Failed logins of one user from one address that are not delayed.
+pub const MAX_UNDELAYED_LOGIN_FAILURES: u32 = 5;
+/// The longest interval between two login attempts after more failures, in milliseconds.
+pub const MAX_LOGIN_DELAY_MS: u64 = 1_000;
+/// Pairs of a user and an address whose failed logins a node counts. Beyond that it forgets those
+/// with the fewest.
+pub const MAX_LOGIN_SOURCES: usize = 4_096;
+/// Records that wait for the audit log. Further ones are dropped and counted.
+pub const MAX_AUDIT_QUEUE: usize = 8_192;
+/// Different records whose repetitions the audit log counts at one time. Further ones are written
+/// each time.
+pub const MAX_AUDIT_REPEATED: usize = 1_024;
+/// Arguments of a command in the audit log.
+pub const MAX_AUDIT_ARGUMENTS: usize = 32;
+/// The longest such argument. Longer ones are truncated.
+pub const MAX_AUDIT_ARGUMENT_BYTES: usize = 256;
+/// How long a client may take for its TLS handshake, in milliseconds.
+pub const MAX_TLS_HANDSHAKE_MS: u64 = 10_000;
+
 /// Events that a node keeps for `quartet trace`. It counts further ones.
 pub const MAX_TRACE_RECORDS: usize = 50_000;
 /// The longest text of such an event.

@@ -5,6 +5,7 @@
 //! driver passes the core an [`Interpreter`], whose result depends only on its arguments. The one
 //! exception is [`Exceeded::CpuTime`].
 
+use crate::acl::Rights;
 use crate::database::Database;
 use crate::limits::{
     DEFAULT_SCRIPT_BUDGET, MAX_SCRIPT_CPU_MS, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES,
@@ -13,7 +14,8 @@ use crate::limits::{
 use crate::ops::{Step, Watch};
 use crate::reply::Reply;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::sync::Arc;
 
 /// A script with its arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,13 +32,17 @@ pub struct Script {
     pub may_write: bool,
     /// The seed for random choices.
     pub seed: u64,
+    /// The permissions of its user. `None` allows everything. [`Part`] encodes them.
+    #[serde(skip)]
+    pub rights: Option<Arc<Rights>>,
 }
 
 impl Script {
     /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         let all = |words: &[Bytes]| words.iter().map(|word| word.len() + 16).sum::<usize>();
-        64 + self.source.len() + all(&self.keys) + all(&self.arguments)
+        let rights = self.rights.as_ref().map_or(0, |rights| rights.weight_bytes());
+        64 + self.source.len() + all(&self.keys) + all(&self.arguments) + rights
     }
 }
 
@@ -54,12 +60,45 @@ pub struct Program {
 }
 
 /// A part of a program.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Part {
     /// One operation.
     Step(Step),
     /// A script.
     Script(Script),
+}
+
+/// The encoding of a [`Part`]. Only a script with rights needs `Versions::USERS`.
+#[derive(Serialize, Deserialize)]
+enum EncodedPart<Step, Script, Rights> {
+    Step(Step),
+    Script(Script),
+    ScriptWithRights(Script, Rights),
+}
+
+impl Serialize for Part {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let encoded = match self {
+            Part::Step(step) => EncodedPart::Step(step),
+            Part::Script(script) => match script.rights.as_deref() {
+                Some(rights) => EncodedPart::ScriptWithRights(script, rights),
+                None => EncodedPart::Script(script),
+            },
+        };
+        encoded.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Part {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Part, D::Error> {
+        Ok(match EncodedPart::<Step, Script, Rights>::deserialize(deserializer)? {
+            EncodedPart::Step(step) => Part::Step(step),
+            EncodedPart::Script(script) => Part::Script(script),
+            EncodedPart::ScriptWithRights(script, rights) => {
+                Part::Script(Script { rights: Some(Arc::new(rights)), ..script })
+            }
+        })
+    }
 }
 
 impl Program {

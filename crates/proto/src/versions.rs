@@ -53,6 +53,10 @@ impl Versions {
     /// The first version in which a Raft entry can contain several writes, and messages share
     /// headers.
     pub const RUNS: u8 = 13;
+    /// The first version in which links between nodes with a cluster secret use TLS.
+    pub const ENCRYPTED_LINKS: u8 = 13;
+    /// The first version in which the metadata has users, and scripts carry their rights.
+    pub const USERS: u8 = 13;
 
     /// Whether both support a common version.
     pub fn overlaps(self, other: Versions) -> bool {

@@ -23,6 +23,7 @@
 //! * [`Level`] and [`Ladder`] set the consistency of an operation. The default is linearizable.
 //! * [`Session`] makes reads see the session's earlier writes, at any node and across processes.
 //! * [`Options`] sets the password, the deadline and the timeout per attempt.
+//! * [`Connector`] sets the user and TLS.
 //! * [`ErrorKind`] indicates how to handle a failed operation.
 //! * [`Achieved`] holds the version of a value and the level that an operation achieved.
 //!
@@ -41,6 +42,7 @@
 
 pub mod answer;
 pub mod blocking;
+mod connector;
 pub mod core;
 mod error;
 mod name;
@@ -53,6 +55,7 @@ mod terms;
 
 pub use answer::{Achieved, Answer, Ttl};
 pub use bytes::Bytes;
+pub use connector::Connector;
 pub use error::{Error, ErrorKind};
 pub use options::{Options, SetOptions};
 pub use proto::level::{BadLadder, Ladder, Level};
@@ -60,3 +63,5 @@ pub use proto::outcome::State;
 pub use proto::reply::Reply;
 pub use session::Session;
 pub use terms::Terms;
+pub use tls::ClientTls;
+pub use tls::files::FileError;

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Client options. The default works for a cluster without a password.
 #[derive(Clone)]
 pub struct Options {
-    /// The cluster's password for clients, if it has one.
+    /// The password, unless the [`Connector`](crate::Connector) or a URL has one.
     pub password: Option<String>,
     /// The time limit for one operation, including retries. The default is 5 s.
     pub deadline: Duration,

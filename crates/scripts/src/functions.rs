@@ -103,6 +103,7 @@ pub fn load_library(source: &Bytes) -> Result<Library, Reply> {
         arguments: Vec::new(),
         database: Database::SCRIPTS,
         may_write: false,
+        rights: None,
         seed: 0,
     };
     let mut data = NoData(Budget::new(LIBRARY_LOAD_BUDGET));
@@ -180,6 +181,7 @@ redis.register_function{function_name='name', callback=function(keys) return key
                 arguments: vec![Bytes::from_static(b"21")],
                 database: Database::MAIN,
                 may_write: true,
+                rights: None,
                 seed: 0,
             };
             LuaScripts::default()

@@ -113,7 +113,7 @@ impl Machine {
             Err(error) => return Ok(error),
         };
         self.json.reset();
-        self.session.begin(called.is_some());
+        self.session.begin(script, called.is_some());
         self.heap.begin(&self.lua)?;
         let (lua, meter, session, spare) = (&self.lua, &*self.meter, &*self.session, &self.spare);
         let (keys, arguments) = (self.table_of(&script.keys)?, self.table_of(&script.arguments)?);

@@ -5,16 +5,19 @@ use crate::budget::Meter;
 use crate::calls::{Call, Exports};
 use crate::errors;
 use crate::values::ToLua;
+use bytes::Bytes;
 use mlua::{Error, Lua, Table, Value};
-use proto::commands::lookup;
+use proto::acl::Rights;
+use proto::commands::{lookup, resolve};
+use proto::database::Database;
 use proto::limits::{MAX_SCRIPT_LOG_BYTES, MAX_SCRIPT_LOG_LINES};
 use proto::reply::Reply;
 use proto::resp::Version;
-use proto::script::Data;
+use proto::script::{Data, Script};
 use proto::versions::REDIS_VERSION;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// Parsing and running a simple command, without its arguments and its reply.
 const COMMAND_UNITS: usize = 100;
@@ -28,10 +31,14 @@ pub(crate) struct Session {
     /// Whether a library's top-level code is running, as opposed to one of its functions.
     is_loading: AtomicBool,
     logged_lines: AtomicU32,
+    /// The permissions of the script's user, if it has restrictions, and its database.
+    user: Mutex<Option<(Arc<Rights>, Database)>>,
 }
 
 impl Session {
-    pub(crate) fn begin(&self, is_library: bool) {
+    pub(crate) fn begin(&self, script: &Script, is_library: bool) {
+        *self.user.lock().unwrap_or_else(PoisonError::into_inner) =
+            script.rights.clone().map(|rights| (rights, script.database));
         self.wants_resp3.store(false, Relaxed);
         self.is_loading.store(is_library, Relaxed);
         self.logged_lines.store(0, Relaxed);
@@ -92,7 +99,8 @@ pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>, session: &Arc<Session>) -> 
     })?;
     library.add("status_reply", |call| line_reply(call, "ok", <[u8]>::to_vec))?;
     library.add("error_reply", |call| line_reply(call, "err", with_code))?;
-    library.add("acl_check_cmd", acl_check_cmd)?;
+    let shared = session.clone();
+    library.add("acl_check_cmd", move |call| acl_check_cmd(call, &shared))?;
     let shared = session.clone();
     library.add("log", move |call| log(call, &shared))?;
     let shared = session.clone();
@@ -162,8 +170,8 @@ fn with_code(text: &[u8]) -> Vec<u8> {
     [code, b" ", message].concat()
 }
 
-/// There is one user, who may run every command.
-fn acl_check_cmd(call: &Call<'_>) -> mlua::Result<bool> {
+/// Whether the script's user may run a command.
+fn acl_check_cmd(call: &Call<'_>, session: &Session) -> mlua::Result<bool> {
     if call.arguments.is_empty() {
         return Err(errors::reply(arguments::NO_ARGUMENTS));
     }
@@ -174,7 +182,15 @@ fn acl_check_cmd(call: &Call<'_>) -> mlua::Result<bool> {
     if count < arity.abs() || (arity > 0 && count > arity) {
         return Err(errors::reply("ERR Wrong number of args for redis.acl_check_cmd()"));
     }
-    Ok(true)
+    let user = session.user.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let Some((rights, database)) = user else { return Ok(true) };
+    let mut argv = Vec::new();
+    for at in 1..=call.arguments.len() {
+        let word = call.bytes(at)?;
+        call.meter.value(word.len())?;
+        argv.push(Bytes::copy_from_slice(&word));
+    }
+    Ok(resolve(&argv).is_ok_and(|row| rights.check(row, &argv, database).is_ok()))
 }
 
 fn log(call: &Call<'_>, session: &Session) -> mlua::Result<()> {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet};
 use metadata::map::{ShardMap, ShardPlacement};
 use metadata::state::PROTOCOL_SETTING;
+use metadata::users::{Rules, UserChange};
 use metadata::{Address, Change, ChangeOutcome, MetadataState};
 use node::core::disk::restore::{self, RestoreError};
 use node::state_machine::StateMachine;
@@ -32,8 +33,10 @@ use storage::snapshot::{self, SnapshotError};
 
 /// The name of the manifest file.
 pub const MANIFEST: &str = "manifest.json";
-/// The version of that file.
-pub const FORMAT: u32 = 1;
+/// The version of that file if the cluster stores no users.
+const FORMAT_WITHOUT_USERS: u32 = 1;
+/// Its version otherwise. Earlier releases reject it, so they cannot restore an open cluster.
+const FORMAT: u32 = 2;
 /// The field of that file with the checksum of all others. Earlier versions do not write it.
 const CHECKSUM_FIELD: &str = "checksum";
 /// The size of one read.
@@ -56,6 +59,9 @@ pub struct Manifest {
     /// The cluster's settings, without the protocol version. Earlier versions do not write them.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
+    /// The rules of each user that the cluster stores, with password hashes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub users: BTreeMap<String, Rules>,
     /// All shards, in order.
     pub shards: Vec<ShardFile>,
 }
@@ -165,6 +171,11 @@ impl Files for PathBuf {
 }
 
 impl Manifest {
+    /// The version of a manifest with these users.
+    pub fn format_for(users: &BTreeMap<String, Rules>) -> u32 {
+        if users.is_empty() { FORMAT_WITHOUT_USERS } else { FORMAT }
+    }
+
     /// Reads the manifest of a backup. `place` is where it was found.
     ///
     /// # Errors
@@ -354,7 +365,7 @@ pub fn restore(
     Ok(manifest)
 }
 
-/// The changes that give a new cluster the backup's settings, and the resulting metadata.
+/// The changes that give a new cluster the backup's settings and users, and the resulting metadata.
 fn setting_changes(
     manifest: &Manifest,
     set: &BootstrapSet,
@@ -364,6 +375,14 @@ fn setting_changes(
         let change = Change::Setting { name: name.clone(), value: value.clone() };
         if let ChangeOutcome::Rejected(why) = metadata.apply(&change) {
             return Err(ServerError::new(format!("the backup's setting `{name}` is invalid: {why}")));
+        }
+        changes.push(change);
+    }
+    if !manifest.users.is_empty() {
+        let users = manifest.users.iter().map(|(name, rules)| (name.clone(), Some(rules.clone()))).collect();
+        let change = Change::Users(UserChange { revision: 0, id: 0, users });
+        if let ChangeOutcome::Rejected(why) = metadata.apply(&change) {
+            return Err(ServerError::new(format!("the backup's users are invalid: {why}")));
         }
         changes.push(change);
     }

@@ -50,10 +50,22 @@ pub struct Config {
     pub shards: Option<u32>,
     /// The number of workers; see [`Config::wanted_cores`].
     pub cores: Option<u8>,
-    /// The password of all clients.
+    /// The password of the default user, until the cluster stores that user.
     pub password: Option<Vec<u8>>,
     /// The secret that peers prove to each other.
     pub secret: Option<Vec<u8>>,
+    /// A second secret that is accepted during a rotation.
+    pub old_secret: Option<Vec<u8>>,
+    /// The password of the user `admin`, which exists only on this node and cannot be changed.
+    pub admin_password: Option<Vec<u8>>,
+    /// The certificate of the client ports, and the CA of client certificates.
+    pub tls: Option<TlsFiles>,
+    /// Whether those ports then also serve clients without TLS.
+    pub tls_mode: TlsMode,
+    /// The certificate for peer links, and the CA whose certificates peers must have.
+    pub peer_tls: Option<TlsFiles>,
+    /// The file of the audit log.
+    pub audit_log: Option<PathBuf>,
     /// This node's failure domain: a machine, rack or building.
     pub zone: Option<String>,
     /// Above this limit, writes that grow the data are rejected.
@@ -66,6 +78,27 @@ pub struct Config {
     pub stop_delay: Duration,
     /// Whether a node that has left its cluster waits instead of exiting when it is started again.
     pub wait_if_left: bool,
+}
+
+/// The PEM files of a TLS server. The node reloads them when they change.
+#[derive(Clone, Debug)]
+pub struct TlsFiles {
+    /// Its certificate, followed by any intermediate ones.
+    pub certificate: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+    /// The CAs that sign the certificates of the other side.
+    pub ca: Option<PathBuf>,
+}
+
+/// Which clients a port with a certificate serves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TlsMode {
+    /// Only those with TLS.
+    #[default]
+    Required,
+    /// Those with and without TLS.
+    Optional,
 }
 
 impl Config {
@@ -91,6 +124,12 @@ impl Config {
             cores: None,
             password: None,
             secret: None,
+            old_secret: None,
+            admin_password: None,
+            tls: None,
+            tls_mode: TlsMode::default(),
+            peer_tls: None,
+            audit_log: None,
             zone: None,
             memory_limit_bytes: None,
             script_budget: DEFAULT_SCRIPT_BUDGET,
@@ -240,7 +279,22 @@ impl Config {
         if self.zone.as_ref().is_some_and(|zone| zone.len() > MAX_ZONE_BYTES) {
             return reject(format!("--zone: the name is too long; the limit is {MAX_ZONE_BYTES} bytes"));
         }
-        for (what, bytes) in [("password", &self.password), ("cluster secret", &self.secret)] {
+        for (option, is_set) in [
+            ("--old-cluster-secret-file", self.old_secret.is_some()),
+            ("--peer-cert", self.peer_tls.is_some()),
+        ] {
+            if is_set && self.secret.is_none() {
+                return reject(format!(
+                    "{option} needs a cluster secret; set --cluster-secret-file or QUARTET_CLUSTER_SECRET"
+                ));
+            }
+        }
+        for (what, bytes) in [
+            ("password", &self.password),
+            ("admin password", &self.admin_password),
+            ("cluster secret", &self.secret),
+            ("old cluster secret", &self.old_secret),
+        ] {
             if bytes.as_ref().is_some_and(Vec::is_empty) {
                 return reject(format!("the {what} is empty; set a value, or omit the option"));
             }

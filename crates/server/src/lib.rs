@@ -6,8 +6,10 @@
 //! * `disk` has the data directory and its two threads. `os` wraps clocks, signals and polling.
 //! * `admin` relays administrative commands between members, `doctor` has the health checks, and
 //!   `faults` injects faults for testing.
+//! * `security` has TLS, the users and the audit log.
 //!
-//! Further threads serve HTTP, resolve host names and watch for slow turns.
+//! Further threads serve HTTP, perform TLS handshakes, reload certificates, write the audit log,
+//! resolve host names and watch for slow turns.
 //!
 //! Invariants:
 //!
@@ -30,6 +32,7 @@ mod frontends;
 pub mod fuzz_entry;
 mod links;
 mod os;
+mod security;
 mod startup;
 mod trace;
 mod workers;

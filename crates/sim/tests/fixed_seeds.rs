@@ -1,7 +1,11 @@
 //! A few whole simulations, so that `cargo test` exercises the cluster under random faults. CI and
 //! the soak run more seeds with the `sim` command.
 
-use sim::runner::{Options, run};
+use sim::faults::membership::MemberParams;
+use sim::faults::upgrade::Protocol;
+use sim::params::Params;
+use sim::runner::{Options, run, run_with};
+use sim::world::schedule::SECOND;
 
 fn passes(seed: u64) {
     let result = run(seed, Options::default());
@@ -26,4 +30,17 @@ fn seed_3_passes() {
 #[test]
 fn seed_4_passes() {
     passes(4);
+}
+
+/// The seed's world is given administrators, so that the test does not depend on that draw.
+#[test]
+fn changes_of_users_are_acknowledged_under_faults() {
+    let mut params = Params::draw(6);
+    (params.nodes, params.replicas, params.max_cores) = (3, 3, 2);
+    (params.members, params.protocol) = (MemberParams::default(), Protocol::Newest);
+    (params.administrators, params.safety_ns) = (3, 20 * SECOND);
+    let result = run_with(params, Options::default());
+    assert_eq!(result.failure, None);
+    assert!(result.faults > 0);
+    assert!(result.evidence.user_changes >= 10, "only {} were acknowledged", result.evidence.user_changes);
 }

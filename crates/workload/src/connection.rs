@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::io::{ErrorKind, Read, Write};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
+use tls::{ClientTls, Socket};
 
 /// The size of one read. A shorter read has drained the socket, so no second read follows.
 const READ_BYTES: usize = 16 * 1024;
@@ -35,7 +36,7 @@ pub struct Reply {
 /// One connection.
 pub struct Connection {
     address: SocketAddr,
-    stream: TcpStream,
+    stream: Socket<TcpStream>,
     session: Session,
     output: Vec<u8>,
     sent: usize,
@@ -48,7 +49,7 @@ pub struct Connection {
 
 impl Connection {
     /// Starts connecting. Requests can be queued immediately and are sent once the connection is
-    /// established.
+    /// established. `tls` includes the `HOST:PORT` that the certificate must be valid for.
     ///
     /// # Errors
     /// The socket could not be created or registered.
@@ -57,10 +58,15 @@ impl Connection {
         token: Token,
         address: SocketAddr,
         session: Session,
+        tls: Option<(&ClientTls, &str)>,
     ) -> std::io::Result<Connection> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         poll.registry().register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
+        let mut stream = Socket::plain(stream);
+        if let Some((tls, name)) = tls {
+            stream.start_tls(tls.connection(name)?, &[]);
+        }
         let mut output = Vec::new();
         session.handshake(&mut output);
         Ok(Connection {
@@ -137,7 +143,7 @@ impl Connection {
                     return Ok(());
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error.to_string()),
+                Err(error) => return Err(describe(&error)),
             }
         }
         self.output.clear();
@@ -163,12 +169,12 @@ impl Connection {
             self.received += *read.as_ref().unwrap_or(&0);
             let emptied = match read {
                 Ok(0) => return Err("connection closed by the server".to_owned()),
-                Ok(count) => count < READ_BYTES,
+                Ok(count) => count < READ_BYTES && !self.stream.has_buffered_input(),
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::NotConnected) => {
                     return Ok(());
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) => return Err(error.to_string()),
+                Err(error) => return Err(describe(&error)),
             };
             let used = self.session.read(&self.input[..self.received], &mut self.output, &mut parsed);
             let now = Instant::now();
@@ -191,4 +197,8 @@ impl Connection {
             }
         }
     }
+}
+
+fn describe(error: &std::io::Error) -> String {
+    tls::explain(error).unwrap_or_else(|| error.to_string())
 }

@@ -20,11 +20,20 @@ pub enum Wait {
     Fsynced(u8),
 }
 
+/// The arguments of `AUTH`. This is not `Debug`, because it can hold a password.
+#[derive(Clone, Default)]
+pub struct Login {
+    /// The user, unless it is the default one.
+    pub user: Option<String>,
+    /// The password.
+    pub password: Option<String>,
+}
+
 /// Matches replies to requests by counting them.
 pub struct Session {
     /// `@` and the level, appended to each command name. Empty for the server's default level.
     suffix: String,
-    password: Option<String>,
+    login: Login,
     /// Whether the reply to `AUTH` is outstanding.
     awaits_auth: bool,
     wait: Option<Wait>,
@@ -36,12 +45,12 @@ pub struct Session {
 
 impl Session {
     /// Creates a session whose requests use this level.
-    pub fn new(level: Option<&str>, password: Option<String>) -> Session {
+    pub fn new(level: Option<&str>, login: Login) -> Session {
         let suffix = level.map(|level| format!("@{level}")).unwrap_or_default();
         Session {
             suffix,
-            awaits_auth: password.is_some(),
-            password,
+            awaits_auth: login.user.is_some() || login.password.is_some(),
+            login,
             wait: None,
             waits: VecDeque::new(),
             sent: 0,
@@ -54,11 +63,16 @@ impl Session {
         Session { wait, ..self }
     }
 
-    /// Appends `AUTH` if there is a password.
+    /// Appends `AUTH` if there is a user or a password.
     pub fn handshake(&self, output: &mut Vec<u8>) {
-        if let Some(password) = &self.password {
-            write!(output, "*2\r\n$4\r\nAUTH\r\n${}\r\n{password}\r\n", password.len())
-                .expect("writing to a Vec cannot fail");
+        let words = match (&self.login.user, self.login.password.as_deref()) {
+            (Some(user), password) => vec!["AUTH", user, password.unwrap_or_default()],
+            (None, Some(password)) => vec!["AUTH", password],
+            (None, None) => return,
+        };
+        output.extend(format!("*{}\r\n", words.len()).bytes());
+        for word in words {
+            output.extend(format!("${}\r\n{word}\r\n", word.len()).bytes());
         }
     }
 
@@ -207,7 +221,7 @@ mod tests {
     #[test]
     fn write_with_too_few_replicas_is_an_error() {
         let (mut session, mut parsed) =
-            (Session::new(None, None).waiting_for(Some(Wait::Received(9))), Vec::new());
+            (Session::new(None, Login::default()).waiting_for(Some(Wait::Received(9))), Vec::new());
         session.set(b"a", b"1", &mut Vec::new());
         assert_eq!(session.read(b"+OK\r\n:2\r\n", &mut parsed), Ok(9));
         let words = "only 2 of 9 replicas acknowledged a write within 10 s; lower --wait";
@@ -217,7 +231,7 @@ mod tests {
     #[test]
     fn a_write_with_waitaof_succeeds_only_if_the_primary_and_the_replicas_fsync_it() {
         let (mut session, mut parsed) =
-            (Session::new(None, None).waiting_for(Some(Wait::Fsynced(1))), Vec::new());
+            (Session::new(None, Login::default()).waiting_for(Some(Wait::Fsynced(1))), Vec::new());
         let mut sent = Vec::new();
         for _ in 0..3 {
             session.set(b"k", b"v", &mut sent);
@@ -232,7 +246,7 @@ mod tests {
     #[test]
     fn replies_complete_only_after_wait_and_the_whole_array() {
         let (mut session, mut parsed) =
-            (Session::new(None, None).waiting_for(Some(Wait::Received(1))), Vec::new());
+            (Session::new(None, Login::default()).waiting_for(Some(Wait::Received(1))), Vec::new());
         session.set(b"a", b"1", &mut Vec::new());
         session.set(b"b", b"2", &mut Vec::new());
         session.get_all(&[b"a".to_vec(), b"b".to_vec()], &mut Vec::new());

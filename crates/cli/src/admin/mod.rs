@@ -2,7 +2,7 @@
 //!
 //! * Inspection: `status`, `doctor`, `wait`, `trace`, and `locate` (the command `where`).
 //! * Changes to the cluster metadata: `members` (`drain`, `leave`, `plan`) and `settings`. Both
-//!   send their changes through `request`.
+//!   send their changes through `request`. `users` lists and replaces the users.
 //! * Failures: `fault` injects them, `recover` forces recovery after quorum loss, and `rebuild`
 //!   resets a damaged data directory.
 
@@ -16,4 +16,5 @@ mod request;
 pub(crate) mod settings;
 pub(crate) mod status;
 pub(crate) mod trace;
+pub(crate) mod users;
 pub(crate) mod wait;

@@ -9,6 +9,7 @@ use crate::connect::view::View;
 use crate::connect::{self, Member};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use quartet_client::Connector;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -20,8 +21,8 @@ const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 pub(crate) fn run(arguments: &Wait) -> Result<Exit, Failure> {
     let access = arguments.access();
-    let (addresses, password) = (connect::addresses(&access)?, connect::password(&access)?);
-    let unreachable = until_serving(&addresses, password.as_deref(), access.deadline, arguments.settled)?;
+    let (addresses, connector) = (connect::addresses(&access)?, connect::connector(&access)?);
+    let unreachable = until_serving(&addresses, &connector, access.deadline, arguments.settled)?;
     if !unreachable.is_empty() {
         let unreachable: Vec<String> = unreachable.iter().map(u64::to_string).collect();
         output::eprint(format_args!("the cluster is ready; node {} is unreachable", unreachable.join(", ")));
@@ -32,14 +33,14 @@ pub(crate) fn run(arguments: &Wait) -> Result<Exit, Failure> {
 /// Waits until the cluster is ready. Returns the IDs of unreachable nodes.
 pub(crate) fn until_serving(
     addresses: &[String],
-    password: Option<&str>,
+    connector: &Connector,
     limit: Duration,
     settled: bool,
 ) -> Result<Vec<u64>, Failure> {
     let end = Instant::now() + limit;
     let mut served_since: Option<Instant> = None;
     loop {
-        let problem = match poll(addresses, password, settled) {
+        let problem = match poll(addresses, connector, settled) {
             Ok(unreachable) if unreachable.is_empty() => return Ok(unreachable),
             Ok(unreachable) => {
                 if served_since.get_or_insert_with(Instant::now).elapsed() >= GRACE_PERIOD {
@@ -69,8 +70,8 @@ enum Problem {
 }
 
 /// Queries every member. Returns the IDs of those that are unreachable.
-fn poll(addresses: &[String], password: Option<&str>, settled: bool) -> Result<Vec<u64>, Problem> {
-    let view = |address: &str| match connect::view(address, password, ATTEMPT_TIMEOUT) {
+fn poll(addresses: &[String], connector: &Connector, settled: bool) -> Result<Vec<u64>, Problem> {
+    let view = |address: &str| match connect::view(address, connector, ATTEMPT_TIMEOUT) {
         Err(error) if error.kind == quartet_client::ErrorKind::Invalid => {
             Err(Problem::Permanent(error.into()))
         }
@@ -89,7 +90,7 @@ fn poll(addresses: &[String], password: Option<&str>, settled: bool) -> Result<V
     }
     let Some(first) = first else { return Err(Problem::Transient(why)) };
     let others = first.nodes.iter().filter(|node| node.id != first.node);
-    let mut others: Vec<Member> = others.map(|node| Member::at(addresses, password, &first, node)).collect();
+    let mut others: Vec<Member> = others.map(|node| Member::at(addresses, connector, &first, node)).collect();
     let (mut unreachable, mut views) = (Vec::new(), vec![first]);
     for (id, view) in connect::in_parallel(&mut others, |member| (member.id, member.view(ATTEMPT_TIMEOUT))) {
         match view {

@@ -1,8 +1,8 @@
 //! Arguments of the commands that inspect a cluster or inject faults.
 
-use crate::connect::access::Access;
+use crate::connect::access::{Access, Login};
 use crate::terminal::values::milliseconds;
-use clap::{Args, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -27,23 +27,21 @@ pub(crate) struct Wait {
     /// Also wait until all tentative writes are resolved and all replicas have caught up
     #[arg(long)]
     pub(crate) settled: bool,
-    /// RESP addresses of one or more nodes, separated by commas; data commands discover and use the
-    /// other nodes too [default: $QUARTET_AT, or 127.0.0.1:7001]
+    /// RESP addresses of one or more nodes, separated by commas; rediss://[USER@]HOST:PORT uses TLS
+    /// [default: $QUARTET_AT, or 127.0.0.1:7001]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub(crate) at: Vec<String>,
     /// Timeout, such as 30s; a bare number is milliseconds
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = milliseconds)]
     pub(crate) deadline: Duration,
-    /// File whose first line is the password [default: the password in $QUARTET_REQUIREPASS]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) requirepass_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) login: Login,
 }
 
 impl Wait {
     /// The connection options. They are declared separately for their longer default deadline.
     pub(crate) fn access(&self) -> Access {
-        let Wait { at, deadline, requirepass_file, .. } = self;
-        Access { at: at.clone(), deadline: *deadline, requirepass_file: requirepass_file.clone() }
+        Access { at: self.at.clone(), deadline: self.deadline, login: self.login.clone() }
     }
 }
 
@@ -117,4 +115,29 @@ pub(crate) struct Doctor {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Users {
+    #[command(subcommand)]
+    pub(crate) action: UsersAction,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UsersAction {
+    /// Print all users as an ACL file, with password hashes
+    List {
+        #[command(flatten)]
+        access: Access,
+    },
+    /// Replace all users by those of an ACL file; `default` is kept if the file omits it
+    Apply {
+        /// File in the format of Redis's aclfile: `user NAME RULE…` on each line
+        file: PathBuf,
+        /// Print the changes without making them
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        access: Access,
+    },
 }

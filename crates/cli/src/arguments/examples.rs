@@ -31,6 +31,24 @@ pub(super) const DEV: &str = "Examples:
 
 With --port P, node i listens for RESP on port P+i-1, for HTTP on P+100+i-1, and for peers on P+200+i-1.";
 
+pub(super) const CERTS: &str = "Examples:
+  quartet certs tls --host db1.example db2.example 10.0.0.3
+      Create tls/ca.crt if it does not exist, and one certificate for the nodes.
+      Start them with --tls-cert tls/node.crt --tls-key tls/node.key.
+  quartet certs tls --user shop
+      Create a client certificate that logs in as the user shop, on nodes with
+      --tls-client-ca tls/ca.crt.
+
+Running the command again renews the certificates with the same CA. Anyone who can read ca.key can issue certificates, so do not copy it to the nodes.";
+
+pub(super) const USERS: &str = "Examples:
+  quartet users list > users.acl
+  quartet users apply users.acl --dry-run
+  quartet users apply users.acl
+
+A line of the file looks like this:
+  user shop on >sesame ~cart:* +@all -@dangerous";
+
 pub(super) const REBUILD: &str = "Use this when a node cannot start because its write-ahead log or a snapshot is damaged or missing. The contents of the data directory are moved to a subdirectory damaged-<time>, not deleted. The files that identify the node and its cluster stay in place.
 
 After the next start, the node does not participate until it has received each shard's state from other nodes, so a majority of each shard's other replicas must be running. Causal and eventual writes that only this node held are lost.";

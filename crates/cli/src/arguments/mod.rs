@@ -24,11 +24,11 @@ use crate::terminal::exit;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser, Subcommand};
 
-pub(crate) use admin::{Doctor, Fault, FaultAction, Status, Trace, Wait, Where};
+pub(crate) use admin::{Doctor, Fault, FaultAction, Status, Trace, Users, UsersAction, Wait, Where};
 pub(crate) use bench::Bench;
 pub(crate) use data::{Append, Cas, Conflicts, Del, Get, Incr, Keys, Put};
 pub(crate) use members::{Drain, Leave, Plan, Recover, SafetyChecks, Settings};
-pub(crate) use node::{Dev, Rebuild, Start};
+pub(crate) use node::{Certs, Dev, Rebuild, Start};
 pub use sources::environment_variable;
 pub(crate) use tools::{Cart, Check, Completions, Demo, Demonstration, Man};
 pub(crate) use transfer::{Backup, Export, Restore};
@@ -162,6 +162,12 @@ pub(crate) enum Command {
     /// Show or change cluster settings
     #[command(after_help = examples::SETTINGS)]
     Settings(Settings),
+    /// List the cluster's users, or replace them from an ACL file
+    #[command(after_help = examples::USERS)]
+    Users(Users),
+    /// Create a CA and TLS certificates for nodes and users
+    #[command(after_help = examples::CERTS)]
+    Certs(Certs),
     /// Run health checks and suggest fixes (exit 3 if a problem is found)
     Doctor(Doctor),
     /// Record the messages and events of all nodes as a ShiViz log

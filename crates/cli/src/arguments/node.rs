@@ -16,6 +16,22 @@ pub(crate) struct Rebuild {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("subject").required(true).multiple(true))]
+pub(crate) struct Certs {
+    /// Directory for the CA and the certificates; created if it does not exist
+    pub(crate) dir: PathBuf,
+    /// Write node.crt and node.key for these host names and IP addresses; can be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',', num_args = 1.., group = "subject")]
+    pub(crate) host: Vec<String>,
+    /// Write a client certificate NAME.crt and NAME.key for this user; can be repeated
+    #[arg(long, value_name = "NAME", group = "subject")]
+    pub(crate) user: Vec<String>,
+    /// Validity of the certificates in days; a new CA is valid for ten years
+    #[arg(long, value_name = "N", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=3650))]
+    pub(crate) days: u16,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Start {
     /// Configuration file, with `name = value` lines or TOML. The command line overrides the file,
     /// and the file overrides environment variables
@@ -99,6 +115,40 @@ pub(crate) struct Start {
     /// secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
+    /// File with a second secret that is accepted, while the secret is being changed [default: the
+    /// secret in $QUARTET_OLD_CLUSTER_SECRET]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) old_cluster_secret_file: Option<PathBuf>,
+    /// File with the password of the user `admin`, who has all rights on this node and cannot be
+    /// changed by commands [default: the password in $QUARTET_ADMIN_PASSWORD]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) admin_password_file: Option<PathBuf>,
+    /// PEM certificate that enables TLS on the RESP and HTTP ports; reloaded when it changes
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    pub(crate) tls_cert: Option<PathBuf>,
+    /// Private key of --tls-cert
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub(crate) tls_key: Option<PathBuf>,
+    /// Whether clients must use TLS; `optional` serves both kinds on the same ports [default:
+    /// required]
+    #[arg(long, value_name = "MODE", value_parser = ["required", "optional"], requires = "tls_cert")]
+    pub(crate) tls: Option<String>,
+    /// CAs of client certificates; such a certificate logs in as the user that it names
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub(crate) tls_client_ca: Option<PathBuf>,
+    /// PEM certificate that this node presents to other nodes, in addition to the cluster secret
+    #[arg(long, value_name = "FILE", requires = "peer_key")]
+    pub(crate) peer_cert: Option<PathBuf>,
+    /// Private key of --peer-cert
+    #[arg(long, value_name = "FILE", requires = "peer_cert")]
+    pub(crate) peer_key: Option<PathBuf>,
+    /// Require other nodes to present a certificate from these CAs
+    #[arg(long, value_name = "FILE", requires = "peer_cert")]
+    pub(crate) peer_ca: Option<PathBuf>,
+    /// Append logins, denials and administrative commands to this file as JSON lines; reopened on
+    /// SIGHUP
+    #[arg(long, value_name = "FILE")]
+    pub(crate) audit_log: Option<PathBuf>,
     /// After SIGTERM, keep serving for this long while /readyz returns 503, so that load balancers
     /// can react
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = delay)]
@@ -140,6 +190,9 @@ pub(crate) struct Dev {
     /// Maximum work of one script, in units of one Lua instruction [default: as for `start`]
     #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u64).range(proto::limits::MIN_SCRIPT_BUDGET..=proto::limits::MAX_SCRIPT_BUDGET))]
     pub(crate) script_budget: Option<u64>,
+    /// Require TLS from clients, with certificates that are created in DIR/tls
+    #[arg(long)]
+    pub(crate) tls: bool,
     /// Run the cluster in the background, and return when it is ready
     #[arg(short, long, conflicts_with = "stop")]
     pub(crate) detach: bool,

@@ -38,6 +38,9 @@ pub(super) struct State {
     /// The cluster settings, and the index of this node's cluster metadata. Earlier versions send
     /// neither.
     pub(super) settings: Option<BTreeMap<String, String>>,
+    /// The stored users. Earlier versions have none.
+    #[serde(default)]
+    pub(super) users: BTreeMap<String, metadata::users::Rules>,
     #[serde(rename = "directory_index")]
     pub(super) metadata_index: Option<u64>,
 }

@@ -10,7 +10,7 @@ use crate::connect::view::View;
 use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use proto::hlc::Timestamp;
-use server::backup::{FORMAT, Manifest, ShardFile, checksum};
+use server::backup::{Manifest, ShardFile, checksum};
 use std::collections::BTreeMap;
 use std::io::{BufWriter, Write};
 use std::path::Path;
@@ -129,12 +129,13 @@ impl Source {
                 Failure::new(Exit::Unreachable, format!("cannot read the cluster settings: {why}; try again"))
             })?;
         Ok(Manifest {
-            format: FORMAT,
+            format: Manifest::format_for(&newest.users),
             cluster: self.cluster.clone(),
             at: self.at.0,
             replicas: newest.replicas,
             undecided: unresolved,
             settings,
+            users: newest.users.clone(),
             shards: Vec::new(),
         })
     }

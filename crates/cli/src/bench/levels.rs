@@ -9,6 +9,7 @@ use crate::terminal::exit::{Exit, Failure};
 use proto::slots::slot_of;
 use serde_json::{Value, json};
 use workload::histogram::Histogram;
+use workload::scenarios::Tls;
 use workload::scenarios::levels::{self, Case, Options};
 
 /// The number of hash tags for each kind of leader.
@@ -24,9 +25,11 @@ pub(super) fn run(arguments: &Levels) -> Result<Exit, Failure> {
     let Some(node) = node.filter(|_| !local_tags.is_empty() || !remote_tags.is_empty()) else {
         return Err(scenario_failed("the cluster is not ready; run `quartet wait` first".to_owned()));
     };
+    let connector = connect::connector(access)?;
     let options = Options {
         address: resolve(&node.resp)?,
-        password: connect::password(access)?,
+        login: super::login(&connector),
+        tls: connector.tls.map(|client| Tls { client, names: vec![node.resp.clone()] }),
         local_tags,
         remote_tags,
         keys: arguments.keys,

@@ -16,11 +16,13 @@ use crate::connect::view::{NodeView, View};
 use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use quartet_client::Connector;
 use serde_json::Value;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
 use std::time::Duration;
-use workload::scenarios::{Protocol, Stats, Target};
+use workload::resp::Login;
+use workload::scenarios::{Protocol, Stats, Target, Tls};
 
 /// The default warmup, unless the measurement is shorter.
 const WARMUP: Duration = Duration::from_secs(1);
@@ -37,23 +39,29 @@ pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
 /// Returns the servers to measure: the live nodes of a Quartet cluster along with its status, or
 /// the addresses in `--at` for another store.
 fn find_target(store: Store, access: &Access) -> Result<(Target, Option<View>), Failure> {
+    let connector = connect::connector(access)?;
     let protocol = match store {
         Store::Etcd => Protocol::Etcd { serializable: false },
-        _ => Protocol::Resp { level: None, password: connect::password(access)?, wait: None },
+        _ => Protocol::Resp { level: None, login: login(&connector), wait: None },
     };
     let view = (store == Store::Quartet).then(|| cluster_status(access)).transpose()?;
-    let addresses: Result<Vec<SocketAddr>, Failure> = match &view {
-        Some(view) => live_nodes(view).map(|node| resolve(&node.resp)).collect(),
-        None => access.at.iter().map(|address| resolve(address)).collect(),
+    let names: Vec<String> = match &view {
+        Some(view) => live_nodes(view).map(|node| node.resp.clone()).collect(),
+        None if access.at.is_empty() => Vec::new(),
+        None => connect::addresses(access)?,
     };
-    let addresses = addresses?;
+    let addresses = names.iter().map(|name| resolve(name)).collect::<Result<Vec<SocketAddr>, _>>()?;
     if addresses.is_empty() {
         return Err(match view {
             Some(_) => scenario_failed("no node of the cluster is up; check `quartet status`".to_owned()),
             None => Failure::bad_input("this store needs its addresses: pass --at HOST:PORT,..."),
         });
     }
-    Ok((Target { addresses, protocol }, view))
+    Ok((Target { addresses, protocol, tls: connector.tls.map(|client| Tls { client, names }) }, view))
+}
+
+fn login(connector: &Connector) -> Login {
+    Login { user: connector.user.clone(), password: connector.password.clone() }
 }
 
 fn cluster_status(access: &Access) -> Result<View, Failure> {

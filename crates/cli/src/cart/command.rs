@@ -170,7 +170,8 @@ impl Shopper<'_> {
         let (places, home) = pinned_session::nodes_at(&known, access)?;
         let given = self.arguments.session.as_ref().and_then(Session::token);
         let session =
-            PinnedSession::new(places, home, pinned_session::random_name(), connect::options(access)?)
+            PinnedSession::new(places, home, pinned_session::random_name(), connect::options(access))
+                .with_connector(connect::connector(access)?)
                 .with_acks(self.arguments.durability.acks)
                 .in_session(&joined(saved.token.clone(), given)?);
         let shape = if self.arguments.list { Shape::List } else { saved.shape() };

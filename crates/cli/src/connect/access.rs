@@ -1,4 +1,4 @@
-//! Options that many commands share: cluster addresses, deadline, password, consistency level and
+//! Options that many commands share: cluster addresses, deadline, login, TLS, consistency level and
 //! durability.
 
 use crate::terminal::values::milliseconds;
@@ -9,19 +9,41 @@ use quartet_client::Session;
 use std::path::PathBuf;
 use std::time::Duration;
 
+const LOGIN: &str = "Login and TLS";
+
 /// How to connect to the cluster. The parent module interprets these options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Access {
-    /// RESP addresses of one or more nodes, separated by commas [default: $QUARTET_AT, or
-    /// 127.0.0.1:7001]
+    /// RESP addresses of one or more nodes, separated by commas; rediss://[USER@]HOST:PORT uses TLS
+    /// [default: $QUARTET_AT, or 127.0.0.1:7001]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub(crate) at: Vec<String>,
     /// Timeout, such as 500ms or 2s; a bare number is milliseconds
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = milliseconds)]
     pub(crate) deadline: Duration,
+    #[command(flatten)]
+    pub(crate) login: Login,
+}
+
+/// The user and the TLS settings of a command.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Login {
+    /// User to log in as [default: $QUARTET_USER, the user of --cert, or default]
+    #[arg(long = "user", id = "login_user", value_name = "NAME", help_heading = LOGIN)]
+    pub(crate) user: Option<String>,
     /// File whose first line is the password [default: the password in $QUARTET_REQUIREPASS]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = LOGIN)]
     pub(crate) requirepass_file: Option<PathBuf>,
+    /// Use TLS, and trust the CAs in this PEM file instead of the system's [default:
+    /// $QUARTET_CACERT]
+    #[arg(long, value_name = "FILE", help_heading = LOGIN)]
+    pub(crate) cacert: Option<PathBuf>,
+    /// Use TLS with this client certificate [default: $QUARTET_CERT]
+    #[arg(long, value_name = "FILE", help_heading = LOGIN)]
+    pub(crate) cert: Option<PathBuf>,
+    /// Private key of the client certificate [default: $QUARTET_KEY]
+    #[arg(long = "key", id = "login_key", value_name = "FILE", help_heading = LOGIN)]
+    pub(crate) key: Option<PathBuf>,
 }
 
 /// The consistency options of an operation.

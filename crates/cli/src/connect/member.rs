@@ -12,14 +12,14 @@ use crate::connect::access::Access;
 use crate::connect::view::{NodeView, View};
 use crate::terminal::exit::Failure;
 use quartet_client::blocking::Connection;
-use quartet_client::{Error, ErrorKind, Reply};
+use quartet_client::{Connector, Error, ErrorKind, Reply};
 use std::time::{Duration, Instant};
 
 /// One member of a cluster, and the routes to it.
 pub(crate) struct Member {
     pub(crate) id: u64,
     cluster: String,
-    password: Option<String>,
+    connector: Connector,
     advertised: String,
     /// In the order in which they are tried. The last one that worked is first.
     routes: Vec<Route>,
@@ -42,11 +42,11 @@ impl Member {
     /// A member in `view`, which is the status of a node of `--at`. It connects with the first
     /// call.
     pub(crate) fn new(access: &Access, view: &View, node: &NodeView) -> Result<Member, Failure> {
-        Ok(Member::at(&super::addresses(access)?, super::password(access)?.as_deref(), view, node))
+        Ok(Member::at(&super::addresses(access)?, &super::connector(access)?, view, node))
     }
 
     /// The same, with these addresses in place of `--at`.
-    pub(crate) fn at(named: &[String], password: Option<&str>, view: &View, node: &NodeView) -> Member {
+    pub(crate) fn at(named: &[String], connector: &Connector, view: &View, node: &NodeView) -> Member {
         let mut routes: Vec<Route> =
             named.iter().map(|address| Route { address: address.clone(), is_named: true }).collect();
         match named.iter().position(|address| *address == node.resp) {
@@ -56,8 +56,8 @@ impl Member {
                 routes.insert(at, Route { address: node.resp.clone(), is_named: false });
             }
         }
-        let (cluster, password) = (view.cluster.clone(), password.map(str::to_owned));
-        Member { id: node.id, cluster, password, advertised: node.resp.clone(), routes, link: None }
+        let (cluster, connector) = (view.cluster.clone(), connector.clone());
+        Member { id: node.id, cluster, connector, advertised: node.resp.clone(), routes, link: None }
     }
 
     /// Returns all members that are up. Their routes are resolved now, in parallel, so that no
@@ -119,7 +119,7 @@ impl Member {
 
     fn open(&self, Route { address, is_named }: &Route, limit: Duration) -> Result<Link, String> {
         let mut connection =
-            Connection::open(address, self.password.as_deref(), limit).map_err(|error| error.message)?;
+            Connection::open_with(address, &self.connector, limit).map_err(|error| error.message)?;
         // The cluster's id, then the node's in eight hexadecimal digits.
         let found = match connection.call(&[b"CLUSTER", b"MYID"], limit) {
             Ok(Reply::Bulk(id)) => id,
@@ -201,7 +201,7 @@ mod tests {
             "nodes": [{ "id": 2, "resp": advertised, "http": "", "peer": "", "state": "up", "hears": [], "leads": 0 }],
         }))
         .expect("a status");
-        Member::at(&[named.to_owned()], None, &view, &view.nodes[0])
+        Member::at(&[named.to_owned()], &Connector::new(), &view, &view.nodes[0])
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Connects to the cluster: addresses, password, and error messages when no node is reachable.
+//! Connects to the cluster: addresses, login, and error messages when no node is reachable.
 //!
 //! Most commands use a [`Client`], which sends each request to the leader of the key's shard.
 //! Status and fault commands go only to the nodes in `--at` ([`send`]). Commands for one particular
@@ -7,35 +7,33 @@
 //! Every command retries until its deadline, so it works against a cluster that is still starting.
 //! If no node is listening, the command prints a hint after a short delay and keeps trying.
 //!
-//! * `access` has the shared connection and consistency options, and `secret` reads passwords.
+//! * `access` has the shared connection and consistency options, `login` interprets them, and
+//!   `secret` reads passwords.
 //! * `view` parses a node's status, and `reply` extracts text from replies.
 //! * `pinned_session` lists the nodes for sessions that are pinned to one.
 
 pub(crate) mod access;
+mod login;
 mod member;
 pub(crate) mod pinned_session;
 pub(crate) mod reply;
 pub(crate) mod secret;
 pub mod view;
 
+pub(crate) use login::{addresses, client_tls, connector};
 pub(crate) use member::{Member, in_parallel};
 
 use crate::connect::access::Access;
 use crate::connect::view::View;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use proto::printable::redact_url;
 use quartet_client::blocking::{Client, Connection};
-use quartet_client::{Error, ErrorKind, Options, Reply};
+use quartet_client::{Connector, Error, ErrorKind, Options, Reply};
 use std::io::ErrorKind as IoErrorKind;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// The environment variable that `--at` defaults to.
-const AT_VARIABLE: &str = "QUARTET_AT";
-/// The first node of `dev`.
-const DEFAULT_ADDRESS: &str = "127.0.0.1:7001";
 /// How long to wait for one node before trying the next.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -56,38 +54,9 @@ pub(crate) enum Retry {
     Never,
 }
 
-/// The addresses in `--at`, or else in the environment.
-pub(crate) fn addresses(access: &Access) -> Result<Vec<String>, Failure> {
-    let named = match std::env::var(AT_VARIABLE) {
-        _ if !access.at.is_empty() => access.at.clone(),
-        Ok(named) if !named.trim().is_empty() => {
-            named.split(',').map(|address| address.trim().to_owned()).collect()
-        }
-        Ok(_) | Err(std::env::VarError::NotPresent) => vec![DEFAULT_ADDRESS.to_owned()],
-        Err(error) => return Err(Failure::bad_input(format!("{AT_VARIABLE}: {error}"))),
-    };
-    // A password may contain a comma, so the list is redacted as a whole.
-    let list = named.join(",");
-    if list.contains('@') {
-        let shown = redact_url(&list);
-        return Err(Failure::bad_input(format!(
-            "invalid address {shown:?}; use HOST:PORT, and pass a password with --requirepass-file or {}",
-            secret::REQUIREPASS
-        )));
-    }
-    // This checks the addresses and opens no connection.
-    Client::new(&named, Options::default())?;
-    Ok(named)
-}
-
 /// The client's options for these arguments.
-pub(crate) fn options(access: &Access) -> Result<Options, Failure> {
-    Ok(Options { password: password(access)?, deadline: access.deadline, ..Options::default() })
-}
-
-/// The clients' password, if one is given.
-pub(crate) fn password(access: &Access) -> Result<Option<String>, Failure> {
-    secret::from_file_or_environment(access.requirepass_file.as_deref(), secret::REQUIREPASS)
+pub(crate) fn options(access: &Access) -> Options {
+    Options { deadline: access.deadline, ..Options::default() }
 }
 
 /// Returns a client at the default level, with its own session, for commands with many requests.
@@ -96,18 +65,18 @@ pub(crate) fn password(access: &Access) -> Result<Option<String>, Failure> {
 /// address and other nodes forward its requests. Otherwise each request could time out, or reach
 /// another cluster.
 pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
-    let (mut addresses, options) = (addresses(access)?, options(access)?);
+    let (mut addresses, connector) = (addresses(access)?, connector(access)?);
     let mut direct = Vec::new();
     if let Ok(view) = View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?) {
-        let member = |node| Member::at(&addresses, options.password.as_deref(), &view, node);
+        let member = |node| Member::at(&addresses, &connector, &view, node);
         let mut up: Vec<Member> = view.nodes.iter().filter(|node| node.state == "up").map(member).collect();
         direct = in_parallel(&mut up, |member| member.direct_address());
     }
     if !direct.contains(&None) {
-        return Ok(Client::new(&addresses, options)?);
+        return Ok(Client::new_with(&addresses, connector, options(access))?);
     }
     addresses.extend(direct.into_iter().flatten());
-    let client = Client::new(&addresses, options)?;
+    let client = Client::new_with(&addresses, connector, options(access))?;
     client.restrict_to_known_addresses();
     Ok(client)
 }
@@ -131,7 +100,7 @@ pub(crate) fn send_at(
     words: &[&[u8]],
     retry: Retry,
 ) -> Result<Reply, Failure> {
-    let password = password(access)?;
+    let connector = connector(access)?;
     probe_in_background(addresses, access.deadline);
     let end = Instant::now() + access.deadline;
     let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -140,7 +109,7 @@ pub(crate) fn send_at(
             Error::new(ErrorKind::Invalid, "no address was given; specify at least one node as HOST:PORT");
         for address in addresses {
             let limit = if retry == Retry::Never { left() } else { left().min(ATTEMPT_TIMEOUT) };
-            let result = Connection::open(address, password.as_deref(), left().min(ATTEMPT_TIMEOUT))
+            let result = Connection::open_with(address, &connector, left().min(ATTEMPT_TIMEOUT))
                 .map(|mut connection| connection.call(words, limit));
             last = match result {
                 Ok(Ok(Reply::Error(text))) if text.starts_with("LOADING") => {
@@ -161,9 +130,11 @@ pub(crate) fn send_at(
 }
 
 /// The status of the cluster, from the node at this address.
-pub(crate) fn view(address: &str, password: Option<&str>, limit: Duration) -> Result<View, Error> {
-    let reply = Connection::open(address, password, limit)?.call(&[b"QUARTET", b"STATUS"], limit)?;
-    View::from_reply(&reply).map_err(|text| Error::new(ErrorKind::Unreachable, text))
+pub(crate) fn view(address: &str, connector: &Connector, limit: Duration) -> Result<View, Error> {
+    let reply = Connection::open_with(address, connector, limit)?.call(&[b"QUARTET", b"STATUS"], limit)?;
+    let is_denied = matches!(&reply, Reply::Error(text) if text.starts_with("NOPERM"));
+    let kind = if is_denied { ErrorKind::Invalid } else { ErrorKind::Unreachable };
+    View::from_reply(&reply).map_err(|text| Error::new(kind, text))
 }
 
 impl From<Error> for Failure {
@@ -182,7 +153,17 @@ fn explain(error: &Error) -> String {
         );
     }
     if has_code("WRONGPASS") {
-        return format!("wrong password; check --requirepass-file or {}", secret::REQUIREPASS);
+        return format!(
+            "wrong password or user; check --user, and --requirepass-file or {}",
+            secret::REQUIREPASS
+        );
+    }
+    if error.message.contains("this port requires TLS") {
+        return "the cluster requires TLS; use --at rediss://HOST:PORT, and --cacert FILE for a private CA"
+            .to_owned();
+    }
+    if error.message.contains("specify the CA") {
+        return format!("{error} with --cacert FILE");
     }
     if has_code("WRONGTYPE") {
         return format!("{error}; check the key's type with the Redis command TYPE");

@@ -13,6 +13,10 @@ use std::path::Path;
 pub(crate) const REQUIREPASS: &str = "QUARTET_REQUIREPASS";
 /// The environment variable with the secret that authenticates nodes to each other.
 pub(crate) const CLUSTER_SECRET: &str = "QUARTET_CLUSTER_SECRET";
+/// The environment variable with the previous cluster secret, during a rotation.
+pub(crate) const OLD_CLUSTER_SECRET: &str = "QUARTET_OLD_CLUSTER_SECRET";
+/// The environment variable with the password of the user `admin`.
+pub(crate) const ADMIN_PASSWORD: &str = "QUARTET_ADMIN_PASSWORD";
 
 /// Returns the first line of the file if one is given, otherwise the variable's value. An empty
 /// variable counts as unset.

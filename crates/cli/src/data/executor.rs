@@ -24,7 +24,8 @@ impl Executor {
         durability: DurabilityOptions,
     ) -> Result<Executor, Failure> {
         let addresses = connect::addresses(access)?;
-        let mut client = Client::new(&addresses, connect::options(access)?)?.at(consistency.ladder);
+        let mut client = Client::new_with(&addresses, connect::connector(access)?, connect::options(access))?
+            .at(consistency.ladder);
         if !consistency.meta {
             // With `--meta`, the first line on stderr is data.
             connect::probe_in_background(&addresses, access.deadline);

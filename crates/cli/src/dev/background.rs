@@ -13,6 +13,7 @@ use crate::admin::wait;
 use crate::arguments::Dev;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use quartet_client::blocking::Connection;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader};
@@ -24,16 +25,20 @@ use std::time::{Duration, Instant};
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for `dev` to stop. It kills its nodes before this, if necessary.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
-    let plan = plan(arguments)?;
+    let mut plan = plan(arguments)?;
     if lock::running(&plan.data)?.is_some() {
         if arguments.json {
             return Err(DevError(format!("the cluster in {} is already running", plan.data.display())).into());
         }
         let addresses: Vec<String> = plan.node_plans().into_iter().map(|node| node.resp).collect();
-        let absent = wait::until_serving(&addresses, plan.password.as_deref(), READY_TIMEOUT, false)?;
+        if requires_tls(&addresses) {
+            plan.trust_certificates().map_err(DevError)?;
+        }
+        let absent = wait::until_serving(&addresses, &plan.connector(), READY_TIMEOUT, false)?;
         let first = plan.node_plans().into_iter().map(|node| node.id).find(|id| !absent.contains(id));
         output::eprint(format_args!(
             "the cluster in {} is already running with its original options",
@@ -46,12 +51,22 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     let description: Description = serde_json::from_str(&line).map_err(|error| {
         Failure::bad_input(format!("cannot read the description of the cluster: {error}"))
     })?;
+    if arguments.tls {
+        plan.trust_certificates().map_err(DevError)?;
+    }
     description.announce_standalone_ports(&plan);
     match arguments.json {
         true => output::print_json(line.trim_end())?,
         false => announce(&plan, description.first(), arguments, true)?,
     }
     Ok(Exit::Done)
+}
+
+/// Whether the running cluster was started with `--tls`.
+fn requires_tls(addresses: &[String]) -> bool {
+    let mut errors =
+        addresses.iter().filter_map(|address| Connection::open(address, None, ATTEMPT_TIMEOUT).err());
+    errors.any(|error| error.message.contains("requires TLS"))
 }
 
 /// Starts the second `dev`, and returns its JSON description of the cluster.
@@ -65,9 +80,7 @@ fn spawn_background(plan: &Plan, arguments: &Dev) -> Result<String, Failure> {
     command.args(["dev", "--json", "--background", "--data"]).arg(&plan.data);
     command.args(["--nodes", &plan.nodes.to_string(), "--port", &plan.port.to_string()]).args(&plan.flags);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors);
-    if arguments.verbose {
-        command.arg("--verbose");
-    }
+    command.args(arguments.verbose.then_some("--verbose")).args(arguments.tls.then_some("--tls"));
     let cannot = |error| Failure::bad_input(format!("cannot start {}: {error}", plan.program.display()));
     let mut process = command.spawn().map_err(cannot)?;
     let mut line = String::new();

@@ -29,6 +29,18 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DevError(pub(super) String);
 
+impl DevError {
+    fn is_denial(&self) -> bool {
+        ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|code| self.0.contains(code))
+    }
+}
+
+/// Asks `/readyz`, which needs neither a login nor TLS.
+fn is_ready(http: &str) -> bool {
+    let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(STATUS_TIMEOUT)).build();
+    ureq::Agent::from(config).get(format!("http://{http}/readyz")).call().is_ok()
+}
+
 impl fmt::Display for DevError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
@@ -193,7 +205,7 @@ impl Cluster {
     /// # Errors
     /// The node is unreachable, or its reply is not a status.
     pub fn view(&self, id: u64) -> Result<View, DevError> {
-        let result = Connection::open(&self.node(id).resp, self.plan.password.as_deref(), STATUS_TIMEOUT)
+        let result = Connection::open_with(&self.node(id).resp, &self.plan.connector(), STATUS_TIMEOUT)
             .and_then(|mut connection| connection.call(&[b"QUARTET", b"STATUS"], STATUS_TIMEOUT));
         let reply = result.map_err(|error| DevError(error.to_string()))?;
         View::from_reply(&reply).map_err(DevError)
@@ -208,6 +220,8 @@ impl Cluster {
         }
         running.into_iter().find_map(|node| match self.view(node.plan.id) {
             Ok(view) => view.problem(node.plan.id),
+            // The cluster's users may have been changed so that `dev` cannot log in.
+            Err(error) if error.is_denial() && is_ready(&node.plan.http) => None,
             Err(error) => Some(format!("node {}: {error}", node.plan.id)),
         })
     }

@@ -94,7 +94,10 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
         signal_hook::flag::register(signal, Arc::new(AtomicBool::new(false)))
             .map_err(|error| Failure::bad_input(format!("cannot install signal handlers: {error}")))?;
     }
-    let plan = plan(arguments)?;
+    let mut plan = plan(arguments)?;
+    if arguments.tls {
+        plan.enable_tls().map_err(DevError)?;
+    }
     output::eprint(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
     let mut cluster = Cluster::start(plan)?;
     // An earlier `dev` in this directory may have been exiting until now.
@@ -105,7 +108,9 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
     if !serves(&mut cluster, &stop)? {
         return stopped(cluster);
     }
-    let id = if arguments.json { cluster.view(first_running(&cluster))?.cluster } else { String::new() };
+    let layout = server::stored_layout(&cluster.node(first_running(&cluster)).data);
+    let id =
+        layout.ok_or_else(|| Failure::bad_input("cannot read the id of the cluster"))?.cluster.to_string();
     let description = description(&cluster, id);
     description.announce_standalone_ports(cluster.plan());
     match arguments.json {
@@ -222,7 +227,7 @@ fn example_commands(plan: &Plan, first: u64, program: &str, password_file: Optio
     let first = nodes.iter().find(|node| node.id == first).unwrap_or(&nodes[0]);
     let (host, port) = first.resp.split_once(':').expect("HOST:PORT");
     let fault = if last > 1 { "isolate" } else { "pause" };
-    let (password, flag) = match (password_file, &plan.password) {
+    let (password, mut flag) = match (password_file, &plan.password) {
         (Some(file), _) => {
             let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
             let file = shell_quoted(file.as_os_str());
@@ -232,10 +237,16 @@ fn example_commands(plan: &Plan, first: u64, program: &str, password_file: Optio
         (None, None) => (None, String::new()),
     };
     let redis = password.as_ref().map_or(String::new(), |password| format!("REDISCLI_AUTH={password} "));
-    let curl = password.map_or(String::new(), |password| format!("-u default:{password} "));
+    let mut curl = password.map_or(String::new(), |password| format!("-u default:{password} "));
+    let (mut scheme, mut tls) = ("http", String::new());
+    if plan.tls.is_some() {
+        let ca = format!("--cacert {}", shell_quoted(plan.certificates().join("ca.crt").as_os_str()));
+        (scheme, tls, curl, flag) =
+            ("https", format!("--tls {ca} "), format!("{ca} {curl}"), format!("{flag} {ca}"));
+    }
     vec![
-        format!("{redis}redis-cli -h {host} -p {port} set greeting hello"),
-        format!("curl {curl}http://{}/kvs/greeting", first.http),
+        format!("{redis}redis-cli {tls}-h {host} -p {port} set greeting hello"),
+        format!("curl {curl}{scheme}://{}/kvs/greeting", first.http),
         format!("{program} status --at {}{flag}", first.resp),
         format!("{program} fault --at {}{flag} {fault} {last}", first.resp),
     ]

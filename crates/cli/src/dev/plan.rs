@@ -1,6 +1,8 @@
 //! The plan of a `dev` cluster: a data directory and the ports of each node, derived from the node
 //! count and the first port.
 
+use crate::certs::{Authority, Subject};
+use quartet_client::{ClientTls, Connector};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +15,9 @@ const PEER_OFFSET: u16 = 200;
 /// The distance from a node's RESP port to its standalone port, which is 7379 by default. It is not
 /// round, because a second cluster on the machine usually is a round distance away.
 const STANDALONE_OFFSET: u16 = 378;
+
+/// The validity of the nodes' certificate, which each start renews.
+const CERTIFICATE_DAYS: u16 = 365;
 
 /// A separate host for a node, which lets tests cut the network between nodes.
 #[derive(Clone, Debug)]
@@ -45,6 +50,8 @@ pub struct Plan {
     pub environment: Vec<(String, String)>,
     /// The client password, if any. `dev` needs it to query the nodes' status.
     pub password: Option<String>,
+    /// The TLS settings with which `dev` connects, if the nodes use TLS.
+    pub tls: Option<ClientTls>,
     /// Whether the nodes log to this process's stderr instead of to files.
     pub verbose: bool,
 }
@@ -97,8 +104,46 @@ impl Plan {
             flags: Vec::new(),
             environment: Vec::new(),
             password: None,
+            tls: None,
             verbose: false,
         }
+    }
+
+    /// Makes the nodes require TLS, with certificates from [`Plan::certificates`]. It creates or
+    /// renews those.
+    ///
+    /// # Errors
+    /// The certificates cannot be written.
+    pub fn enable_tls(&mut self) -> Result<(), String> {
+        let dir = self.certificates();
+        let mut hosts = vec![LOOPBACK.to_owned(), "localhost".to_owned()];
+        hosts.extend(self.hosts.iter().map(|host| host.address.clone()));
+        Authority::open(&dir)?.issue(&Subject::Nodes(&hosts), CERTIFICATE_DAYS)?;
+        for (flag, file) in
+            [("--tls-cert", "node.crt"), ("--tls-key", "node.key"), ("--tls-client-ca", "ca.crt")]
+        {
+            self.flags.extend([flag.into(), dir.join(file).into()]);
+        }
+        self.trust_certificates()
+    }
+
+    /// Connects with TLS, to nodes that have the certificates from [`Plan::certificates`].
+    pub(super) fn trust_certificates(&mut self) -> Result<(), String> {
+        let tls = ClientTls::from_files(Some(&self.certificates().join("ca.crt")), None);
+        self.tls = Some(tls.map_err(|error| error.to_string())?);
+        Ok(())
+    }
+
+    /// The directory of the CA and the certificates.
+    pub fn certificates(&self) -> PathBuf {
+        self.data.join("tls")
+    }
+
+    /// How to connect to the nodes.
+    pub fn connector(&self) -> Connector {
+        let mut connector = Connector::new().or_password(self.password.as_deref());
+        connector.tls.clone_from(&self.tls);
+        connector
     }
 
     /// All nodes, in the order of their ids.

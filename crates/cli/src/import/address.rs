@@ -1,9 +1,11 @@
-//! The address of a running Redis or Valkey: `redis://[USER:PASSWORD@]HOST:PORT[/DATABASE]`.
+//! The address of a running Redis or Valkey: `redis://[USER:PASSWORD@]HOST:PORT[/DATABASE]`, or
+//! `rediss://…` for TLS.
 //!
 //! Every user of the machine can read a command line, so the password may also be in the
 //! environment, under the name that `redis-cli` uses.
 
 use percent_encoding::percent_decode_str;
+use quartet_client::ClientTls;
 use std::fmt;
 use std::net::Ipv6Addr;
 use url::Url;
@@ -13,7 +15,7 @@ const PASSWORD: &str = "REDISCLI_AUTH";
 const DEFAULT_PORT: u16 = 6379;
 
 /// A server's address and credentials.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub(crate) struct Address {
     /// `HOST:PORT`.
     pub(crate) at: String,
@@ -21,6 +23,7 @@ pub(crate) struct Address {
     pub(crate) password: Option<String>,
     /// `None`: all databases.
     pub(crate) database: Option<u64>,
+    pub(crate) tls: Option<ClientTls>,
 }
 
 /// The password is never shown.
@@ -35,14 +38,17 @@ impl fmt::Debug for Address {
 
 /// Parses a URL. The error never quotes it, because it may contain a password.
 pub(crate) fn parse(text: &str) -> Result<Address, String> {
-    if text.starts_with("rediss://") {
-        return Err(
-            "TLS is not supported; forward a local port to the server, or import an RDB file".to_owned()
-        );
-    }
-    text.strip_prefix("redis://")
-        .and_then(parse_after_scheme)
-        .ok_or_else(|| "expected redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE".to_owned())
+    let address = match text.split_once("://") {
+        Some(("redis", rest)) => parse_after_scheme(rest),
+        Some(("rediss", rest)) => {
+            parse_after_scheme(rest).map(|address| Address { tls: Some(ClientTls::system()), ..address })
+        }
+        _ => None,
+    };
+    address.ok_or_else(|| {
+        "expected redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE, or rediss:// for TLS"
+            .to_owned()
+    })
 }
 
 fn parse_after_scheme(rest: &str) -> Option<Address> {
@@ -73,6 +79,7 @@ fn parse_after_scheme(rest: &str) -> Option<Address> {
         user: Some(decode(user)?).filter(|user| !user.is_empty()),
         password: Some(decode(password)?).filter(|password| !password.is_empty()),
         database,
+        tls: None,
     })
 }
 
@@ -102,7 +109,7 @@ mod tests {
     use super::*;
 
     fn read(url: &str) -> String {
-        let Address { at, user, password, database } = parse(url).expect(url);
+        let Address { at, user, password, database, .. } = parse(url).expect(url);
         let database = database.map_or("all".to_owned(), |number| number.to_string());
         format!("{at} {} {} {database}", user.unwrap_or_default(), password.unwrap_or_default())
     }

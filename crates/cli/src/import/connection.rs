@@ -11,13 +11,14 @@ use quartet_client::{Bytes, Reply};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
+use tls::blocking::Stream;
 
 /// The connection.
 pub(super) struct Connection {
     address: Address,
     /// The connect, read and write timeout.
     timeout: Duration,
-    stream: TcpStream,
+    stream: Stream,
     inbox: BytesMut,
     decoder: ReplyDecoder,
 }
@@ -43,7 +44,8 @@ impl Connection {
                         .set_nodelay(true)
                         .and_then(|()| stream.set_read_timeout(Some(timeout)))
                         .and_then(|()| stream.set_write_timeout(Some(timeout)));
-                    set.map_err(|error| connection_error(&error.to_string()))?;
+                    let stream = set.and_then(|()| Stream::new(stream, &address.at, address.tls.as_ref()));
+                    let stream = stream.map_err(|error| connection_error(&error.to_string()))?;
                     let (inbox, decoder) = (BytesMut::new(), ReplyDecoder::default());
                     let mut server = Connection { address: address.clone(), timeout, stream, inbox, decoder };
                     server.handshake()?;
@@ -81,6 +83,7 @@ impl Connection {
         let next = match error {
             _ if error.starts_with("NOPERM") => "grant the user this command",
             _ if error.starts_with("ERR DB") || error.starts_with("ERR SELECT") => "choose another database",
+            _ if error.contains("requires TLS") => "use a rediss:// URL",
             _ => "put USER and PASSWORD in the URL, or the password in REDISCLI_AUTH",
         };
         Failure::bad_input(format!("{} rejected the request: {error}; {next}", self.address.at))
@@ -125,7 +128,10 @@ impl Connection {
             let words = request.iter().cloned().map(Reply::Bulk).collect();
             encode(&Reply::Array(words), Version::Resp2, &mut out);
         }
-        self.stream.write_all(&out).map_err(|error| IoFailure::of(&error))?;
+        self.stream
+            .write_all(&out)
+            .and_then(|()| self.stream.flush())
+            .map_err(|error| IoFailure::of(&error))?;
         let mut replies = Vec::with_capacity(requests.len());
         let mut buffer = [0; 16 * 1024];
         while replies.len() < requests.len() {
@@ -154,7 +160,10 @@ impl IoFailure {
     fn of(error: &std::io::Error) -> IoFailure {
         IoFailure::Other(match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => "timed out; increase --deadline".to_owned(),
-            _ => error.to_string(),
+            _ => match tls::explain(error) {
+                Some(why) if why.contains("specify the CA") => format!("{why} with --source-cacert FILE"),
+                why => why.unwrap_or_else(|| error.to_string()),
+            },
         })
     }
 

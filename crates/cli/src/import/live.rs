@@ -406,7 +406,8 @@ mod tests {
                 stream.write_all(&out).unwrap();
             }
         });
-        let address = Address { at, user: None, password: Some("sesame".to_owned()), database: Some(2) };
+        let address =
+            Address { at, user: None, password: Some("sesame".to_owned()), database: Some(2), tls: None };
         let mut live = LiveSource::open(&address, Duration::from_secs(30)).unwrap();
         assert_eq!(live.cluster().unwrap(), None, "Redis is not a Quartet node");
         let (mut parts, mut issues) = (Vec::new(), Vec::new());

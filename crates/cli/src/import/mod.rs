@@ -101,6 +101,12 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
 }
 
 fn connect(address: &Address, arguments: &Import) -> Result<LiveSource, Failure> {
+    let Import { source_cacert: ca, source_cert: certificate, source_key: key, .. } = arguments;
+    let tls = connect::client_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
+    if tls.is_some() && address.tls.is_none() {
+        return Err(Failure::bad_input("--source-cacert and --source-cert need a rediss:// URL"));
+    }
+    let address = &Address { tls: tls.or(address.tls.clone()), ..address.clone() };
     let mut live = LiveSource::open(address, arguments.access.deadline)?;
     if let Some(cluster) = live.cluster()? {
         let reply = connect::send(&arguments.access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;

@@ -43,12 +43,13 @@ const RESULTS: usize = 1_024;
 
 pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     let access = &arguments.access;
-    let options = connect::options(access)?;
+    let (options, connector) = (connect::options(access), connect::connector(access)?);
     let (places, _) = pinned_session::nodes(access)?;
     let scripts = script::read(arguments, places.len())?;
     let name = pinned_session::random_name();
     let session = |home: usize, number: usize| {
         PinnedSession::new(places.clone(), home % places.len(), format!("{name}-{number}"), options.clone())
+            .with_connector(connector.clone())
     };
     let (mut history, started) = match &arguments.record {
         Some(file) => {

@@ -406,7 +406,8 @@ impl Core {
 
     fn pump(&mut self, id: GroupId) {
         let room = self.transfers.has_room();
-        let before = self.groups.get(&id).map(Group::view);
+        // The replica's own view has already changed when the message was stepped.
+        let led = self.groups.get(&id).is_some_and(Group::has_noticed_leadership);
         let logged = self.with_group(id, |group, ctx| {
             group.replica().allow_snapshots(room);
             (group.pump(ctx), group.leader_state.reads.needs_lease_recheck())
@@ -443,7 +444,7 @@ impl Core {
         if view.leader.0 != 0 {
             self.learn_leader(id, view.term, view.leader.node());
         }
-        if before.is_some_and(|before| before.leads != view.leads) {
+        if led != view.leads {
             self.announce_soon = true;
             if !view.leads {
                 self.transfers.leadership_lost(id);

@@ -318,6 +318,11 @@ impl Group {
         logged
     }
 
+    /// Whether the replica was the leader when it was last pumped.
+    pub(crate) fn has_noticed_leadership(&self) -> bool {
+        self.led.is_some()
+    }
+
     fn notice_leadership(&mut self, ctx: &mut GroupContext<'_>) {
         let view = self.view();
         let leads = view.leads.then_some(view.term);

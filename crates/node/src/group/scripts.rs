@@ -20,7 +20,7 @@ use crate::state_machine::types::{sort, work};
 use crate::state_machine::{apply, arbitration, query};
 use bytes::Bytes;
 use proto::batch::Effect;
-use proto::commands::{Family, lookup, parse_in};
+use proto::commands::{Family, lookup, parse_in, resolve};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -453,6 +453,38 @@ struct ScriptData<'a, 'b> {
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 
 impl ScriptData<'_, '_> {
+    /// Executes a command that the script's user may run.
+    fn execute(&mut self, argv: &[Bytes]) -> Reply {
+        if let Some(reply) = self.own(argv) {
+            return reply;
+        }
+        let command = match parse_in(self.script.database, argv) {
+            Ok(command) => command,
+            Err(rejection) => return to_script_error(rejection),
+        };
+        if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
+            return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
+        }
+        if !self.run.has(command.slots()) {
+            // The coordinator sends only the scripts of database 0 on to the sequencer.
+            let may_move =
+                self.run.sandbox.protocol >= Versions::BATCHES && self.script.database == Database::MAIN;
+            if command.slots().is_none() && !may_move {
+                return Reply::error(format!("ERR {KEY_SPACE}"));
+            }
+            self.run.is_elsewhere = true;
+            return Reply::error(ELSEWHERE);
+        }
+        let Some(step) = command.into_step() else {
+            return Reply::error(NOT_ALLOWED);
+        };
+        if matches!(step, Step::Write(_)) && !self.script.may_write {
+            return Reply::error("ERR Write commands are not allowed from read-only scripts.");
+        }
+        self.calls += 1;
+        self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
+    }
+
     /// Executes a command that has no keys. Returns `None` for a data command.
     fn own(&mut self, argv: &[Bytes]) -> Option<Reply> {
         let Some(row) = lookup(&argv[0]) else {
@@ -503,34 +535,17 @@ fn to_script_error(rejection: Reply) -> Reply {
 
 impl Data for ScriptData<'_, '_> {
     fn call(&mut self, argv: &[Bytes]) -> Reply {
-        if let Some(reply) = self.own(argv) {
-            return reply;
+        let Some(rights) = &self.script.rights else { return self.execute(argv) };
+        // `execute` rejects a command that does not resolve.
+        let Ok(row) = resolve(argv) else { return self.execute(argv) };
+        if let Err(denial) = rights.check(row, argv, self.script.database) {
+            return denial.script_reply();
         }
-        let command = match parse_in(self.script.database, argv) {
-            Ok(command) => command,
-            Err(rejection) => return to_script_error(rejection),
-        };
-        if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
-            return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
+        let mut reply = self.execute(argv);
+        if row.lists_keys() {
+            rights.hide_keys(row, self.script.database, &mut reply);
         }
-        if !self.run.has(command.slots()) {
-            // The coordinator sends only the scripts of database 0 on to the sequencer.
-            let may_move =
-                self.run.sandbox.protocol >= Versions::BATCHES && self.script.database == Database::MAIN;
-            if command.slots().is_none() && !may_move {
-                return Reply::error(format!("ERR {KEY_SPACE}"));
-            }
-            self.run.is_elsewhere = true;
-            return Reply::error(ELSEWHERE);
-        }
-        let Some(step) = command.into_step() else {
-            return Reply::error(NOT_ALLOWED);
-        };
-        if matches!(step, Step::Write(_)) && !self.script.may_write {
-            return Reply::error("ERR Write commands are not allowed from read-only scripts.");
-        }
-        self.calls += 1;
-        self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
+        reply
     }
 
     fn time_ms(&self) -> u64 {
@@ -558,7 +573,15 @@ mod tests {
 
     fn takes_another_after(interpreter: Costly) -> bool {
         let (source, keys, arguments) = Default::default();
-        let script = Script { source, keys, arguments, database: Database::MAIN, may_write: true, seed: 0 };
+        let script = Script {
+            source,
+            keys,
+            arguments,
+            database: Database::MAIN,
+            may_write: true,
+            seed: 0,
+            rights: None,
+        };
         let program =
             Program { watches: Vec::new(), parts: vec![Part::Script(script)], is_transaction: false };
         let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), Versions::OURS.newest);

@@ -34,8 +34,6 @@ pub struct Status {
     /// Which nodes replicate the metadata group.
     #[serde(rename = "directory_placement")]
     pub metadata_placement: MetadataPlacement,
-    /// Whether its clients need a password.
-    pub has_password: bool,
     /// How many replicas this node is rebuilding from its peers.
     pub rebuilding: usize,
     /// How many groups this node must vote in before it is ready, because it replaces another node

@@ -50,6 +50,7 @@ pub(crate) fn script(keys: &str, source: &str) -> Command {
         arguments: Vec::new(),
         database: Database::MAIN,
         may_write: true,
+        rights: None,
         seed: 0,
     }))
 }

@@ -24,7 +24,7 @@ pub(super) const ROWS: &[Row] = &[
             "key [GET encoding offset | [OVERFLOW (WRAP | SAT | FAIL)] (SET encoding offset value | \
              INCRBY encoding offset increment)]...",
         )
-        .keys(1, 1, 1, &["RW access update"])
+        .keys(1, 1, 1, &["RW access update variable_flags"])
         .levels(Levels::Strong),
     Row::new("bitfield_ro", -2, &["readonly", "fast"], Family::Data(bitfield_ro))
         .docs("bitmap", "6.0.0", "Reads integer fields in a bitmap.")
@@ -54,7 +54,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("pfcount", -2, &["readonly"], Family::Data(pfcount))
         .docs("hyperloglog", "2.8.9", "Estimates the distinct elements in HyperLogLogs.")
         .syntax("key...")
-        .keys(1, -1, 1, &["RO access"])
+        .keys(1, -1, 1, &["RW access"])
         .levels(Levels::All),
     Row::new("pfmerge", -2, &["write", "denyoom"], Family::Data(pfmerge))
         .docs("hyperloglog", "2.8.9", "Stores the union of HyperLogLogs.")

@@ -3,11 +3,9 @@
 use super::{ClusterCommand, ConnectionCommand, Family, Row, ServerCommand};
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("asking", 1, &["fast"], Family::Connection(ConnectionCommand::Asking)).docs(
-        "cluster",
-        "3.0.0",
-        "Has no effect: every node serves every key.",
-    ),
+    Row::new("asking", 1, &["fast"], Family::Connection(ConnectionCommand::Asking))
+        .docs("cluster", "3.0.0", "Has no effect: every node serves every key.")
+        .acl(&["@connection"]),
     Row::new("cluster", -2, &[], Family::Cluster(ClusterCommand::Help)).docs(
         "cluster",
         "3.0.0",
@@ -74,11 +72,9 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("quartet", "quartet", "Injects a fault, if fault injection is enabled.")
     .syntax("[action...]"),
-    Row::new("quartet|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
-        "quartet",
-        "quartet",
-        "Lists the subcommands.",
-    ),
+    Row::new("quartet|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("quartet", "quartet", "Lists the subcommands.")
+        .acl(&[]),
     Row::new(
         "quartet|member",
         -4,
@@ -117,19 +113,20 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("quartet", "quartet", "Returns the cluster settings as JSON, or changes them.")
     .syntax("[REPLICAS count] [REPLACE-AFTER time] [UNSAFE] [DRYRUN]"),
-    Row::new("quartet|status", 2, &["loading", "stale"], Family::Server(ServerCommand::QuartetStatus)).docs(
-        "quartet",
-        "quartet",
-        "Returns nodes, links, shards, leaders and lag as JSON.",
-    ),
+    Row::new("quartet|status", 2, &["loading", "stale"], Family::Server(ServerCommand::QuartetStatus))
+        .docs("quartet", "quartet", "Returns nodes, links, shards, leaders and lag as JSON.")
+        .acl(&["@dangerous"]),
     Row::new("quartet|trace", 3, &["admin", "loading", "stale"], Family::Server(ServerCommand::QuartetTrace))
         .docs("quartet", "quartet", "Records this node's messages and events, and returns them as JSON.")
         .syntax("seconds | END"),
     Row::new("quartet|where", 3, &["loading", "stale"], Family::Server(ServerCommand::QuartetWhere))
         .docs("quartet", "quartet", "Returns a key's slot, shard, leader and replicas as JSON.")
-        .syntax("key"),
+        .syntax("key")
+        .acl(&[]),
     Row::new("readonly", 1, &["loading", "stale", "fast"], Family::Connection(ConnectionCommand::ReadOnly))
-        .docs("cluster", "3.0.0", "Has no effect: every node serves every key."),
+        .docs("cluster", "3.0.0", "Has no effect: every node serves every key.")
+        .acl(&["@connection"]),
     Row::new("readwrite", 1, &["loading", "stale", "fast"], Family::Connection(ConnectionCommand::ReadWrite))
-        .docs("cluster", "3.0.0", "Has no effect: every node serves every key."),
+        .docs("cluster", "3.0.0", "Has no effect: every node serves every key.")
+        .acl(&["@connection"]),
 ];

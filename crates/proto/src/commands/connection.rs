@@ -77,7 +77,8 @@ pub(super) const ROWS: &[Row] = &[
         Family::Connection(ConnectionCommand::ClientList),
     )
     .docs("connection", "2.4.0", "Lists the client connections on this node.")
-    .syntax("[TYPE (NORMAL | MASTER | REPLICA | PUBSUB)] [ID client-id...]"),
+    .syntax("[TYPE (NORMAL | MASTER | REPLICA | PUBSUB)] [ID client-id...]")
+    .acl(&["@admin", "@dangerous", "@connection"]),
     Row::new(
         "client|no-evict",
         3,

@@ -23,25 +23,23 @@ pub(super) const ROWS: &[Row] = &[
         Family::Connection(ConnectionCommand::Consistency),
     )
     .docs("quartet", "quartet", "Gets or sets this connection's default consistency level.")
-    .syntax("[ladder] [MAXSTALE milliseconds] [DEADLINE milliseconds] [ACKS nodes]"),
+    .syntax("[ladder] [MAXSTALE milliseconds] [DEADLINE milliseconds] [ACKS nodes]")
+    .acl(&["@connection"]),
     Row::new("session", -2, &[], Family::Connection(ConnectionCommand::Help)).docs(
         "quartet",
         "quartet",
         "Exports and resumes sessions.",
     ),
-    Row::new("session|help", 2, &["loading", "stale"], Family::Connection(ConnectionCommand::Help)).docs(
-        "quartet",
-        "quartet",
-        "Lists the subcommands.",
-    ),
+    Row::new("session|help", 2, &["loading", "stale"], Family::Connection(ConnectionCommand::Help))
+        .docs("quartet", "quartet", "Lists the subcommands.")
+        .acl(&["@connection"]),
     Row::new("session|resume", 3, &["fast"], Family::Data(session_resume))
         .docs("quartet", "quartet", "Merges a session token into this connection's session.")
-        .syntax("token"),
-    Row::new("session|token", 2, &["fast"], Family::Data(session_token)).docs(
-        "quartet",
-        "quartet",
-        "Returns this connection's session token.",
-    ),
+        .syntax("token")
+        .acl(&["@connection"]),
+    Row::new("session|token", 2, &["fast"], Family::Data(session_token))
+        .docs("quartet", "quartet", "Returns this connection's session token.")
+        .acl(&["@connection"]),
 ];
 
 /// Options for requests that do not set them themselves.

@@ -2,7 +2,7 @@
 //! key positions and reject commands that it does not list.
 
 use super::arguments::{is, syntax, wrong_number};
-use super::{KeyRange, Row, key_specs, lookup, resolve, syntax, table};
+use super::{Categories, KeyRange, Row, key_specs, lookup, resolve, syntax, table};
 use crate::level::Level;
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -62,9 +62,8 @@ pub fn command_list(arguments: &[Bytes], matches: impl Fn(&[u8], &[u8]) -> bool)
             if is(kind, "MODULE") {
                 Vec::new()
             } else if is(kind, "ACLCAT") {
-                all()
-                    .filter(|row| categories(row).iter().any(|category| is(argument, &category[1..])))
-                    .collect()
+                let category = Categories::named(argument).unwrap_or_default();
+                all().filter(|row| row.categories().intersects(category)).collect()
             } else if is(kind, "PATTERN") {
                 all().filter(|row| matches(argument, row.name.as_bytes())).collect()
             } else {
@@ -88,8 +87,9 @@ pub fn command_getkeys(argv: &[Bytes]) -> Reply {
 pub fn command_getkeysandflags(argv: &[Bytes]) -> Reply {
     match keys_of(argv) {
         Ok((row, keys)) => {
-            let pair =
-                |(nth, key)| Reply::Array(vec![Reply::Bulk(key), key_specs::flags_of_key(row, argv, nth)]);
+            let pair = |(nth, key)| {
+                Reply::Array(vec![Reply::Bulk(key), key_specs::flags(row.usage_of_key(argv, nth))])
+            };
             Reply::Array(keys.into_iter().enumerate().map(pair).collect())
         }
         Err(reply) => reply,
@@ -121,33 +121,6 @@ fn statuses<'a>(words: impl IntoIterator<Item = &'a &'static str>) -> Vec<Reply>
     words.into_iter().map(|word| Reply::Simple(word)).collect()
 }
 
-fn categories(row: &Row) -> Vec<&'static str> {
-    let mut categories = vec![match row.group {
-        "string" => "@string",
-        "set" => "@set",
-        "hash" => "@hash",
-        "list" => "@list",
-        "sorted-set" => "@sortedset",
-        "generic" => "@keyspace",
-        "connection" => "@connection",
-        "scripting" => "@scripting",
-        "transactions" => "@transaction",
-        "pubsub" => "@pubsub",
-        _ => "@admin",
-    }];
-    if row.is_write() {
-        categories.push("@write");
-    }
-    if row.flags.contains(&"readonly") {
-        categories.push("@read");
-    }
-    if matches!(row.name, "keys" | "flushall" | "flushdb") {
-        categories.push("@dangerous");
-    }
-    categories.push(if row.flags.contains(&"fast") { "@fast" } else { "@slow" });
-    categories
-}
-
 fn info(row: &'static Row, listed_as: Bytes) -> Reply {
     let KeyRange { first, last, step } = row.keys;
     let subcommands: Vec<Reply> =
@@ -159,7 +132,7 @@ fn info(row: &'static Row, listed_as: Bytes) -> Reply {
         Reply::Int(first.into()),
         Reply::Int(last.into()),
         Reply::Int(step.into()),
-        Reply::Set(statuses(&categories(row))),
+        Reply::Set(row.categories().names().map(Reply::Simple).collect()),
         // No tips: Redis's tips make clients query every node, but each Quartet node replies for
         // the whole cluster.
         Reply::Set(vec![]),

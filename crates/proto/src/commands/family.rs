@@ -14,6 +14,8 @@ pub enum Family {
     Server(ServerCommand),
     /// The frontend, from the shard map.
     Cluster(ClusterCommand),
+    /// The frontend, from the cluster's users.
+    Acl(AclCommand),
     /// The core, on the shards.
     Data(Parser),
     /// `WITH`: the core, after the frontend has parsed the options.
@@ -163,6 +165,37 @@ pub enum ServerCommand {
     SlowlogReset,
     /// `TIME`.
     Time,
+}
+
+/// A command about users.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AclCommand {
+    /// `QUARTET USERS`.
+    Apply,
+    /// `ACL CAT`.
+    Cat,
+    /// `ACL DELUSER`.
+    DelUser,
+    /// `ACL DRYRUN`.
+    DryRun,
+    /// `ACL GENPASS`.
+    GenPass,
+    /// `ACL GETUSER`.
+    GetUser,
+    /// `ACL LIST`.
+    List,
+    /// `ACL LOAD`.
+    Load,
+    /// `ACL LOG`.
+    Log,
+    /// `ACL SAVE`.
+    Save,
+    /// `ACL SETUSER`.
+    SetUser,
+    /// `ACL USERS`.
+    Users,
+    /// `ACL WHOAMI`.
+    WhoAmI,
 }
 
 /// A subcommand of `CLUSTER`.

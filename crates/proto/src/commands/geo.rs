@@ -42,7 +42,7 @@ pub(super) const ROWS: &[Row] = &[
             "key longitude latitude radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT \
              count [ANY]] [ASC | DESC] [STORE key | STOREDIST key]",
         )
-        .keys(1, 1, 1, &["RO access"])
+        .keys(1, 1, 1, &["RO access", "OW update", "OW update"])
         .levels(Levels::Strong),
     Row::new("georadius_ro", -6, &["readonly"], Family::Data(georadius))
         .docs("geo", "3.2.10", "Finds members near a point.")
@@ -58,7 +58,7 @@ pub(super) const ROWS: &[Row] = &[
             "key member radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] \
              [ASC | DESC] [STORE key | STOREDIST key]",
         )
-        .keys(1, 1, 1, &["RO access"])
+        .keys(1, 1, 1, &["RO access", "OW update", "OW update"])
         .levels(Levels::Strong),
     Row::new("georadiusbymember_ro", -5, &["readonly"], Family::Data(georadiusbymember))
         .docs("geo", "3.2.10", "Finds members near a member.")

@@ -4,6 +4,9 @@
 //! destination of a STORE variant, a script or a timeout. If the count is invalid, no key is found
 //! and the parser returns the error. XREAD and XREADGROUP have no count: their keys are the first
 //! half of the arguments after STREAMS.
+//!
+//! Invariant: these are exactly the keys that the command's parser uses, because access control and
+//! database tags rely on them.
 
 use super::arguments::is;
 use super::number::parse_u64;
@@ -38,16 +41,15 @@ impl Row {
     /// The positions of all keys among these arguments, fixed and movable.
     pub fn key_positions(&self, argv: &[Bytes]) -> Vec<usize> {
         let mut positions: Vec<usize> = self.keys.positions(argv.len()).collect();
-        if let Some(from) = self.streams_keyword_from() {
-            let words = argv.iter().enumerate().skip(from);
-            if let Some((at, _)) = words.into_iter().find(|(_, word)| is(word, "STREAMS")) {
+        if self.streams_keyword_from().is_some() {
+            if let Some(at) = options(argv, 1).find(|at| is(&argv[*at], "STREAMS")) {
                 positions.extend(at + 1..at + 1 + (argv.len() - at - 1) / 2);
             }
         } else if matches!(self.name, "sort" | "georadius" | "georadiusbymember") {
-            // The destination key.
-            let is_store = |word: &Bytes| is(word, "STORE") || is(word, "STOREDIST");
-            let stores = argv.iter().enumerate().skip(2).filter(|(_, word)| is_store(word));
-            positions.extend(stores.map(|(at, _)| at + 1).filter(|at| *at < argv.len()).last());
+            // The destination key. The options follow the required arguments.
+            let is_store = |at: &usize| is(&argv[*at], "STORE") || is(&argv[*at], "STOREDIST");
+            let stores = options(argv, self.arity.unsigned_abs() as usize).filter(is_store);
+            positions.extend(stores.map(|at| at + 1).filter(|at| *at < argv.len()).last());
         } else if self.has_movable_keys() {
             let number_at = self.numkeys_position();
             let count = argv.get(number_at).and_then(|number| parse_u64(number)).unwrap_or(0);
@@ -58,4 +60,23 @@ impl Row {
         }
         positions
     }
+}
+
+/// The positions of the options of SORT, GEORADIUS or XREAD. It skips their values, which may look
+/// like options.
+fn options(argv: &[Bytes], first: usize) -> impl Iterator<Item = usize> {
+    let values = |word: &Bytes| match &word.to_ascii_uppercase()[..] {
+        b"GROUP" | b"LIMIT" => 2,
+        b"BLOCK" | b"BY" | b"COUNT" | b"GET" | b"STORE" | b"STOREDIST" => 1,
+        _ => 0,
+    };
+    std::iter::successors(Some(first), move |at| Some(at + 1 + values(argv.get(*at)?)))
+        .take_while(|at| *at < argv.len())
+}
+
+/// The BY and GET options of SORT, each with its pattern.
+pub(crate) fn sort_patterns(argv: &[Bytes]) -> impl Iterator<Item = (&'static str, &Bytes)> {
+    options(argv, 2).filter_map(|at| {
+        Some((["BY", "GET"].into_iter().find(|option| is(&argv[at], option))?, argv.get(at + 1)?))
+    })
 }

@@ -9,27 +9,35 @@ use super::{KeyRange, Row};
 use crate::reply::Reply;
 use bytes::Bytes;
 
-fn flags(uses: &'static str) -> Reply {
+pub(super) fn flags(uses: &'static str) -> Reply {
     Reply::Set(uses.split(' ').map(Reply::Simple).collect())
 }
 
-/// The flags of the `nth` key of this command line.
-pub(super) fn flags_of_key(row: &Row, argv: &[Bytes], nth: usize) -> Reply {
-    let uses = row.key_usage;
-    let text = match row.name {
-        // The only command whose flags depend on its options.
-        "set" if argv[3..].iter().any(|word| is(word, "GET")) => "RW access update",
-        "set" => "OW update",
-        _ => uses[nth.min(uses.len() - 1)],
-    };
-    flags(text)
+impl Row {
+    /// The flags of the `nth` key of this command line, separated by spaces.
+    pub(crate) fn usage_of_key(&self, argv: &[Bytes], nth: usize) -> &'static str {
+        let has = |from: usize, options: &[&str]| {
+            argv[from..].iter().any(|word| options.iter().any(|option| is(word, option)))
+        };
+        match self.name {
+            "set" if has(3, &["GET", "IFEQ", "IFNE"]) => "RW access update",
+            "set" => "OW update",
+            "bitfield" if has(2, &["SET", "INCRBY"]) => "RW access update",
+            "bitfield" => "RO access",
+            "sort" if nth > 0 => "OW update",
+            _ => self.key_usage[nth.min(self.key_usage.len() - 1)],
+        }
+    }
 }
 
 /// The specifications as `COMMAND` returns them.
 pub(super) fn shown(row: &Row) -> Vec<Reply> {
     let uses = row.key_usage;
     let KeyRange { first, last, step } = row.keys;
-    let specification = |(at, uses): (usize, &&'static str)| {
+    let nth = |(at, uses): (usize, &&'static str)| {
+        if let Some((begin, find)) = of_option(row, at) {
+            return specification(uses, begin, find);
+        }
         let is_last = at + 1 == row.key_usage.len();
         let index = if first == 0 { row.numkeys_position() as i32 } else { first + at as i32 };
         let find = if row.streams_keyword_from().is_some() {
@@ -48,20 +56,34 @@ pub(super) fn shown(row: &Row) -> Vec<Reply> {
             found_by("range", &[("lastkey", last_from_index), ("keystep", step), ("limit", 0)])
         };
         let begin = match row.streams_keyword_from() {
-            Some(from) => {
-                let keyword =
-                    vec![(word("keyword"), word("STREAMS")), (word("startfrom"), Reply::Int(from as i64))];
-                Reply::Map(vec![(word("type"), word("keyword")), (word("spec"), Reply::Map(keyword))])
-            }
+            Some(from) => after_keyword("STREAMS", from),
             None => found_by("index", &[("index", index)]),
         };
-        Reply::Map(vec![
-            (word("flags"), flags(uses)),
-            (word("begin_search"), begin),
-            (word("find_keys"), find),
-        ])
+        specification(uses, begin, find)
     };
-    uses.iter().enumerate().map(specification).collect()
+    uses.iter().enumerate().map(nth).collect()
+}
+
+/// Where the `nth` specification begins and how it finds its keys, if an option names them.
+fn of_option(row: &Row, nth: usize) -> Option<(Reply, Reply)> {
+    let one = || found_by("range", &[("lastkey", 0), ("keystep", 1), ("limit", 0)]);
+    match (row.name, nth) {
+        ("sort" | "sort_ro", 1..) => Some((found_by("unknown", &[]), found_by("unknown", &[]))),
+        ("georadius" | "georadiusbymember", 1..) => {
+            let keyword = if nth == 1 { "STORE" } else { "STOREDIST" };
+            Some((after_keyword(keyword, row.arity.unsigned_abs() as usize), one()))
+        }
+        _ => None,
+    }
+}
+
+fn specification(uses: &'static str, begin: Reply, find: Reply) -> Reply {
+    Reply::Map(vec![(word("flags"), flags(uses)), (word("begin_search"), begin), (word("find_keys"), find)])
+}
+
+fn after_keyword(keyword: &'static str, from: usize) -> Reply {
+    let search = vec![(word("keyword"), word(keyword)), (word("startfrom"), Reply::Int(from as i64))];
+    Reply::Map(vec![(word("type"), word("keyword")), (word("spec"), Reply::Map(search))])
 }
 
 fn found_by(kind: &'static str, numbers: &[(&'static str, i32)]) -> Reply {

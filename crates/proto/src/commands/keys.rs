@@ -27,7 +27,8 @@ pub(super) const ROWS: &[Row] = &[
         .docs("quartet", "quartet", "Lists a key's recent superseded writes from the conflict log.")
         .syntax("key")
         .keys(1, 1, 1, &["RO access"])
-        .levels(Levels::All),
+        .levels(Levels::All)
+        .acl(&["@keyspace"]),
     Row::new("copy", -3, &["write", "denyoom"], Family::Data(copy))
         .docs("generic", "6.2.0", "Duplicates a value under another key.")
         .syntax("source destination [DB destination-db] [REPLACE]")
@@ -35,7 +36,8 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::Strong),
     Row::new("dbsize", 1, &["readonly", "fast"], Family::Data(dbsize))
         .docs("server", "1.0.0", "Counts the keys in the selected database.")
-        .levels(Levels::AllButCausal),
+        .levels(Levels::AllButCausal)
+        .acl(&["@keyspace"]),
     Row::new("del", -2, &["write"], Family::Data(del))
         .docs("generic", "1.0.0", "Deletes keys.")
         .syntax("key...")
@@ -68,20 +70,24 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("flushall", -1, &["write"], Family::Data(flush))
         .docs("server", "1.0.0", "Deletes all keys in all databases.")
         .syntax("[ASYNC | SYNC]")
-        .levels(Levels::Strong),
+        .levels(Levels::Strong)
+        .acl(&["@keyspace", "@dangerous"]),
     Row::new("flushdb", -1, &["write"], Family::Data(flush))
         .docs("server", "1.0.0", "Deletes all keys in the selected database.")
         .syntax("[ASYNC | SYNC]")
-        .levels(Levels::Strong),
+        .levels(Levels::Strong)
+        .acl(&["@keyspace", "@dangerous"]),
     Row::new("keys", 2, &["readonly"], Family::Data(keys))
         .docs("generic", "1.0.0", "Lists all keys that match a glob pattern.")
         .syntax("pattern")
-        .levels(Levels::AllButCausal),
+        .levels(Levels::AllButCausal)
+        .acl(&["@keyspace", "@dangerous"]),
     Row::new("memory|usage", -3, &["readonly"], Family::Data(memory_usage))
         .docs("server", "4.0.0", "Estimates the bytes that a key and its value use.")
         .syntax("key [SAMPLES count]")
         .keys(2, 2, 1, &["RO"])
-        .levels(Levels::All),
+        .levels(Levels::All)
+        .acl(&[]),
     Row::new("object", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "generic",
         "2.2.3",
@@ -153,7 +159,8 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("restore", -4, &["write", "denyoom"], Family::Payload(PayloadCommand::Restore))
         .docs("generic", "2.6.0", "Writes a value serialized by DUMP.")
         .syntax("key ttl value [REPLACE | ABSTTL | IDLETIME seconds | FREQ frequency]...")
-        .keys(1, 1, 1, &["RW update"]),
+        .keys(1, 1, 1, &["OW update"])
+        .acl(&["@keyspace", "@dangerous"]),
     Row::new("scan", -2, &["readonly"], Family::Data(scan))
         .docs("generic", "2.8.0", "Pages through the keys with a cursor.")
         .syntax("cursor [MATCH pattern] [COUNT count] [TYPE type]")

@@ -8,18 +8,20 @@
 //!   `sorted_set_ranges`, `streams`, `stream_groups`, `bitmaps`, `geo`, `sort`, `blocking`,
 //!   `scripts`, `pubsub`, `wait`: data commands, parsed into [`Command`]s with Redis's error texts.
 //! * `consistency`, `with`: the level and other options of a connection or a request.
-//! * `connection`, `transactions`, `server`, `cluster`: commands that the frontend executes.
+//! * `connection`, `transactions`, `server`, `cluster`, `acl`: commands that the frontend executes.
 //! * `family`: the enums on which the frontend dispatches.
 //! * `unsupported`: Redis commands that Quartet lacks.
-//! * `levels`, `syntax`, `key_specs`, `key_positions`: interpret the fields of a row.
+//! * `levels`, `categories`, `syntax`, `key_specs`, `key_positions`: interpret the fields of a row.
 //! * `describe`, `help`: the replies to `COMMAND` and `HELP`.
 //!
 //! Invariant: a command that is not in the table does not exist. A frontend calls [`resolve`] first
 //! and dispatches on the row.
 
+mod acl;
 mod arguments;
 mod bitmaps;
 mod blocking;
+mod categories;
 mod cluster;
 mod connection;
 pub mod consistency;
@@ -53,18 +55,21 @@ mod unsupported;
 mod wait;
 mod with;
 
+pub use categories::Categories;
 pub use describe::{
     command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
 };
 pub use family::{
-    ClusterCommand, ConnectionCommand, Family, FunctionCommand, PayloadCommand, ScriptCommand, ServerCommand,
-    SubscriptionCommand, TrackingCommand, TransactionCommand,
+    AclCommand, ClusterCommand, ConnectionCommand, Family, FunctionCommand, PayloadCommand, ScriptCommand,
+    ServerCommand, SubscriptionCommand, TrackingCommand, TransactionCommand,
 };
 pub use help::help;
 pub use levels::Levels;
 pub use scripts::StoredCall;
 pub use unsupported::UNSUPPORTED;
-pub use with::parse_request_id;
+pub use with::{inner_command, parse_request_id};
+
+pub(crate) use key_positions::sort_patterns;
 
 use crate::command::{Command, Request};
 use crate::database::{Database, TAG_BYTES};
@@ -104,6 +109,8 @@ pub struct Row {
     pub summary: &'static str,
     /// The component that executes it.
     pub family: Family,
+    /// Its ACL categories. `table` completes them.
+    categories: Option<Categories>,
 }
 
 /// The positions of the keys among the arguments, as `COMMAND` reports them.
@@ -146,6 +153,7 @@ impl Row {
             since: "",
             summary: "",
             family,
+            categories: None,
         }
     }
 
@@ -165,6 +173,11 @@ impl Row {
     /// Sets the key usage of a command that has no fixed key positions.
     const fn movable_keys(self, key_usage: &'static [&'static str]) -> Row {
         Row { key_usage, ..self }
+    }
+
+    /// Sets the ACL categories that the flags do not imply, in place of the group's.
+    const fn acl(self, names: &[&str]) -> Row {
+        Row { categories: Some(Categories::of(names)), ..self }
     }
 
     const fn levels(self, levels: Levels) -> Row {

@@ -59,7 +59,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("spublish", 3, &["pubsub", "loading", "stale", "fast"], Family::Data(publish))
         .docs("pubsub", "7.0.0", "Sends a message to a shard channel's subscribers on all nodes.")
         .syntax("shardchannel message")
-        .keys(1, 1, 1, &["RO access"]),
+        .keys(1, 1, 1, &["not_key"]),
     Row::new(
         "ssubscribe",
         -2,
@@ -68,7 +68,7 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("pubsub", "7.0.0", "Subscribes to shard channels.")
     .syntax("shardchannel...")
-    .keys(1, -1, 1, &["RO access"]),
+    .keys(1, -1, 1, &["not_key"]),
     Row::new(
         "subscribe",
         -2,
@@ -85,7 +85,7 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("pubsub", "7.0.0", "Unsubscribes from shard channels.")
     .syntax("[shardchannel...]")
-    .keys(1, -1, 1, &["RO access"]),
+    .keys(1, -1, 1, &["not_key"]),
     Row::new(
         "unsubscribe",
         -1,

@@ -61,7 +61,7 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("scripting", "7.0.0", "Calls a function of a loaded library.")
     .syntax("function numkeys [key...] [arg...]")
-    .movable_keys(&["RO access"])
+    .movable_keys(&["RW access update"])
     .levels(Levels::Strong),
     Row::new(
         "fcall_ro",
@@ -178,6 +178,7 @@ fn eval(row: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
         database: Database::MAIN,
         may_write: !is_read_only,
         seed: 0,
+        rights: None,
     })))
 }
 

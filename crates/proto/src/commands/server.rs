@@ -3,22 +3,20 @@
 use super::{Family, Row, ServerCommand};
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("command", -1, &["loading", "stale"], Family::Server(ServerCommand::Command)).docs(
-        "server",
-        "2.8.13",
-        "Describes all commands.",
-    ),
-    Row::new("command|count", 2, &["loading", "stale"], Family::Server(ServerCommand::CommandCount)).docs(
-        "server",
-        "2.8.13",
-        "Counts the commands.",
-    ),
+    Row::new("command", -1, &["loading", "stale"], Family::Server(ServerCommand::Command))
+        .docs("server", "2.8.13", "Describes all commands.")
+        .acl(&["@connection"]),
+    Row::new("command|count", 2, &["loading", "stale"], Family::Server(ServerCommand::CommandCount))
+        .docs("server", "2.8.13", "Counts the commands.")
+        .acl(&["@connection"]),
     Row::new("command|docs", -2, &["loading", "stale"], Family::Server(ServerCommand::CommandDocs))
         .docs("server", "7.0.0", "Returns the summary and arguments of commands.")
-        .syntax("[command-name...]"),
+        .syntax("[command-name...]")
+        .acl(&["@connection"]),
     Row::new("command|getkeys", -3, &["loading", "stale"], Family::Server(ServerCommand::CommandGetKeys))
         .docs("server", "2.8.13", "Lists the keys in a command line.")
-        .syntax("command [argument...]"),
+        .syntax("command [argument...]")
+        .acl(&["@connection"]),
     Row::new(
         "command|getkeysandflags",
         -3,
@@ -26,18 +24,19 @@ pub(super) const ROWS: &[Row] = &[
         Family::Server(ServerCommand::CommandGetKeysAndFlags),
     )
     .docs("server", "7.0.0", "Lists the keys in a command line with their access flags.")
-    .syntax("command [argument...]"),
-    Row::new("command|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
-        "server",
-        "5.0.0",
-        "Lists the subcommands.",
-    ),
+    .syntax("command [argument...]")
+    .acl(&["@connection"]),
+    Row::new("command|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("server", "5.0.0", "Lists the subcommands.")
+        .acl(&["@connection"]),
     Row::new("command|info", -2, &["loading", "stale"], Family::Server(ServerCommand::CommandInfo))
         .docs("server", "2.8.13", "Returns the arity, flags and key positions of commands.")
-        .syntax("[command-name...]"),
+        .syntax("[command-name...]")
+        .acl(&["@connection"]),
     Row::new("command|list", -2, &["loading", "stale"], Family::Server(ServerCommand::CommandList))
         .docs("server", "7.0.0", "Lists command names, optionally filtered.")
-        .syntax("[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]"),
+        .syntax("[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]")
+        .acl(&["@connection"]),
     Row::new("config", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.0.0",
@@ -51,13 +50,9 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("server", "2.0.0", "Returns the settings that match glob patterns.")
     .syntax("parameter..."),
-    Row::new(
-        "config|help",
-        2,
-        &["admin", "noscript", "loading", "stale"],
-        Family::Server(ServerCommand::Help),
-    )
-    .docs("server", "5.0.0", "Lists the subcommands."),
+    Row::new("config|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("server", "5.0.0", "Lists the subcommands.")
+        .acl(&[]),
     Row::new(
         "config|resetstat",
         2,
@@ -75,7 +70,8 @@ pub(super) const ROWS: &[Row] = &[
     .syntax("(parameter value)..."),
     Row::new("info", -1, &["loading", "stale"], Family::Server(ServerCommand::Info))
         .docs("server", "1.0.0", "Reports this node's state and statistics.")
-        .syntax("[section...]"),
+        .syntax("[section...]")
+        .acl(&["@dangerous"]),
     Row::new("latency", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.8.13",
@@ -88,11 +84,9 @@ pub(super) const ROWS: &[Row] = &[
         Family::Server(ServerCommand::LatencyDoctor),
     )
     .docs("server", "2.8.13", "Summarizes latency spikes as text."),
-    Row::new("latency|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
-        "server",
-        "2.8.13",
-        "Lists the subcommands.",
-    ),
+    Row::new("latency|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("server", "2.8.13", "Lists the subcommands.")
+        .acl(&[]),
     Row::new(
         "latency|history",
         3,
@@ -121,11 +115,9 @@ pub(super) const ROWS: &[Row] = &[
         "4.0.0",
         "Inspects memory usage.",
     ),
-    Row::new("memory|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
-        "server",
-        "4.0.0",
-        "Lists the subcommands.",
-    ),
+    Row::new("memory|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("server", "4.0.0", "Lists the subcommands.")
+        .acl(&[]),
     Row::new(
         "monitor",
         1,
@@ -133,11 +125,9 @@ pub(super) const ROWS: &[Row] = &[
         Family::Server(ServerCommand::Monitor),
     )
     .docs("server", "1.0.0", "Streams every command that this node receives."),
-    Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server(ServerCommand::Role)).docs(
-        "server",
-        "2.8.12",
-        "Returns `master`: every node accepts writes.",
-    ),
+    Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server(ServerCommand::Role))
+        .docs("server", "2.8.12", "Returns `master`: every node accepts writes.")
+        .acl(&["@admin", "@dangerous"]),
     Row::new("slowlog", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.2.12",
@@ -146,18 +136,14 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("slowlog|get", -2, &["admin", "loading", "stale"], Family::Server(ServerCommand::SlowlogGet))
         .docs("server", "2.2.12", "Returns the newest entries of this node's slow log.")
         .syntax("[count]"),
-    Row::new("slowlog|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
-        "server",
-        "6.2.0",
-        "Lists the subcommands.",
-    ),
+    Row::new("slowlog|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("server", "6.2.0", "Lists the subcommands.")
+        .acl(&[]),
     Row::new("slowlog|len", 2, &["admin", "loading", "stale"], Family::Server(ServerCommand::SlowlogLen))
         .docs("server", "2.2.12", "Counts the entries of this node's slow log."),
     Row::new("slowlog|reset", 2, &["admin", "loading", "stale"], Family::Server(ServerCommand::SlowlogReset))
         .docs("server", "2.2.12", "Clears this node's slow log."),
-    Row::new("time", 1, &["loading", "stale", "fast"], Family::Server(ServerCommand::Time)).docs(
-        "server",
-        "2.6.0",
-        "Returns this node's wall-clock time.",
-    ),
+    Row::new("time", 1, &["loading", "stale", "fast"], Family::Server(ServerCommand::Time))
+        .docs("server", "2.6.0", "Returns this node's wall-clock time.")
+        .acl(&[]),
 ];

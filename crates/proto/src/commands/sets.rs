@@ -46,7 +46,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("sinterstore", -3, &["write", "denyoom"], Family::Data(sinterstore))
         .docs("set", "1.0.0", "Stores the result of an SINTER.")
         .syntax("destination key...")
-        .keys(1, -1, 1, &["RW update", "RO access"])
+        .keys(1, -1, 1, &["OW update", "RO access"])
         .levels(Levels::Strong),
     Row::new("sismember", 3, &["readonly", "fast"], Family::Data(sismember))
         .docs("set", "1.0.0", "Checks whether a set contains a member.")

@@ -18,13 +18,15 @@ pub(super) const ROWS: &[Row] = &[
             "key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA] [STORE \
              destination]",
         )
-        .keys(1, 1, 1, &["RO access"])
-        .levels(Levels::Strong),
+        .keys(1, 1, 1, &["RO access", "RO access", "OW update"])
+        .levels(Levels::Strong)
+        .acl(&["@set", "@sortedset", "@list", "@dangerous"]),
     Row::new("sort_ro", -2, &["readonly"], Family::Data(sort_ro))
         .docs("generic", "7.0.0", "Like SORT, without STORE.")
         .syntax("key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA]")
-        .keys(1, 1, 1, &["RO access"])
-        .levels(Levels::All),
+        .keys(1, 1, 1, &["RO access", "RO access"])
+        .levels(Levels::All)
+        .acl(&["@set", "@sortedset", "@list", "@dangerous"]),
 ];
 
 /// Whether all keys that a BY or GET pattern can name are in the slot of `key`.

@@ -29,7 +29,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("delifeq", 3, &["write", "fast"], Family::Data(delifeq))
         .docs("string", "Valkey 9.0.0", "Deletes a key if it holds the given string.")
         .syntax("key value")
-        .keys(1, 1, 1, &["RW delete"])
+        .keys(1, 1, 1, &["RW access delete"])
         .levels(Levels::Strong),
     Row::new("get", 2, &["readonly", "fast"], Family::Data(get))
         .docs("string", "1.0.0", "Returns the value of a string key.")

@@ -1,15 +1,16 @@
 //! Merges the rows of all modules into one table, sorted by name at compile time.
 //!
 //! Sorting puts subcommands directly after their container, and fixes the order of the replies to
-//! `COMMAND`. A duplicate name, or a row without a summary or key usage, fails the build.
+//! `COMMAND`. A duplicate name, or a row without a summary, key usage or ACL categories, fails the build.
 
 use super::{
-    Row, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, keys, lists,
+    Row, acl, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, keys, lists,
     pubsub, scripts, server, sets, sort, sorted_set_ranges, sorted_sets, stream_groups, streams, strings,
     transactions, wait, with,
 };
 
 const MODULES: &[&[Row]] = &[
+    acl::ROWS,
     bitmaps::ROWS,
     blocking::ROWS,
     cluster::ROWS,
@@ -58,7 +59,7 @@ pub(super) static ROWS: [Row; COUNT] = {
                 rows[at] = rows[at - 1];
                 at -= 1;
             }
-            rows[at] = *row;
+            rows[at] = row.categorized();
             (len, rest) = (len + 1, later);
         }
         module += 1;

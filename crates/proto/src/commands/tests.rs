@@ -41,7 +41,7 @@ fn rows_declare_the_keys_that_their_commands_have() {
         assert_eq!(!row.key_usage.is_empty(), has_keys, "{}: {fix}", row.name);
         for usage in row.key_usage {
             let access = usage.split(' ').next();
-            assert!(matches!(access, Some("RO" | "RW" | "OW" | "RM")), "{}: {usage}", row.name);
+            assert!(matches!(access, Some("RO" | "RW" | "OW" | "RM" | "not_key")), "{}: {usage}", row.name);
         }
         let mut words = row.syntax.split(|letter: char| !letter.is_ascii_alphanumeric());
         let names_key = words.any(|word| matches!(word, "key" | "key1" | "source" | "src"));

@@ -12,7 +12,7 @@ use super::Row;
 /// The unsupported commands and subcommands, sorted, in lower case.
 #[rustfmt::skip] // several names per line
 pub const UNSUPPORTED: &[&str] = &[
-    "acl", "bgrewriteaof", "bgsave", "client|pause", "client|unpause", "cluster|addslots",
+    "bgrewriteaof", "bgsave", "client|pause", "client|unpause", "cluster|addslots",
     "cluster|addslotsrange", "cluster|bumpepoch", "cluster|count-failure-reports", "cluster|delslots",
     "cluster|delslotsrange", "cluster|failover", "cluster|flushslots", "cluster|forget", "cluster|links",
     "cluster|meet", "cluster|myshardid", "cluster|replicas", "cluster|replicate", "cluster|reset",

@@ -11,7 +11,8 @@ use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[Row::new("wait", 3, &["noscript"], Family::Data(wait))
     .docs("generic", "3.0.0", "Waits until this connection's writes reach a number of other nodes.")
-    .syntax("numreplicas timeout")];
+    .syntax("numreplicas timeout")
+    .acl(&["@blocking", "@connection"])];
 
 fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
     // A negative count is satisfied immediately, as in Redis.

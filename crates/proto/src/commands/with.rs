@@ -22,7 +22,8 @@ pub(super) const ROWS: &[Row] = &[Row::new("with", -5, &["write", "denyoom"], Fa
         "key ladder [AFTER token] [ID client-and-number] [MAXSTALE milliseconds] [DEADLINE \
              milliseconds] [ACKS nodes] [META] DO command [argument...]",
     )
-    .keys(1, 1, 1, &["RW update"])];
+    .keys(1, 1, 1, &["RW update"])
+    .acl(&[])];
 
 pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     let mut consistency = Consistency { ladder: Some(ladder(&argv[2])?), ..Consistency::default() };
@@ -79,6 +80,11 @@ pub(super) fn inner_position(argv: &[Bytes]) -> Option<usize> {
         at += if is(&argv[at], "META") { 1 } else { 2 };
     }
     (at + 1 < argv.len()).then_some(at + 1)
+}
+
+/// The command after DO, with its arguments.
+pub fn inner_command(argv: &[Bytes]) -> Option<&[Bytes]> {
+    inner_position(argv).map(|at| &argv[at..])
 }
 
 /// Parses a request ID, `client:n`. The name can contain colons; the number follows the last one.

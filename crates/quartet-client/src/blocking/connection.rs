@@ -1,5 +1,6 @@
 //! A blocking connection to one node, with timeouts for sending and receiving.
 
+use crate::connector::{Connector, failure, not_sent};
 use crate::core::{Failed, HTTP_ANSWERS, is_http};
 use crate::error::{Error, ErrorKind};
 use bytes::{Bytes, BytesMut};
@@ -9,13 +10,14 @@ use proto::resp::{ReplyDecoder, Version, encode};
 use std::io::{ErrorKind as IoErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
+use tls::blocking::Stream;
 
 /// A connection to one specific node.
 ///
 /// The node has accepted the `HELLO` handshake. Discard the connection after an error.
 #[derive(Debug)]
 pub struct Connection {
-    stream: TcpStream,
+    stream: Stream,
     inbox: BytesMut,
     decoder: ReplyDecoder,
 }
@@ -26,7 +28,15 @@ impl Connection {
     /// # Errors
     /// `Unreachable` if the connection fails or times out, `Invalid` if the password is rejected.
     pub fn open(address: &str, password: Option<&str>, limit: Duration) -> Result<Connection, Error> {
-        Connection::open_until(address, password, Instant::now() + limit).map_err(|(how, what)| {
+        Connection::open_with(address, &Connector::new().or_password(password), limit)
+    }
+
+    /// Like [`Connection::open`], with a user or TLS.
+    ///
+    /// # Errors
+    /// Also `Invalid` if a certificate is rejected.
+    pub fn open_with(address: &str, connector: &Connector, limit: Duration) -> Result<Connection, Error> {
+        Connection::open_until(address, connector, Instant::now() + limit).map_err(|(how, what)| {
             let kind = if how == Failed::Denied { ErrorKind::Invalid } else { ErrorKind::Unreachable };
             Error::new(kind, format!("{}: {what}", redact_url(address)))
         })
@@ -46,26 +56,24 @@ impl Connection {
 
     pub(crate) fn open_until(
         address: &str,
-        password: Option<&str>,
+        connector: &Connector,
         until: Instant,
     ) -> Result<Connection, (Failed, String)> {
-        let not_sent = |error: std::io::Error| (Failed::NotSent, error.to_string());
+        let unreachable = |error: std::io::Error| (Failed::NotSent, error.to_string());
         let mut last = (Failed::NotSent, "the host name resolves to no address".to_owned());
-        for socket in address.to_socket_addrs().map_err(not_sent)? {
+        for socket in address.to_socket_addrs().map_err(unreachable)? {
             let left = until.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
             match TcpStream::connect_timeout(&socket, left) {
                 Ok(stream) => {
-                    stream.set_nodelay(true).map_err(not_sent)?;
+                    stream.set_nodelay(true).map_err(unreachable)?;
+                    let stream = Stream::new(stream, address, connector.tls.as_ref()).map_err(unreachable)?;
                     let mut connection =
                         Connection { stream, inbox: BytesMut::new(), decoder: ReplyDecoder::default() };
-                    // The caller's command has not been sent yet, so any failure here is `NotSent`.
-                    let replies = connection
-                        .exchange(&[crate::core::greeting(password)], until)
-                        .map_err(|(_, what)| (Failed::NotSent, what))?;
+                    let replies = connection.exchange(&[connector.greeting()], until).map_err(not_sent)?;
                     crate::core::greeted(&replies[0])?;
                     return Ok(connection);
                 }
-                Err(error) => last = not_sent(error),
+                Err(error) => last = unreachable(error),
             }
         }
         Err(last)
@@ -77,8 +85,10 @@ impl Connection {
             return Ok(self);
         }
         let select = vec![Bytes::from_static(b"SELECT"), Bytes::from(database.to_string())];
-        match self.exchange(&[select], until).map_err(|(_, what)| (Failed::NotSent, what))?.remove(0) {
-            Reply::Error(text) if text.starts_with("ERR DB index") => Err((Failed::Denied, text)),
+        match self.exchange(&[select], until).map_err(not_sent)?.remove(0) {
+            Reply::Error(text) if text.starts_with("ERR DB index") || text.starts_with("NOPERM") => {
+                Err((Failed::Denied, text))
+            }
             Reply::Error(text) => Err((Failed::NotSent, text)),
             _ => Ok(self),
         }
@@ -95,7 +105,7 @@ impl Connection {
             encode(&Reply::Array(words), Version::Resp2, &mut out);
         }
         self.set_timeouts(until)?;
-        self.stream.write_all(&out).map_err(|error| failure(&error))?;
+        self.stream.write_all(&out).and_then(|()| self.stream.flush()).map_err(|error| failure(&error))?;
         let mut replies = Vec::with_capacity(commands.len());
         let mut buffer = [0; 16 * 1024];
         while replies.len() < commands.len() {
@@ -119,10 +129,10 @@ impl Connection {
 
     /// Whether the connection is still open and has no unexpected input.
     pub(crate) fn is_reusable(&self) -> bool {
-        let mut byte = [0];
-        let quiet = self.stream.set_nonblocking(true).is_ok()
-            && matches!(self.stream.peek(&mut byte), Err(error) if error.kind() == IoErrorKind::WouldBlock);
-        self.stream.set_nonblocking(false).is_ok() && quiet && self.inbox.is_empty()
+        let (tcp, mut byte) = (self.stream.tcp(), [0]);
+        let quiet = tcp.set_nonblocking(true).is_ok()
+            && matches!(tcp.peek(&mut byte), Err(error) if error.kind() == IoErrorKind::WouldBlock);
+        tcp.set_nonblocking(false).is_ok() && quiet && self.inbox.is_empty()
     }
 
     fn set_timeouts(&self, until: Instant) -> Result<(), (Failed, String)> {
@@ -130,17 +140,8 @@ impl Connection {
         if left.is_zero() {
             return Err((Failed::TimedOut, "timed out waiting for a reply".to_owned()));
         }
-        let set =
-            self.stream.set_read_timeout(Some(left)).and_then(|()| self.stream.set_write_timeout(Some(left)));
+        let tcp = self.stream.tcp();
+        let set = tcp.set_read_timeout(Some(left)).and_then(|()| tcp.set_write_timeout(Some(left)));
         set.map_err(|error| failure(&error))
-    }
-}
-
-fn failure(error: &std::io::Error) -> (Failed, String) {
-    match error.kind() {
-        IoErrorKind::WouldBlock | IoErrorKind::TimedOut => {
-            (Failed::TimedOut, "timed out waiting for a reply".to_owned())
-        }
-        _ => (Failed::Broken, error.to_string()),
     }
 }

@@ -27,6 +27,7 @@ pub use connection::Connection;
 pub use pinned_session::{PinnedSession, Place};
 
 use crate::answer::{Answer, Ttl};
+use crate::connector::{Connector, is_logged_in, maybe_sent};
 use crate::core::{Attempt, Call, Command, Core, Failed, Step};
 use crate::error::Error;
 use crate::operations;
@@ -64,12 +65,13 @@ struct Shared {
     core: Mutex<Core>,
     idle: Mutex<HashMap<Endpoint, Vec<Connection>>>,
     options: Options,
+    connector: Connector,
     created_at: Instant,
 }
 
 impl Client {
-    /// Connects to a cluster. Each address is the Redis protocol port of a node, as `HOST:PORT`.
-    /// One address is enough.
+    /// Connects to a cluster. Each address is the Redis protocol port of a node, as `HOST:PORT`
+    /// or as a URL such as `rediss://USER:PASSWORD@HOST:PORT`. One address is enough.
     ///
     /// Sends a `PING`, so that a wrong address or password fails immediately.
     ///
@@ -77,20 +79,48 @@ impl Client {
     /// `Invalid` if an address or the password is wrong, `Unreachable` if no node replies before
     /// the deadline.
     pub fn connect<A: AsRef<str>>(addresses: &[A], options: Options) -> Result<Client, Error> {
-        let client = Client::new(addresses, options)?;
-        client.execute(&["PING"])?;
-        Ok(client)
+        Client::connect_with(addresses, Connector::new(), options)
+    }
+
+    /// Like [`Client::connect`], with a user, a private CA or a client certificate.
+    ///
+    /// # Errors
+    /// Also `Invalid` if a certificate is rejected.
+    pub fn connect_with<A: AsRef<str>>(
+        addresses: &[A],
+        connector: Connector,
+        options: Options,
+    ) -> Result<Client, Error> {
+        let client = Client::new_with(addresses, connector, options)?;
+        match client.execute(&["PING"]) {
+            Err(error) if !is_logged_in(&error) => Err(error),
+            _ => Ok(client),
+        }
     }
 
     /// Like [`Client::connect`], but does not connect until the first operation.
     ///
     /// # Errors
-    /// `Invalid` if `addresses` is empty or an address is not `HOST:PORT`.
+    /// `Invalid` if `addresses` is empty or an address is malformed.
     pub fn new<A: AsRef<str>>(addresses: &[A], options: Options) -> Result<Client, Error> {
-        let addresses: Vec<String> = addresses.iter().map(|address| address.as_ref().to_owned()).collect();
+        Client::new_with(addresses, Connector::new(), options)
+    }
+
+    /// Like [`Client::connect_with`], but does not connect until the first operation.
+    ///
+    /// # Errors
+    /// `Invalid` if `addresses` is empty or an address is malformed.
+    pub fn new_with<A: AsRef<str>>(
+        addresses: &[A],
+        mut connector: Connector,
+        options: Options,
+    ) -> Result<Client, Error> {
+        let addresses = connector.adopt_urls(addresses)?;
+        let connector = connector.or_password(options.password.as_deref());
         let core = Mutex::new(Core::new(&addresses, crate::name::random_name()?)?);
         let settings = Settings::new(options.deadline);
-        let shared = Shared { core, idle: Mutex::new(HashMap::new()), options, created_at: Instant::now() };
+        let shared =
+            Shared { core, idle: Mutex::new(HashMap::new()), options, connector, created_at: Instant::now() };
         Ok(Client { shared: Arc::new(shared), settings, database: 0 })
     }
 
@@ -380,8 +410,7 @@ impl Shared {
         let endpoint = (attempt.to.clone(), database);
         let mut connection = match self.idle_connection(&endpoint) {
             Some(connection) => connection,
-            None => Connection::open_until(&attempt.to, self.options.password.as_deref(), until)?
-                .select(database, until)?,
+            None => Connection::open_until(&attempt.to, &self.connector, until)?.select(database, until)?,
         };
         match connection.exchange(&attempt.commands, until) {
             Ok(replies) => {
@@ -395,7 +424,7 @@ impl Shared {
             Err(failed) => {
                 // The other idle connections to this node are likely to be broken too.
                 locked(&self.idle).retain(|(address, _), _| *address != attempt.to);
-                Err(failed)
+                Err(maybe_sent(failed))
             }
         }
     }

@@ -4,6 +4,7 @@
 
 use super::Connection;
 use crate::answer;
+use crate::connector::Connector;
 use crate::core::{Access, AttemptError, Command, PinnedAnswer, PinnedCall};
 use crate::error::Error;
 use crate::options::Options;
@@ -53,6 +54,7 @@ pub struct PinnedSession {
     stays: bool,
     acks: Option<u8>,
     options: Options,
+    connector: Connector,
     connection: Option<Connection>,
     session: Session,
     name: String,
@@ -72,12 +74,20 @@ impl PinnedSession {
             here: home,
             stays: false,
             acks: None,
+            connector: Connector::new().or_password(options.password.as_deref()),
             options,
             connection: None,
             session: Session::new(),
             name,
             number: 0,
         }
+    }
+
+    /// Connects with this user and these TLS settings.
+    #[must_use]
+    pub fn with_connector(mut self, connector: Connector) -> PinnedSession {
+        self.connector = connector.or_password(self.options.password.as_deref());
+        self
     }
 
     /// Disables failover if `stays` is true. An error from the first node is then returned to the
@@ -186,7 +196,7 @@ impl PinnedSession {
             Some(connection) => connection,
             none => {
                 let address = &self.places[self.here].address;
-                none.insert(Connection::open(address, self.options.password.as_deref(), limit)?)
+                none.insert(Connection::open_with(address, &self.connector, limit)?)
             }
         };
         let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();

@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::terms::Terms;
 use bytes::Bytes;
 use proto::command::Command as Parsed;
-use proto::commands::{ConnectionCommand, Family, StoredCall, parse_request, resolve};
+use proto::commands::{AclCommand, ConnectionCommand, Family, StoredCall, parse_request, resolve};
 use proto::ids::Slot;
 use proto::level::{Ladder, Level};
 use proto::limits::{MAX_COMMAND_BYTES, MAX_DEADLINE_MS, MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -116,7 +116,10 @@ impl Command {
                 return Command::without_key(words, access);
             }
             Family::Scripts(_) if stored_call.is_none() => return Command::without_key(words, Access::Bare),
-            Family::Connection(_) | Family::Server(_) | Family::Cluster(_) => {
+            Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply) => {
+                return Command::without_key(words, Access::Bare);
+            }
+            Family::Connection(_) | Family::Server(_) | Family::Cluster(_) | Family::Acl(_) => {
                 let is_write = row.is_write() || CHANGES_NODES.contains(&row.name);
                 let access = if is_write { Access::Bare } else { Access::Read };
                 return Command::without_key(words, access);

@@ -13,14 +13,16 @@ pub(crate) fn is_http(bytes: &[u8]) -> bool {
     bytes.starts_with(b"HTTP/")
 }
 
-/// The first command that a driver sends on every connection.
+/// The first command that a driver sends on every connection, for the user `default`.
 pub fn greeting(password: Option<&str>) -> Vec<Bytes> {
-    let mut words = vec![Bytes::from_static(b"HELLO"), Bytes::from_static(b"3")];
-    if let Some(password) = password {
-        words.extend([Bytes::from_static(b"AUTH"), Bytes::from_static(b"default")]);
-        words.push(Bytes::copy_from_slice(password.as_bytes()));
-    }
-    words
+    greeting_as(None, password)
+}
+
+/// The same for any user. A user whom the client certificate names needs no password.
+pub fn greeting_as(user: Option<&str>, password: Option<&str>) -> Vec<Bytes> {
+    let login = ["HELLO", "3", "AUTH", user.unwrap_or("default"), password.unwrap_or("")];
+    let count = if user.or(password).is_some() { login.len() } else { 2 };
+    login[..count].iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
 }
 
 /// Checks the reply to the handshake.
@@ -31,8 +33,9 @@ pub fn greeting(password: Option<&str>) -> Vec<Bytes> {
 pub fn greeted(reply: &Reply) -> Result<(), (Failed, String)> {
     match reply {
         Reply::Error(text) => {
-            let denied =
-                ["WRONGPASS", "NOAUTH", "NOPROTO", "NOPERM"].iter().any(|word| text.starts_with(word));
+            let denied = ["WRONGPASS", "NOAUTH", "NOPROTO", "NOPERM", "ERR this port requires TLS"]
+                .iter()
+                .any(|word| text.starts_with(word));
             Err((if denied { Failed::Denied } else { Failed::NotSent }, without_arguments(text).to_owned()))
         }
         _ => Ok(()),

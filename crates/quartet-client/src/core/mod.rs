@@ -27,7 +27,7 @@ mod verdict;
 pub use call::{Attempt, Call, Failed, Step};
 pub use command::{Access, Command};
 pub(crate) use handshake::is_http;
-pub use handshake::{HTTP_ANSWERS, greeted, greeting, without_arguments};
+pub use handshake::{HTTP_ANSWERS, greeted, greeting, greeting_as, without_arguments};
 pub use pinned::PinnedAnswer;
 pub(crate) use pinned::{AttemptError, PinnedCall};
 pub use routing::Routing;

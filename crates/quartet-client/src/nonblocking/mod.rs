@@ -26,6 +26,7 @@ mod connection;
 use connection::Connection;
 
 use crate::answer::{Answer, Ttl};
+use crate::connector::{Connector, is_logged_in, maybe_sent};
 use crate::core::{Attempt, Call, Command, Core, Failed, Step};
 use crate::error::Error;
 use crate::operations;
@@ -58,12 +59,13 @@ struct Shared {
     core: Mutex<Core>,
     idle: Mutex<HashMap<Arc<str>, Vec<Connection>>>,
     options: Options,
+    connector: Connector,
     created_at: Instant,
 }
 
 impl Client {
-    /// Connects to a cluster. Each address is the Redis protocol port of a node, as `HOST:PORT`.
-    /// One address is enough.
+    /// Connects to a cluster. Each address is the Redis protocol port of a node, as `HOST:PORT`
+    /// or as a URL such as `rediss://USER:PASSWORD@HOST:PORT`. One address is enough.
     ///
     /// Sends a `PING`, so that a wrong address or password fails immediately.
     ///
@@ -71,20 +73,48 @@ impl Client {
     /// `Invalid` if an address or the password is wrong, `Unreachable` if no node replies before
     /// the deadline.
     pub async fn connect<A: AsRef<str>>(addresses: &[A], options: Options) -> Result<Client, Error> {
-        let client = Client::new(addresses, options)?;
-        client.execute(&["PING"]).await?;
-        Ok(client)
+        Client::connect_with(addresses, Connector::new(), options).await
+    }
+
+    /// Like [`Client::connect`], with a user, a private CA or a client certificate.
+    ///
+    /// # Errors
+    /// Also `Invalid` if a certificate is rejected.
+    pub async fn connect_with<A: AsRef<str>>(
+        addresses: &[A],
+        connector: Connector,
+        options: Options,
+    ) -> Result<Client, Error> {
+        let client = Client::new_with(addresses, connector, options)?;
+        match client.execute(&["PING"]).await {
+            Err(error) if !is_logged_in(&error) => Err(error),
+            _ => Ok(client),
+        }
     }
 
     /// Like [`Client::connect`], but does not connect until the first operation.
     ///
     /// # Errors
-    /// `Invalid` if `addresses` is empty or an address is not `HOST:PORT`.
+    /// `Invalid` if `addresses` is empty or an address is malformed.
     pub fn new<A: AsRef<str>>(addresses: &[A], options: Options) -> Result<Client, Error> {
-        let addresses: Vec<String> = addresses.iter().map(|address| address.as_ref().to_owned()).collect();
+        Client::new_with(addresses, Connector::new(), options)
+    }
+
+    /// Like [`Client::connect_with`], but does not connect until the first operation.
+    ///
+    /// # Errors
+    /// `Invalid` if `addresses` is empty or an address is malformed.
+    pub fn new_with<A: AsRef<str>>(
+        addresses: &[A],
+        mut connector: Connector,
+        options: Options,
+    ) -> Result<Client, Error> {
+        let addresses = connector.adopt_urls(addresses)?;
+        let connector = connector.or_password(options.password.as_deref());
         let core = Mutex::new(Core::new(&addresses, crate::name::random_name()?)?);
         let settings = Settings::new(options.deadline);
-        let shared = Shared { core, idle: Mutex::new(HashMap::new()), options, created_at: Instant::now() };
+        let shared =
+            Shared { core, idle: Mutex::new(HashMap::new()), options, connector, created_at: Instant::now() };
         Ok(Client { shared: Arc::new(shared), settings })
     }
 
@@ -360,7 +390,7 @@ impl Shared {
         let until = self.created_at + (attempt.until - Mono(0));
         let mut connection = match self.idle_connection(&attempt.to) {
             Some(connection) => connection,
-            None => Connection::open(&attempt.to, self.options.password.as_deref(), until).await?,
+            None => Connection::open(&attempt.to, &self.connector, until).await?,
         };
         match connection.exchange(&attempt.commands, until).await {
             Ok(replies) => {
@@ -374,7 +404,7 @@ impl Shared {
             Err(failed) => {
                 // The other idle connections to this node are likely to be broken too.
                 locked(&self.idle).remove(&attempt.to);
-                Err(failed)
+                Err(maybe_sent(failed))
             }
         }
     }

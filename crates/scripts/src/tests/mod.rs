@@ -54,6 +54,7 @@ fn run_on(
         arguments: arguments.iter().map(|word| Bytes::from_static(word.as_bytes())).collect(),
         database: Database::MAIN,
         may_write: true,
+        rights: None,
         seed: 7 << 40,
     };
     scripts.run(&script, data)

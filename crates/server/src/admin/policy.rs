@@ -1,8 +1,8 @@
 //! Decides which commands one node may run for a client of another.
 //!
 //! Every relayed command passes [`authorize`] twice: on the node that the client is connected to,
-//! after the frontend has authenticated the client, and on the node that runs it. Checks of users
-//! and audit records belong here.
+//! and on the node that runs it. The client's frontend has already checked its user's permission for
+//! the relayed command, and writes the audit record.
 
 use bytes::Bytes;
 use proto::commands::{Row, resolve};

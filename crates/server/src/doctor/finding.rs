@@ -87,6 +87,8 @@ kinds! {
     MemoryFull "memory_full" Critical,
     DiskFull "disk_full" Critical,
     PasswordMissing "password_missing" Critical,
+    OpenToNetwork "open_to_network" Critical,
+    CertificateExpired "certificate_expired" Critical,
     NodeDown "node_down" Warning,
     NodeReplaced "node_replaced" Warning,
     NodeNotInspected "node_not_inspected" Warning,
@@ -108,6 +110,8 @@ kinds! {
     DiskTooSmall "disk_too_small" Warning,
     DiskStalled "disk_stalled" Warning,
     ClockWrong "clock_wrong" Warning,
+    CertificateExpiring "certificate_expiring" Warning,
+    CertificateRejected "certificate_rejected" Warning,
     MovesPaused "moves_paused" Warning,
     MixedVersions "mixed_versions" Info,
 }
@@ -117,11 +121,7 @@ impl Kind {
     pub(super) fn compares_nodes(self) -> bool {
         matches!(
             self,
-            Kind::PasswordMissing
-                | Kind::NodeNotInspected
-                | Kind::ReplicaLagging
-                | Kind::MemoryTooSmall
-                | Kind::DiskTooSmall
+            Kind::NodeNotInspected | Kind::ReplicaLagging | Kind::MemoryTooSmall | Kind::DiskTooSmall
         )
     }
 

@@ -5,7 +5,7 @@
 //! cluster has nodes that are too old for that, so both give the same findings.
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
-//! * `nodes`, `groups`, `capacity`: the checks. `finding`: their results.
+//! * `nodes`, `groups`, `capacity`, `security`: the checks. `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
 //! quorum when any one node or zone fails.
@@ -14,6 +14,7 @@ mod capacity;
 mod finding;
 mod groups;
 mod nodes;
+mod security;
 mod status;
 mod survey;
 
@@ -29,6 +30,7 @@ impl Survey {
         let mut findings = Vec::new();
         groups::check(self, &mut findings);
         nodes::check(self, &mut findings);
+        security::check(self, &mut findings);
         capacity::check(self, &mut findings);
         findings.sort_by_key(|finding| finding.severity);
         Report { node: self.first().node, findings }
@@ -48,7 +50,7 @@ impl Report {
 
 /// Sets `quartet_finding` from this node's own status. A scrape contacts no other node, so the
 /// kinds that compare nodes have no series.
-pub(crate) fn update_metrics(status: &node::resources::status::Status, metrics: &Metrics) {
+pub(crate) fn update_metrics(status: &impl serde::Serialize, metrics: &Metrics) {
     let json = serde_json::to_vec(status).expect("the status serializes to JSON");
     let report = Survey::new(&json).expect("the local status is valid").report();
     for kind in Kind::ALL.iter().filter(|kind| !kind.compares_nodes()) {

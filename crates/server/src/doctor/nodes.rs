@@ -1,5 +1,5 @@
-//! Checks of the members: whether they are up and were inspected, their links, clocks, passwords
-//! and versions.
+//! Checks of the members: whether they are up and were inspected, their links, clocks and
+//! versions.
 
 use super::finding::{Finding, Kind, Severity, node_list};
 use super::status::Member;
@@ -12,7 +12,6 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     presence(survey, found);
     links(survey, found);
     clocks(survey, found);
-    passwords(survey, found);
     versions(survey, found);
     if survey.first().moves_paused {
         let message = "moves are paused, so lost replicas are not replaced";
@@ -111,23 +110,6 @@ fn clocks(survey: &Survey, found: &mut Vec<Finding>) {
             "the clocks of the nodes differ, and no majority agrees",
             action,
         ));
-    }
-}
-
-fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
-    let with = |has_password: bool| -> Vec<u64> {
-        let all = survey.statuses.values().filter(|status| status.has_password == Some(has_password));
-        all.map(|status| status.node).collect()
-    };
-    let (protected, open) = (with(true), with(false));
-    if !protected.is_empty() && !open.is_empty() {
-        let message = format!(
-            "any client can read and write all keys through {}: a password is set only on {}",
-            node_list(&open),
-            node_list(&protected)
-        );
-        let action = "restart the unprotected nodes with the same password (--requirepass-file)";
-        found.push(Kind::PasswordMissing.finding(open, message, action));
     }
 }
 

@@ -21,6 +21,14 @@ pub(super) struct Status {
     pub replication_factor: Option<usize>,
     pub has_password: Option<bool>,
     #[serde(default)]
+    pub exposed: bool,
+    #[serde(default)]
+    pub protected_peers: Vec<u64>,
+    #[serde(default)]
+    pub certificates: Vec<Certificate>,
+    #[serde(default)]
+    pub certificate_errors: Vec<String>,
+    #[serde(default)]
     pub rebuilding: usize,
     pub data_bytes: u64,
     pub memory_limit_bytes: Option<u64>,
@@ -31,6 +39,13 @@ pub(super) struct Status {
     pub clock: String,
     #[serde(default)]
     pub moves_paused: bool,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Certificate {
+    pub option: String,
+    pub expires_in_s: i64,
+    pub lifetime_s: i64,
 }
 
 #[derive(Clone, Debug, Deserialize)]

@@ -147,6 +147,9 @@ impl Driver {
         let mut ready = Some(ready);
         self.runtime.signals.end_at_once(false);
         self.worker.watched.attach();
+        // Apply the committed changes in the log first, so that no client sees earlier users.
+        self.drain()?;
+        self.runtime.security.follow_users(&self.worker.core.metadata().users);
         loop {
             self.runtime.wait(self.poll_timeout())?;
             self.worker.watched.begin_turn();
@@ -247,11 +250,14 @@ impl Driver {
     /// Steps the core with everything that has arrived.
     fn read(&mut self, now: Now) -> Result<(), ServerError> {
         let is_settling = self.is_settling(now.mono);
-        let Runtime { links, poll, scratch, calls, .. } = &mut self.runtime;
+        let Runtime { links, poll, scratch, calls, security, .. } = &mut self.runtime;
         links.turn(poll.registry(), now.mono, scratch, &mut self.link_events);
         // After the sockets, so that a sibling's earlier actions are handled before these bytes.
         self.worker.receive_messages(now);
         for event in self.link_events.drain(..) {
+            if matches!(event, LinkEvent::Up(_) | LinkEvent::Down(_)) {
+                security.set_protected_peers(links.protected_peers());
+            }
             match event {
                 LinkEvent::Up(node) => {
                     self.was_member = true;
@@ -356,6 +362,7 @@ impl Driver {
                     observe::event_text::log(&event);
                 }
                 Output::MembersChanged => {
+                    self.runtime.security.follow_users(&self.worker.core.metadata().users);
                     self.runtime.links.follow(self.worker.core.metadata(), now.mono);
                 }
                 Output::Stopped => self.begin_drain(clock.now()),

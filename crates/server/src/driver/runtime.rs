@@ -8,14 +8,14 @@ use crate::driver::watchdog::Watchdog;
 use crate::error::ServerError;
 use crate::faults::Faults;
 use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
-use crate::frontends::password::Password;
-use crate::frontends::resp::{Listener, Port};
-use crate::links::proof::Secret;
-use crate::links::{Links, is_loopback};
+use crate::frontends::resp::{Listener, Negotiator, Port};
+use crate::links::{LinkSecurity, Links, is_loopback};
 use crate::os::clock::Clock;
 use crate::os::descriptors;
 use crate::os::poller::Poller;
 use crate::os::signals::Signals;
+use crate::security::Security;
+use crate::security::tls::handshakes::Handshakes;
 use metadata::Address;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
@@ -59,7 +59,9 @@ pub(crate) struct Runtime {
     pub open: Arc<AtomicUsize>,
     /// The limit for `open`.
     pub max_clients: usize,
-    pub password: Option<Password>,
+    pub security: Arc<Security>,
+    /// The TLS handshakes of Redis clients, until the first frontend takes them over.
+    pub negotiator: Negotiator,
     /// The buffer for reads: one for all sockets, because they are read one after the other.
     pub scratch: Vec<u8>,
 }
@@ -80,12 +82,14 @@ impl Runtime {
             more_std.push((Port { standalone, ..Port::default() }, bind(config, port, "--standalone-port")?));
         }
         let address = |listener: &std::net::TcpListener| listener.local_addr();
+        let metrics = Arc::new(Metrics::new());
+        let is_exposed = address(&resp_std).is_ok_and(|address| !is_loopback(&address));
+        let security = Security::start(config, is_exposed, &metrics)?;
         let make = || -> io::Result<Runtime> {
             let poll = Poll::new()?;
             let waker = Arc::new(Waker::new(poll.registry(), Token(WAKER))?);
             let mut signals = Signals::install()?;
             poll.registry().register(&mut signals.pipe, Token(SIGNALS), Interest::READABLE)?;
-            let metrics = Arc::new(Metrics::new());
             let resp_address = address(&resp_std)?;
             let peer_address = address(&peer_std)?;
             if config.secret.is_none() && !is_loopback(&peer_address) {
@@ -93,27 +97,23 @@ impl Runtime {
                     "no cluster secret is set, so only peers on this machine are accepted; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
                 );
             }
-            if config.password.is_none() && !is_loopback(&resp_address) {
-                tracing::warn!(
-                    "listening on {} without a password: any client that reaches this node can read and delete all data and use /admin; set one with --requirepass-file or QUARTET_REQUIREPASS",
-                    config.listen
-                );
-            }
             if config.allow_faults {
                 tracing::warn!(
                     "--allow-faults is set: any client can partition or pause this node (`quartet fault`); do not use it in production"
                 );
             }
-            let secret = config.secret.clone().map(Secret::new);
-            let password = config.password.as_deref().map(Password::new);
+            let link_security = LinkSecurity::new(config, security.certificates.clone());
+            let handshakes = Handshakes::start(&security.certificates)?;
+            let negotiator = Negotiator::new(handshakes.clone(), &waker);
             let open = Arc::new(AtomicUsize::new(0));
             let peers = mio_listener(peer_std)?;
             let faults = Faults::new(config.allow_faults);
-            let links = Links::new(peers, secret, poll.registry(), LINKS, &waker, &metrics, faults)?;
-            let (handoff, calls) = channel(waker.clone(), metrics.clone());
+            let links = Links::new(peers, link_security, poll.registry(), LINKS, &waker, &metrics, faults)?;
+            let (handoff, calls) = channel(waker.clone(), metrics.clone(), security.clone());
             let watchdog = Watchdog::start(links.busy_notices())?;
             let http_settings = HttpSettings {
-                password: password.clone(),
+                security: security.clone(),
+                handshakes,
                 ladder: config.http_level,
                 watchdog: watchdog.clone(),
             };
@@ -145,7 +145,8 @@ impl Runtime {
                 watchdog,
                 open,
                 max_clients,
-                password,
+                security,
+                negotiator,
                 scratch: vec![0; SCRATCH_BYTES],
             })
         };
@@ -155,7 +156,7 @@ impl Runtime {
     /// Waits for events, for at most `at_most`.
     pub(crate) fn wait(&mut self, at_most: Duration) -> Result<(), ServerError> {
         let waited = self.poller.wait(&mut self.poll, &mut self.events, at_most);
-        self.signals.log_ignored();
+        self.signals.log_ignored(|| self.security.reload());
         waited.map_err(|error| ServerError::new(format!("cannot poll for network events: {error}")))
     }
 }

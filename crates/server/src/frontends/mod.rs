@@ -4,5 +4,4 @@
 mod age;
 mod cluster_changes;
 pub(crate) mod http;
-pub(crate) mod password;
 pub(crate) mod resp;

@@ -5,18 +5,21 @@
 //! byte every 500 ms, so that the peer can detect a dead link. It closes a member's link after
 //! three idle seconds, and a transient connection after fifteen.
 
-use super::handshake::{Handshake, HandshakeError, Hello, Progress, Purpose, Rejection};
+use super::handshake::{HandshakeError, Hello, Purpose, Rejection};
+use super::opening::{Opening, tls_error};
 use crate::faults::{FaultMessage, FaultRequest, Faults};
+use crate::security::locked;
 use bytes::{Bytes, BytesMut};
 use metadata::bootstrap::BootstrapMessage;
 use mio::net::TcpStream;
 use proto::frame::Frame;
 use proto::ids::NodeId;
 use proto::time::Mono;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, Read};
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tls::Socket;
 
 /// How long a handshake may take.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -34,7 +37,7 @@ const HEARTBEAT: &[u8] = &[0];
 #[derive(Debug)]
 pub(super) struct Accepted {
     /// The watchdog writes to it too (`busy`).
-    pub stream: Arc<TcpStream>,
+    pub stream: Arc<Mutex<Socket<TcpStream>>>,
     pub remote: SocketAddr,
     /// The peer's hello, once it is authenticated.
     pub peer: Option<Hello>,
@@ -48,9 +51,8 @@ pub(super) struct Accepted {
     pub swallowed: Option<NodeId>,
     /// When the peer last showed that it is alive.
     pub last_received: Mono,
-    handshake: Handshake,
+    opening: Opening,
     buffer: BytesMut,
-    out: BytesMut,
     last_heartbeat: Mono,
 }
 
@@ -84,18 +86,17 @@ pub(super) enum Closing {
 }
 
 impl Accepted {
-    pub(super) fn new(stream: TcpStream, remote: SocketAddr, handshake: Handshake, now: Mono) -> Accepted {
+    pub(super) fn new(stream: TcpStream, remote: SocketAddr, opening: Opening, now: Mono) -> Accepted {
         Accepted {
-            stream: Arc::new(stream),
+            stream: Arc::new(Mutex::new(Socket::plain(stream))),
             remote,
             peer: None,
             is_readable: true,
             is_hung_up: false,
             since: now,
             swallowed: None,
-            handshake,
+            opening,
             buffer: BytesMut::new(),
-            out: BytesMut::new(),
             last_received: now,
             last_heartbeat: now,
         }
@@ -115,27 +116,28 @@ impl Accepted {
     ) -> Result<usize, Closing> {
         let mut read = 0;
         while self.is_readable && read < READ_PER_TURN_BYTES {
-            match (&*self.stream).read(scratch) {
+            let result = locked(&self.stream).read(scratch);
+            let n = match result {
                 Ok(0) => return Err(Closing::Ended("the peer closed the connection".into())),
-                Ok(n) => {
-                    read += n;
-                    // A short read has emptied the socket: later bytes are a new event.
-                    self.is_readable = n == scratch.len() || self.is_hung_up;
-                    if self.swallowed.is_some() {
-                        continue;
-                    }
-                    self.buffer.extend_from_slice(&scratch[..n]);
-                    if !self.peer.as_ref().is_some_and(|hello| is_cut(faults, hello)) {
-                        self.last_received = now;
-                    }
-                    let result = self.parse(faults, &is_cut, &wanted, &mut take);
-                    self.write();
-                    result?;
+                Ok(n) => n,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                Err(error) => {
+                    let rejected = tls_error(&error).filter(|_| self.peer.is_none()).map(Closing::Rejected);
+                    return Err(rejected.unwrap_or_else(|| Closing::Ended(error.to_string())));
                 }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_readable = false,
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(Closing::Ended(error.to_string())),
+            };
+            read += n;
+            if self.swallowed.is_none() {
+                self.buffer.extend_from_slice(&scratch[..n]);
+                if n > 0 && !self.peer.as_ref().is_some_and(|hello| is_cut(faults, hello)) {
+                    self.last_received = now;
+                }
+                self.parse(faults, &is_cut, &wanted, &mut take)?;
             }
+            // A short read has emptied the socket: later bytes are a new event.
+            self.is_readable =
+                n == scratch.len() || n > 0 && self.is_hung_up || locked(&self.stream).has_buffered_input();
         }
         Ok(read)
     }
@@ -150,22 +152,16 @@ impl Accepted {
         let purpose = match &self.peer {
             Some(hello) => hello.purpose,
             None => {
-                let progress = self.handshake.receive(&mut self.buffer, wanted, &mut self.out);
-                if let Some(hello) = self.handshake.theirs().filter(|hello| is_cut(faults, hello)) {
+                let is_ignored = |hello: &Hello| is_cut(faults, hello);
+                let result =
+                    self.opening.advance(&mut locked(&self.stream), &mut self.buffer, wanted, is_ignored);
+                if let Some(hello) = self.opening.theirs().filter(|hello| is_ignored(hello)) {
                     self.swallowed = Some(hello.node);
-                    self.out.clear();
                     self.buffer.clear();
-                    return Ok(());
                 }
-                match progress.map_err(Closing::Rejected)? {
-                    Progress::More => return Ok(()),
-                    Progress::Done(hello) => {
-                        let purpose = hello.purpose;
-                        take(faults, Incoming::Authenticated(hello.clone()));
-                        self.peer = Some(hello);
-                        purpose
-                    }
-                }
+                let Some(hello) = result.map_err(Closing::Rejected)? else { return Ok(()) };
+                take(faults, Incoming::Authenticated(hello.clone()));
+                self.peer.insert(hello).purpose
             }
         };
         while !self.buffer.is_empty() {
@@ -213,22 +209,13 @@ impl Accepted {
 
     /// The peer's hello. It is authenticated only if this side's rejection came from `admission`.
     pub(super) fn claims(&self) -> Option<&Hello> {
-        self.handshake.theirs()
-    }
-
-    /// Sends bytes to the other side, at once.
-    pub(super) fn send_now(&mut self, bytes: &[u8]) {
-        self.out.extend_from_slice(bytes);
-        self.write();
+        self.opening.theirs()
     }
 
     /// Writes the few bytes that this side has to send. If they do not fit into the socket's
     /// buffer, they are dropped: the other side does not read.
-    fn write(&mut self) {
-        if !self.out.is_empty() {
-            let _ = (&*self.stream).write(&self.out);
-            self.out.clear();
-        }
+    pub(super) fn send_now(&mut self, bytes: &[u8]) {
+        locked(&self.stream).send_or_drop(bytes);
     }
 
     /// Checks the time limits and sends heartbeats; an error is the reason to close the connection.
@@ -243,8 +230,7 @@ impl Accepted {
         }
         if self.peer.is_some() && now - self.last_heartbeat >= HEARTBEAT_INTERVAL {
             self.last_heartbeat = now;
-            self.out.extend_from_slice(HEARTBEAT);
-            self.write();
+            self.send_now(HEARTBEAT);
         }
         Ok(())
     }

@@ -4,30 +4,31 @@
 //! bytes flow. So it needs no frame boundary, and earlier versions take it for a heartbeat.
 
 use super::{LinkEvent, Links, Target};
+use crate::security::locked;
 use mio::net::TcpStream;
 use proto::time::Mono;
-use std::io::Write;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
+use tls::Socket;
 
 /// The byte.
 pub(super) const BUSY: u8 = 1;
 
 /// The accepted connections of all linked members, for another thread.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BusyNotices(Arc<Mutex<Vec<Weak<TcpStream>>>>);
+pub(crate) struct BusyNotices(Arc<Mutex<Vec<Weak<Mutex<Socket<TcpStream>>>>>>);
 
 impl BusyNotices {
     /// Adds a connection, for as long as it is open.
-    pub(super) fn add(&self, stream: &Arc<TcpStream>) {
-        let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn add(&self, stream: &Arc<Mutex<Socket<TcpStream>>>) {
+        let mut streams = locked(&self.0);
         streams.retain(|stream| stream.strong_count() > 0);
         streams.push(Arc::downgrade(stream));
     }
 
     /// Sends a notice to every peer. It never blocks; a notice that does not fit is dropped.
     pub(crate) fn send(&self) {
-        for stream in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade) {
-            let _ = (&*stream).write(&[BUSY]);
+        for stream in locked(&self.0).iter().filter_map(Weak::upgrade) {
+            locked(&stream).send_or_drop(&[BUSY]);
         }
     }
 }

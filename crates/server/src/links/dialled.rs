@@ -9,7 +9,8 @@
 use super::accepted::{HANDSHAKE_TIMEOUT, SILENCE_TIMEOUT};
 use super::busy::BUSY;
 use super::delay_queue::DelayQueue;
-use super::handshake::{Handshake, HandshakeError, Hello, Progress, Rejection};
+use super::handshake::{HandshakeError, Hello, Rejection};
+use super::opening::{Opening, tls_error};
 use super::write_queue::WriteQueue;
 use bytes::{Bytes, BytesMut};
 use metadata::Address;
@@ -17,9 +18,10 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use proto::limits::MAX_LINK_QUEUE_BYTES;
 use proto::time::Mono;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read};
 use std::net::SocketAddr;
 use std::time::Duration;
+use tls::Socket;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,9 +68,9 @@ pub(super) enum State {
     /// The operating system connects.
     Connecting { stream: TcpStream, until: Mono },
     /// Hellos and verdicts.
-    Handshaking { stream: TcpStream, handshake: Handshake, buffer: BytesMut, out: BytesMut, until: Mono },
+    Handshaking { stream: Socket<TcpStream>, opening: Opening, buffer: BytesMut, until: Mono },
     /// Frames flow.
-    Up { stream: TcpStream, last_received: Mono },
+    Up { stream: Socket<TcpStream>, last_received: Mono },
 }
 
 /// The result of a read.
@@ -177,7 +179,7 @@ impl Dialled {
     pub(super) fn connected(
         &mut self,
         now: Mono,
-        begin: impl FnOnce(bool, &mut BytesMut) -> Handshake,
+        begin: impl FnOnce(bool) -> Opening,
     ) -> Result<(), LinkError> {
         let State::Connecting { stream, .. } = &self.state else { return Ok(()) };
         if let Ok(Some(error)) | Err(error) = stream.take_error() {
@@ -189,14 +191,15 @@ impl Dialled {
             Err(error) => return Err(LinkError::connecting(&error)),
         };
         super::tune(stream);
-        let mut out = BytesMut::new();
-        let handshake = begin(super::is_loopback(&remote), &mut out);
+        let mut opening = begin(super::is_loopback(&remote));
         let until = now + HANDSHAKE_TIMEOUT;
         let waiting = State::Waiting { until: now };
         let State::Connecting { stream, .. } = std::mem::replace(&mut self.state, waiting) else {
             unreachable!()
         };
-        self.state = State::Handshaking { stream, handshake, buffer: BytesMut::new(), out, until };
+        let mut stream = Socket::plain(stream);
+        opening.send(&mut stream);
+        self.state = State::Handshaking { stream, opening, buffer: BytesMut::new(), until };
         self.is_readable = true;
         Ok(())
     }
@@ -216,15 +219,16 @@ impl Dialled {
             let n = match stream.read(scratch) {
                 Ok(0) => return Err(LinkError::Broken("the peer closed the connection".into())),
                 Ok(n) => n,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.is_readable = false;
-                    break;
-                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) => return Err(LinkError::Broken(error.to_string())),
+                Err(error) => {
+                    let rejected = tls_error(&error).filter(|_| !self.is_up()).map(LinkError::Handshake);
+                    return Err(rejected.unwrap_or_else(|| LinkError::Broken(error.to_string())));
+                }
             };
+            self.is_readable = n > 0;
             match &mut self.state {
-                State::Up { .. } if self.is_cut => {}
+                State::Up { .. } if self.is_cut || n == 0 => {}
                 State::Up { last_received, .. } if self.is_for_faults => {
                     *last_received = now;
                     self.answers.extend_from_slice(&scratch[..n]);
@@ -235,19 +239,13 @@ impl Dialled {
                     self.has_busy_notice |= scratch[..n].contains(&BUSY);
                     let is_busy = scratch[n - 1] == BUSY;
                     if std::mem::replace(&mut self.is_peer_busy, is_busy) != is_busy {
-                        super::limit_unacknowledged_time(stream, !is_busy);
+                        super::limit_unacknowledged_time(stream.tcp(), !is_busy);
                     }
                 }
-                State::Handshaking { handshake, buffer, out, stream, .. } => {
+                State::Handshaking { opening, buffer, stream, .. } => {
                     buffer.extend_from_slice(&scratch[..n]);
-                    match handshake.receive(buffer, &wanted, out) {
-                        Ok(Progress::More) => {}
-                        Ok(Progress::Done(hello)) => joined = Some(hello),
-                        Err(error) => {
-                            let _ = stream.write(out); // sends the reason for the rejection
-                            return Err(LinkError::Handshake(error));
-                        }
-                    }
+                    joined =
+                        opening.advance(stream, buffer, &wanted, |_| false).map_err(LinkError::Handshake)?;
                 }
                 _ => {}
             }
@@ -304,14 +302,6 @@ impl Dialled {
             self.queue.push(frame);
         }
         match &mut self.state {
-            State::Handshaking { stream, out, .. } if !out.is_empty() => match stream.write(out) {
-                Ok(n) => {
-                    bytes::Buf::advance(out, n);
-                    Ok(n)
-                }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(0),
-                Err(error) => Err(error),
-            },
             State::Up { stream, .. } => self.queue.write_to(stream),
             _ => Ok(0),
         }

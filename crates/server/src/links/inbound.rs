@@ -5,11 +5,10 @@
 
 use super::accepted::{Accepted, Closing, Incoming};
 use super::admission::{Admission, wrong_node};
-use super::handshake::{Handshake, HandshakeError, Hello, Purpose};
+use super::handshake::{HandshakeError, Hello, Purpose};
 use super::proof::Role;
 use super::{ACCEPTS_PER_TURN, LinkEvent, Links, MAX_ACCEPTED, MAX_UNAUTHENTICATED, is_loopback, tune};
 use crate::faults::{FaultMessage, Faults};
-use bytes::BytesMut;
 use mio::{Interest, Registry, Token};
 use proto::ids::NodeId;
 use proto::time::Mono;
@@ -76,15 +75,8 @@ impl Links {
             }
             tune(&stream);
             let hello = self.hello(Purpose::Frames, NodeId(0));
-            let mut nothing = BytesMut::new();
-            let handshake = Handshake::new(
-                Role::Accepter,
-                hello,
-                self.secret.clone(),
-                is_loopback(&remote),
-                &mut nothing,
-            );
-            self.accepted[at] = Some(Accepted::new(stream, remote, handshake, now));
+            let opening = self.security.open(Role::Accepter, hello, is_loopback(&remote));
+            self.accepted[at] = Some(Accepted::new(stream, remote, opening, now));
         }
     }
 

@@ -4,7 +4,7 @@
 //! Each node connects to every other member and sends its frames on that connection; it receives
 //! frames on the connections that it accepted. So each link has one owner that repairs it, and a
 //! one-way partition is visible as such. Both sides prove that they have the cluster secret
-//! (`handshake`, `proof`).
+//! (`handshake`, `proof`), and then the link is encrypted (`opening`).
 //!
 //! * `accepted`, `dialled`: a single connection. `inbound`, `outbound`: all connections of one
 //!   direction.
@@ -32,14 +32,16 @@ mod faults;
 pub(crate) mod handshake;
 mod inbound;
 mod members;
+mod opening;
 mod outbound;
 mod probe;
-pub(crate) mod proof;
+mod proof;
 mod resolver;
 mod throttle;
 mod write_queue;
 
 pub(crate) use busy::BusyNotices;
+pub(crate) use opening::LinkSecurity;
 pub(crate) use throttle::Throttle;
 pub(crate) use write_queue::WriteQueue;
 
@@ -56,7 +58,7 @@ use metadata::{Address, Member, MetadataState};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token, Waker};
 use observe::metrics::Metrics;
-use proof::{Role, Secret};
+use proof::Role;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use proto::limits::{MAX_NODES, MAX_RELAY_QUEUE_BYTES};
 use proto::time::Mono;
@@ -75,6 +77,8 @@ const MAX_ACCEPTED: usize = MAX_UNAUTHENTICATED + 4 * MAX_NODES;
 const MAX_TRANSIENT: usize = 128;
 const TRANSIENT_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPTS_PER_TURN: usize = 64;
+/// Unauthenticated connections that are read in one turn. Each may cost a TLS signature.
+const HANDSHAKES_PER_TURN: usize = 4;
 /// The operating system closes a connection after this long without an acknowledgement.
 const USER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node keeps running while peers reject it as a duplicate. After a power failure, peers
@@ -168,7 +172,7 @@ pub(crate) struct Links {
     /// Since when peers have been rejecting this node as a duplicate.
     duplicate_since: Option<Mono>,
     faults: Faults,
-    secret: Option<Secret>,
+    security: LinkSecurity,
     outgoing: Vec<Option<Outgoing>>,
     accepted: Vec<Option<Accepted>>,
     busy_notices: BusyNotices,
@@ -188,7 +192,7 @@ impl Links {
     /// Takes over a listening socket. It owns [`Links::TOKENS`] tokens from `first_token` on.
     pub(crate) fn new(
         mut listener: TcpListener,
-        secret: Option<Secret>,
+        security: LinkSecurity,
         registry: &Registry,
         first_token: usize,
         waker: &Arc<Waker>,
@@ -203,7 +207,7 @@ impl Links {
             members: MemberTable::default(),
             duplicate_since: None,
             faults,
-            secret,
+            security,
             outgoing: Vec::new(),
             accepted: Vec::new(),
             busy_notices: BusyNotices::default(),
@@ -234,6 +238,22 @@ impl Links {
     pub(crate) fn follow(&mut self, metadata: &MetadataState, now: Mono) {
         self.members.set_newest(NodeId(metadata.next_node_id.0.saturating_sub(1)));
         self.set_members(metadata.members.values(), now);
+        self.security.requires_tls = metadata.protocol() >= Versions::ENCRYPTED_LINKS;
+        if self.security.requires_tls {
+            for slot in &mut self.accepted {
+                slot.take_if(|link| {
+                    link.claims().is_some_and(|peer| peer.has_secret && !peer.supports_tls())
+                });
+            }
+        }
+    }
+
+    /// The linked members that were started with a client password.
+    pub(crate) fn protected_peers(&self) -> Vec<NodeId> {
+        let dialled = self.outgoing.iter().flatten().filter(|out| out.link.is_up());
+        let members =
+            dialled.filter_map(|out| out.peer.as_ref()).filter(|peer| peer.purpose == Purpose::Frames);
+        members.filter(|peer| peer.has_password).map(|peer| peer.node).collect()
     }
 
     /// Keeps a link to each of these, and to no other.
@@ -347,7 +367,14 @@ impl Links {
         events: &mut Vec<LinkEvent>,
     ) {
         self.accept(registry, now);
+        let mut handshakes = 0;
         for at in 0..self.accepted.len() {
+            if self.accepted[at].as_ref().is_some_and(|link| link.peer.is_none() && link.is_readable) {
+                handshakes += 1;
+                if handshakes > HANDSHAKES_PER_TURN {
+                    continue;
+                }
+            }
             self.turn_accepted(at, now, scratch);
         }
         while let Some((address, found)) = self.resolver.answer() {
@@ -431,8 +458,9 @@ impl Links {
             start: self.me.start,
             peer: self.me.peer.clone(),
             wanted,
-            has_secret: self.secret.is_some(),
+            has_secret: self.security.secret.is_some(),
             speaks: Versions::OURS,
+            has_password: self.security.has_password,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::admission::Admission;
 use super::dialled::{Dialled, LinkError, State, Step};
-use super::handshake::{Handshake, Hello, Purpose};
+use super::handshake::{Hello, Purpose};
 use super::proof::Role;
 use super::{LinkEvent, Links, MAX_TRANSIENT, Outgoing, TRANSIENT_IDLE_TIMEOUT, Target, resolver};
 use metadata::Address;
@@ -74,12 +74,11 @@ impl Links {
             };
             if matches!(out.link.state, State::Connecting { .. }) {
                 let hello = self.hello(purpose, target.unwrap_or_default());
-                let secret = self.secret.clone();
                 let out = self.outgoing[at].as_mut().expect("it is there");
                 out.link.is_readable = false;
-                let begun = out.link.connected(now, |is_loopback, out| {
-                    Handshake::new(Role::Dialler, hello, secret, is_loopback, out)
-                });
+                let begun = out
+                    .link
+                    .connected(now, |is_loopback| self.security.open(Role::Dialler, hello, is_loopback));
                 result = begun.map(|()| Step::Nothing);
             }
             if result.is_ok() {

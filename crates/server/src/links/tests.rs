@@ -2,8 +2,10 @@
 //! Several nodes share one thread and take turns, so a test that hangs fails with a message.
 
 use super::*;
+use crate::config::Config;
 use crate::faults::{ActiveFaults, Delay, Direction, FaultRequest};
 use crate::os::clock::Clock;
+use crate::security::tls::Certificates;
 use mio::{Events, Poll};
 use proto::frame::Frame;
 use proto::limits::MAX_LINK_QUEUE_BYTES;
@@ -30,10 +32,12 @@ impl Node {
         let waker = Arc::new(Waker::new(poll.registry(), WAKER).expect("a waker"));
         let listener = TcpListener::bind("127.0.0.1:0".parse().expect("an address")).expect("a port");
         let at = listener.local_addr().expect("bound");
-        let secret = secret.map(|text| Secret::new(text.into()));
+        let config = Config { secret: secret.map(Into::into), ..Config::new("data".into()) };
         let metrics = Arc::new(Metrics::new());
-        let links = Links::new(listener, secret, poll.registry(), FIRST, &waker, &metrics, Faults::new(true))
-            .expect("links");
+        let security = LinkSecurity::new(&config, Certificates::start(&config, &metrics).expect("no files"));
+        let links =
+            Links::new(listener, security, poll.registry(), FIRST, &waker, &metrics, Faults::new(true))
+                .expect("links");
         Node { poll, events: Events::with_capacity(64), links, clock, at, received: Vec::new() }
     }
 

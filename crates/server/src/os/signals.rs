@@ -7,7 +7,8 @@
 //!
 //! By default SIGHUP, SIGUSR1 and SIGUSR2 end a process without a message, which supervisors treat
 //! as a clean exit. Operators send them to reload settings or reopen logs, and a closing terminal
-//! sends SIGHUP. So the node logs and ignores them.
+//! sends SIGHUP. So the node logs and ignores them. If it has TLS files or an audit log, SIGHUP
+//! makes it reload and reopen those.
 
 use mio::net::UnixStream;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ};
@@ -66,10 +67,13 @@ impl Signals {
     }
 
     /// Logs the ignored signals that have arrived. It must be cheap, because the loop calls it in
-    /// every turn; a signal wakes the loop.
-    pub(crate) fn log_ignored(&self) {
-        for ((_, name), came) in IGNORED.iter().zip(&self.ignored) {
-            if came.load(Ordering::Relaxed) && came.swap(false, Ordering::Relaxed) {
+    /// every turn; a signal wakes the loop. `reload` returns whether SIGHUP had an effect.
+    pub(crate) fn log_ignored(&self, reload: impl Fn() -> bool) {
+        for ((signal, name), came) in IGNORED.iter().zip(&self.ignored) {
+            if came.load(Ordering::Relaxed)
+                && came.swap(false, Ordering::Relaxed)
+                && !(*signal == SIGHUP && reload())
+            {
                 tracing::info!(
                     "ignoring {name}: settings are only read at startup, and logs go to stderr; use SIGTERM to stop the node"
                 );

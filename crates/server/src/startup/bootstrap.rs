@@ -257,9 +257,9 @@ pub(crate) fn before_serving<T>(
         }
         // The other ports are not registered with the poll yet. A client that connects to one gets
         // its reply in the next turn.
-        let listeners =
-            runtime.resp_listener.iter().chain(runtime.more_listeners.iter().map(|more| &more.listener));
-        early.turn(listeners, &waiting, now, &mut runtime.scratch);
+        let main = runtime.resp_listener.iter().map(|listener| (listener, Default::default()));
+        let listeners = main.chain(runtime.more_listeners.iter().map(|more| (&more.listener, more.port)));
+        early.turn(listeners, &mut runtime.negotiator, &waiting, now, &mut runtime.scratch);
         runtime.calls.turn_without_core(&waiting);
         runtime.links.turn(runtime.poll.registry(), now, &mut runtime.scratch, &mut link_events);
     }

@@ -22,6 +22,7 @@ use crate::frontends::resp::{
     SlowLog,
 };
 use crate::links::LocalIdentity;
+use crate::security::scripts::Audited;
 use crate::trace::Trace;
 use crate::workers::WorkerThreads;
 use bootstrap::BootstrapResult;
@@ -98,6 +99,11 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
         http: own.http,
     };
     let me = member.node;
+    let security = runtime.security.clone();
+    security.audit.set_node(me);
+    let mut hosts = vec![member.resp.host.as_str(), member.http.host.as_str()];
+    hosts.dedup();
+    security.certificates.check_hosts(&hosts);
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &runtime, identity, set, member)?;
     stored_settings::log_ignored(&config, cores[0].metadata(), has_served);
@@ -107,6 +113,7 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
         .map_err(cannot_start)?;
     let ended = Driver::new(runtime, cores, bootstrap, discovery, lanes, me, config.stop_delay)
         .run(|| tracing::info!("{served}"));
+    security.audit.finish();
     if let Err(error) = &ended
         && let Some(was_member) = error.removal()
     {
@@ -219,7 +226,6 @@ fn start_cores(
 ) -> Result<Vec<Core>, ServerError> {
     let mut settings = node::config::Config::new(identity, set, member, crate::os::random::number());
     settings.memory_limit_bytes = config.memory_limit_bytes;
-    settings.has_password = config.password.is_some();
     settings.cores = config.wanted_cores(settings.bootstrap_set.shards);
     Core::start_all(&settings, disk, runtime.clock.now()).map_err(|error| ServerError::new(error.to_string()))
 }
@@ -241,12 +247,14 @@ fn with_frontends(
     );
     let budget = settings.script_budget();
     budget.set(config.script_budget);
-    cores
-        .iter_mut()
-        .for_each(|core| core.run_scripts_with(Box::new(scripts::LuaScripts::new(budget.clone()))));
+    for core in &mut cores {
+        let interpreter = scripts::LuaScripts::new(budget.clone());
+        core.run_scripts_with(Box::new(Audited { interpreter, security: runtime.security.clone() }));
+    }
+    let mut negotiator = std::mem::take(&mut runtime.negotiator);
     let (slow_log, buffers) = (SlowLog::new(&settings), Buffers::default());
     let shared = || Shared {
-        password: runtime.password.clone(),
+        security: runtime.security.clone(),
         slow_log: slow_log.clone(),
         buffers: buffers.clone(),
         latency: Latency::default(),
@@ -272,7 +280,7 @@ fn with_frontends(
     let with_frontend = |core| {
         let listeners = std::mem::take(&mut listeners);
         let front = RespFrontend::new(
-            listeners,
+            (listeners, std::mem::take(&mut negotiator)),
             RESP,
             runtime.poll.registry(),
             &core,

@@ -7,12 +7,15 @@ use crate::config::Config;
 use crate::disk::DataDirDisk;
 use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::{Address, MetadataState};
+use proto::ids::ClusterId;
 use std::path::Path;
 use storage::{identity, metadata_copy};
 
 /// How a cluster divides and replicates its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
+    /// The id of the cluster.
+    pub cluster: ClusterId,
     /// The number of shards.
     pub shards: u32,
     /// The wanted number of replicas of each shard.
@@ -22,7 +25,7 @@ pub struct Layout {
 impl Layout {
     fn of(metadata: &MetadataState) -> Layout {
         let shards = u32::try_from(metadata.map.shards.len()).unwrap_or(u32::MAX);
-        Layout { shards, replicas: metadata.map.replication_factor }
+        Layout { cluster: metadata.cluster, shards, replicas: metadata.map.replication_factor }
     }
 }
 

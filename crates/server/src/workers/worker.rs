@@ -122,7 +122,11 @@ impl Worker {
                 self.resp.complete(connection, request, outcome, achieved, now);
             }
             Output::Changed { changes } => self.resp.changed(&changes),
-            Output::Push { to, message } => self.resp.push(&to, &message, &mut self.core, self.clock.now()),
+            Output::Push { to, message } => {
+                let now = self.clock.now();
+                self.resp.follow_users(&mut self.core, now);
+                self.resp.push(&to, &message, &mut self.core, now);
+            }
             Output::WorkerBatch { to, batch: mail } => self.mailbox.send(to, ThreadMessage::Mail(mail)),
             other => unreachable!("{other:?} is for the driver"),
         }

@@ -1,6 +1,6 @@
 //! The state that the liveness phase must reach: every node serves, every group has one leader, all
-//! replicas have the same applied index and state, no tentative write is unresolved, and leaders
-//! are balanced.
+//! replicas have the same applied index and state, no tentative write is unresolved, all cores have
+//! the newest users, and leaders are balanced.
 //!
 //! *Balanced* means that no leader's node leads two shards more than the node of another replica of
 //! that shard, so no leadership transfer would improve the balance.
@@ -21,6 +21,9 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
     }
     if let Some(dot) = world.workload.acknowledged().find(|dot| !world.checkers.knows(*dot)) {
         return Err(Failure::liveness("acknowledged tentative writes are resolved", dot.to_string()));
+    }
+    if !world.administrators.are_idle() {
+        return Err(Failure::liveness("user commands end", "an administrator is still waiting"));
     }
     let mut groups: BTreeMap<GroupId, Vec<(usize, Probe)>> = BTreeMap::new();
     if let Some(node) = world.operator.is_busy_with() {
@@ -45,6 +48,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
             return Err(Failure::liveness("tentative writes are resolved", explanation));
         }
         settled(node, core)?;
+        world.checkers.users.converged(node, core)?;
         for probe in core.probes() {
             // A digest is expensive, but the check comes here only once clients are done.
             groups.entry(probe.group).or_default().push((node, probe));

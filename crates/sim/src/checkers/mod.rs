@@ -6,7 +6,8 @@
 //! them.
 //!
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
-//!   the model in `collections`). At bootstrap: `one_cluster`. On every reply: `read_order`.
+//!   the model in `collections`), `users`. At bootstrap: `one_cluster`. On every reply:
+//!   `read_order`.
 //! * After healing: `convergence`, `durability`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
 //!   prepares it for them.
@@ -28,6 +29,7 @@ pub(crate) mod read_order;
 mod replicas;
 mod sequentiality;
 mod sessions;
+pub(crate) mod users;
 mod weak;
 
 use crate::runner::verdict::Failure;
@@ -63,6 +65,7 @@ pub struct Checkers {
     fates: fates::Fates,
     contents: contents::Contents,
     commit_times: commit_times::CommitTimes,
+    pub(crate) users: users::UserHistory,
 }
 
 /// How much was checked. A run in which one of these stays 0 proves less than it seems.
@@ -76,6 +79,8 @@ pub struct Evidence {
     pub numbered: u64,
     /// Collections that were compared with the contents that follow from the log.
     pub contents: u64,
+    /// Commands that changed users and were acknowledged.
+    pub user_changes: u64,
     /// Verdicts on tentative writes.
     pub verdicts: Verdicts,
 }
@@ -93,6 +98,7 @@ impl Checkers {
             fates: fates::Fates::default(),
             contents: contents::Contents::default(),
             commit_times: commit_times::CommitTimes::default(),
+            users: users::UserHistory::default(),
         }
     }
 
@@ -124,6 +130,7 @@ impl Checkers {
     /// Records that a core has recovered from its disk.
     pub(crate) fn started(&mut self, node: usize, core: &Node) {
         self.progress.restarted(node);
+        self.users.restarted(node);
         for (group, _, applied) in core.views() {
             self.entries.restored(node, group, applied);
         }
@@ -146,6 +153,7 @@ impl Checkers {
             places: self.entries.places(),
             numbered: self.entries.numbered(),
             contents: self.contents.compared(),
+            user_changes: self.users.acknowledged_count(),
             verdicts: self.fates.verdicts(),
         }
     }
@@ -188,6 +196,7 @@ impl World {
         let Some(process) = &mut machine.process else { return };
         let crate::world::machine::Program::Core(core) = &mut process.program else { return };
         let mut seen = core.node.0.iter_mut().try_for_each(|core| self.checkers.look(node, core, now));
+        seen = seen.and_then(|()| self.checkers.users.look(node, &core.node));
         if machine.disk.bytes() > MAX_DISK_BYTES {
             seen = Err(Failure::safety(
                 "disks stay bounded",

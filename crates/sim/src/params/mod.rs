@@ -123,6 +123,8 @@ pub struct Params {
     pub disasters: DisasterParams,
     /// The clients.
     pub workload: WorkloadParams,
+    /// How many administrators change users during the safety phase.
+    pub administrators: usize,
     /// The direction in which the world is aimed.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
@@ -219,6 +221,7 @@ impl Params {
                 checks_expiry: false,
                 starts_after_disaster: false,
             },
+            administrators: *random.fork("administrators", 0).pick(&[0, 0, 0, 0, 2, 3]),
             aim: Aim::Nowhere,
             limits: Limits::default(),
         };
@@ -325,6 +328,9 @@ impl fmt::Display for Params {
         }
         if self.max_cores > 1 {
             write!(f, ", up to {} cores", self.max_cores)?;
+        }
+        if self.administrators > 0 {
+            write!(f, ", {} administrators", self.administrators)?;
         }
         write!(f, "{}{}{}{}", self.protocol, self.moves, self.members, self.disasters)?;
         writeln!(f, "{}", if self.lease { ", leases" } else { "" })?;

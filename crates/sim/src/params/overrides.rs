@@ -47,11 +47,13 @@ pub enum Without {
     LargeValues,
     /// Several cores in a node.
     Cores,
+    /// Changes of users.
+    Users,
 }
 
 impl Without {
     /// All of them.
-    pub const ALL: [Without; 14] = [
+    pub const ALL: [Without; 15] = [
         Without::Loss,
         Without::Duplication,
         Without::Reordering,
@@ -66,6 +68,7 @@ impl Without {
         Without::Pipelines,
         Without::LargeValues,
         Without::Cores,
+        Without::Users,
     ];
 
     fn word(self) -> &'static str {
@@ -84,6 +87,7 @@ impl Without {
             Without::Pipelines => "pipelines",
             Without::LargeValues => "large-values",
             Without::Cores => "cores",
+            Without::Users => "users",
         }
     }
 
@@ -107,6 +111,7 @@ impl Without {
             Without::Pipelines => params.workload.pipeline = 1,
             Without::LargeValues => params.workload.cold_value_bytes = 16,
             Without::Cores => params.max_cores = 1,
+            Without::Users => params.administrators = 0,
         }
     }
 }

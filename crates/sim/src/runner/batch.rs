@@ -76,6 +76,7 @@ pub struct Summary {
     weak_replies: u64,
     batches: Vec<u64>,
     contended: u64,
+    user_changes: Vec<u64>,
     healing_ns: Vec<u64>,
     elections: Vec<u64>,
     /// The kinds of things that the runs have reached.
@@ -106,6 +107,7 @@ impl Summary {
         self.weak_replies += result.checked.weak_replies;
         self.batches.push(stats.batches);
         self.contended += u64::from(stats.has_contended);
+        self.user_changes.push(result.evidence.user_changes);
         self.healing_ns.push(result.healing_ns);
         self.elections.push(result.coverage.elections);
         self.coverage.merge(&result.coverage);
@@ -164,6 +166,12 @@ impl fmt::Display for Summary {
             self.batches.iter().sum::<u64>(),
             self.batches.iter().filter(|batches| **batches > 0).count(),
             self.contended
+        )?;
+        writeln!(
+            f,
+            "  users: {} changes acknowledged in {} runs",
+            self.user_changes.iter().sum::<u64>(),
+            self.user_changes.iter().filter(|changes| **changes > 0).count()
         )?;
         self.coverage.fmt(f)
     }

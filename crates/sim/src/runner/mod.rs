@@ -226,6 +226,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     if world.params.limits.only_clients.is_none() {
         world.begin_transacting();
     }
+    world.begin_administrators();
     world.run_until(Instant(world.params.safety_ns));
     let healed_at = world.now();
     if world.failure.is_none() {

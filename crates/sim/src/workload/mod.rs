@@ -9,12 +9,14 @@
 //! * `operations`: keys and kinds of operations. `tentative_mix`: the use of weak levels.
 //! * `together`: wraps some commands in transactions. `transacting`: separate clients for
 //!   cross-shard requests.
+//! * `administrators`: separate clients that change users.
 //! * `stats`: operation counts.
 //!
 //! Invariants: an operation is recorded when it is first sent. An unknown outcome can become *ok*
 //! through a retry with the same request ID, but never *failed*. Not here: delivering requests and
 //! replies (`world::client_transport`).
 
+pub(crate) mod administrators;
 pub mod operations;
 pub mod stats;
 pub mod tentative_mix;

@@ -236,6 +236,7 @@ fn idle() -> Script {
         arguments: Vec::new(),
         database: Database::MAIN,
         may_write: false,
+        rights: None,
         seed: 0,
     }
 }

@@ -214,6 +214,7 @@ impl World {
         } else {
             self.wake_at_mono(node, deadline);
         }
+        self.poll_user_commands(node);
     }
 
     /// The core must read the clock again before it replies to lease reads. The process may be

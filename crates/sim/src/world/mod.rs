@@ -36,6 +36,7 @@ use crate::runner::verdict::Failure;
 use crate::runner::write_gaps::Writers;
 use crate::trace::{Trace, TraceParams};
 use crate::workload::Workload;
+use crate::workload::administrators::Administrators;
 use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
 use crate::world::clocks::Clocks;
@@ -88,6 +89,8 @@ pub(crate) enum Event {
     TransactingAsk,
     /// One of them may send.
     TransactorSends { client: usize },
+    /// An administrator may change the users.
+    AdministratorActs { number: usize },
     /// A node is restarted with the newest protocol.
     Upgrades { node: usize },
     /// The operator polls the cluster for membership changes.
@@ -146,6 +149,7 @@ pub struct World {
     /// Requests that are sent as transactions.
     pub(crate) together: Together,
     pub(crate) transacting: Option<Transacting>,
+    pub(crate) administrators: Administrators,
     pub(crate) plan: Option<Plan>,
     /// The writers of `write_gaps`, beside the workload.
     pub(crate) writers: Option<Writers>,
@@ -207,6 +211,7 @@ impl World {
             faults_due: 0,
             writers: None,
             transacting: None,
+            administrators: Administrators::new(params.administrators, seed.fork("administrators", 0)),
             checkers: Checkers::new(),
             coverage: Coverage::default(),
             trace: Trace::new(nodes, trace),
@@ -310,6 +315,7 @@ impl World {
             Event::WritersAsk => self.writers_ask(),
             Event::TransactingAsk => self.transacting_ask(),
             Event::TransactorSends { client } => self.transactor_sends(client),
+            Event::AdministratorActs { number } => self.administrator_acts(number),
             Event::Upgrades { node } => self.upgrade(node),
             Event::BacksUp => self.backs_up(),
             Event::OperatorPolls => self.operator_polls(),

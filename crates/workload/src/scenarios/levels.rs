@@ -26,8 +26,10 @@ const BLOCK_PAUSE: Duration = Duration::from_millis(100);
 pub struct Options {
     /// The Quartet node to connect to.
     pub address: SocketAddr,
-    /// The password for `AUTH`.
-    pub password: Option<String>,
+    /// The user and the password.
+    pub login: crate::resp::Login,
+    /// The TLS settings, if the node uses TLS.
+    pub tls: Option<super::Tls>,
     /// Hash tags of shards that this node leads. If empty, these cases are skipped.
     pub local_tags: Vec<String>,
     /// Hash tags of shards that other nodes lead. If empty, these cases are skipped.
@@ -64,8 +66,8 @@ pub struct Results {
 
 impl Options {
     fn target(&self, level: Level) -> Target {
-        let protocol = Protocol::Resp { level: Some(level), password: self.password.clone(), wait: None };
-        Target { addresses: vec![self.address], protocol }
+        let protocol = Protocol::Resp { level: Some(level), login: self.login.clone(), wait: None };
+        Target { addresses: vec![self.address], protocol, tls: self.tls.clone() }
     }
 
     fn tags(&self, is_local: bool) -> &[String] {

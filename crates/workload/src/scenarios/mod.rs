@@ -34,6 +34,17 @@ pub struct Target {
     pub addresses: Vec<SocketAddr>,
     /// The protocol of all connections.
     pub protocol: Protocol,
+    /// The TLS settings, if the servers use TLS.
+    pub tls: Option<Tls>,
+}
+
+/// How to connect with TLS.
+#[derive(Clone, Debug)]
+pub struct Tls {
+    /// The trusted CAs, and the client certificate.
+    pub client: tls::ClientTls,
+    /// The `HOST:PORT` that each of the addresses was resolved from.
+    pub names: Vec<String>,
 }
 
 /// A protocol and its settings.
@@ -43,8 +54,8 @@ pub enum Protocol {
     Resp {
         /// The level suffix of each command. `None` sends plain commands.
         level: Option<Level>,
-        /// The password for `AUTH`.
-        password: Option<String>,
+        /// The user and the password.
+        login: resp::Login,
         /// The command that follows each write, if any.
         wait: Option<resp::Wait>,
     },
@@ -65,14 +76,15 @@ impl Target {
     fn connect(&self, poll: &Poll, token: Token, index: usize) -> Result<Connection, String> {
         let address = self.address(index);
         let session = match &self.protocol {
-            Protocol::Resp { level, password, wait } => {
-                Session::Resp(resp::Session::new(level.map(Level::name), password.clone()).waiting_for(*wait))
+            Protocol::Resp { level, login, wait } => {
+                Session::Resp(resp::Session::new(level.map(Level::name), login.clone()).waiting_for(*wait))
             }
             Protocol::Etcd { serializable } => {
                 Session::Etcd(etcd::Session::new(address.to_string(), *serializable))
             }
         };
-        Connection::open(poll, token, address, session)
+        let tls = self.tls.as_ref().map(|tls| (&tls.client, tls.names[index % tls.names.len()].as_str()));
+        Connection::open(poll, token, address, session, tls)
             .map_err(|error| format!("cannot connect to {address}: {error}"))
     }
 

@@ -9,7 +9,6 @@ use crate::terminal::exit::{Exit, Failure};
 use rusty_s3::{Method, S3Action};
 use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use ureq::http::{Request, Response};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -267,15 +266,10 @@ fn agent(url: &Url, proxies: &Proxies) -> Result<Agent, String> {
             );
         }
         let roots = found.iter().map(|der| Certificate::from_der(der).to_owned());
-        #[expect(
-            deprecated,
-            reason = "it has no post-quantum algorithms; the one that has takes long to build"
-        )]
-        let provider = rustls::crypto::ring::default_provider();
-        let tls = TlsConfig::builder()
+        let settings = TlsConfig::builder()
             .root_certs(RootCerts::from(roots))
-            .unversioned_rustls_crypto_provider(Arc::new(provider));
-        config = config.tls_config(tls.build());
+            .unversioned_rustls_crypto_provider(tls::provider());
+        config = config.tls_config(settings.build());
     }
     Ok(config.build().into())
 }

@@ -204,7 +204,6 @@ impl Core {
             shards: self.routing.map().shards.iter().map(|placement| self.shard_status(placement)).collect(),
             metadata: self.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
             metadata_placement: self.metadata_placement(),
-            has_password: self.config.has_password,
             rebuilding: self.rebuilding.len(),
             taking_over: self.taking_over(),
             data_bytes: self.data_bytes(),

@@ -1,4 +1,4 @@
-//! This node's copy of the cluster metadata: members, shard map and settings. It is also stored in
+//! This node's copy of the cluster metadata: members, shard map, settings and users. It is also stored in
 //! a file.
 //!
 //! A node with a replica of the metadata group copies that replica's state. Any other node fetches
@@ -64,6 +64,8 @@ impl Core {
             self.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone())));
         }
         if state != self.metadata {
+            // A change of users completes only when all nodes have announced that they have it.
+            self.announce_soon |= state.users != self.metadata.users;
             self.routing.update(&state);
             self.coordinator.leader_changed();
             self.key_events = key_events(&state);

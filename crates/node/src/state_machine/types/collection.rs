@@ -8,7 +8,7 @@
 //! * A reply larger than `MAX_COLLECTION_REPLY_BYTES` is an error. For a pop the limit is
 //!   `MAX_POPPED_BYTES`, and it is checked before anything is removed.
 
-use super::glob::Pattern;
+use proto::glob::Pattern;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMBINED_ELEMENTS, MAX_POPPED_BYTES, MAX_SCAN_BYTES};
 use proto::ops::{ElementScan, SetOperation};

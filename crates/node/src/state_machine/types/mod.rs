@@ -6,7 +6,7 @@
 //! * `streams`, with `stream_groups` (consumer groups) and `stream_info` (XINFO, XPENDING).
 //! * `bitmaps` and `hyperloglog`.
 //! * `selections`, with `geo` (geospatial) and `sort`.
-//! * `keys`: keys of any type, with `expiry`, `encoding` and the keyspace (`scan`, `glob`).
+//! * `keys`: keys of any type, with `expiry`, `encoding` and the keyspace (`scan`).
 //! * `effort` estimates how many elements a read visits. `work` enforces the work limit.
 //!
 //! Each family has an `apply` and a `read` over a [`ShardState`](storage::state::ShardState).
@@ -21,7 +21,6 @@ mod encoding;
 pub(crate) mod expiry;
 mod field_expiry;
 mod geo;
-pub mod glob;
 pub(crate) mod hashes;
 mod hyperloglog;
 pub(crate) mod keys;

@@ -1,8 +1,8 @@
 //! Keyspace commands: KEYS, SCAN, RANDOMKEY and the keys of a slot.
 
-use super::glob::Pattern;
 use bytes::Bytes;
 use proto::database::{Database, plain};
+use proto::glob::Pattern;
 use proto::ids::Slot;
 use proto::limits::MAX_SCAN_BYTES;
 use proto::ops::{KeySpaceRead, TypeFilter};

@@ -3,8 +3,10 @@
 //! Liveness and readiness need no password: probes have none, and the responses reveal no data.
 
 use super::AppState;
+use super::access::Caller;
 use super::handoff::Scope;
 use super::problem::Problem;
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
@@ -57,11 +59,12 @@ pub(super) async fn readyz(State(app): State<AppState>, uri: Uri) -> Response {
 /// Returns this node's view of the cluster: nodes, reachability, shards, leaders, terms and lag.
 #[utoipa::path(get, path = "/admin/status", tag = "admin", responses(
     (status = 200, description = "The status", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The cluster is not bootstrapped yet; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn status(State(app): State<AppState>) -> Response {
-    match app.handoff.status().await {
+pub(super) async fn status(Extension(caller): Extension<Caller>) -> Response {
+    match caller.app.handoff.status().await {
         Some(json) => (JSON, json).into_response(),
         None => {
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the cluster is not bootstrapped yet")
@@ -73,10 +76,11 @@ pub(super) async fn status(State(app): State<AppState>) -> Response {
 /// Returns this node's metrics for Prometheus.
 #[utoipa::path(get, path = "/metrics", tag = "admin", responses(
     (status = 200, description = "OpenMetrics text", body = String, content_type = "application/openmetrics-text"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn metrics(State(app): State<AppState>) -> Response {
-    match app.handoff.metrics().await {
+pub(super) async fn metrics(Extension(caller): Extension<Caller>) -> Response {
+    match caller.app.handoff.metrics().await {
         Some(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
             ([(header::CONTENT_TYPE, kind)], text).into_response()

@@ -4,13 +4,13 @@
 //! `/kvs/a/conflicts` is the key `a/conflicts`. It takes the levels, sessions and headers of a
 //! read, and shows only resolved writes.
 
-use super::AppState;
+use super::access::Caller;
 use super::kvs::{key_after, submit, unexpected};
 use super::options::Options;
 use super::parameters::{HeaderOptions, QueryOptions};
 use super::problem::Problem;
+use axum::Extension;
 use axum::Json;
-use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use proto::command::Command;
@@ -75,11 +75,12 @@ pub(super) struct SupersededBy {
     responses(
         (status = 200, description = "The superseded writes; the list may be empty", body = Conflicts, content_type = "application/json"),
         (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn get(
-    State(app): State<AppState>,
+    Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
@@ -94,7 +95,7 @@ pub(super) async fn get(
     }
     let read = Read::Key(KeyRead::Conflicts { key: key.clone() });
     let command = Command::Read { slot: slot_of(&key), read };
-    let (reply, meta) = submit(&app, "conflicts", command, &options).await?;
+    let (reply, meta) = submit(&caller, "conflicts", command, &options).await?;
     let Some(conflicts) = Superseded::read(&reply) else { return Err(unexpected(reply)) };
     let key = String::from_utf8_lossy(&key).into_owned();
     // The certificate has the version of the key, not of this list, so the response has no ETag.

@@ -1,10 +1,10 @@
 //! `/admin/doctor`: the health checks of the whole cluster. QUARTET DOCTOR is the same for Redis
 //! clients.
 
-use super::AppState;
+use super::access::Caller;
 use super::problem::Problem;
 use crate::doctor::Report;
-use axum::extract::State;
+use axum::Extension;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use proto::reply::Reply;
@@ -13,11 +13,12 @@ use proto::reply::Reply;
 /// a few seconds.
 #[utoipa::path(get, path = "/admin/doctor", tag = "admin", responses(
     (status = 200, description = "The checks ran; the cluster is healthy if `findings` is empty", body = Report, content_type = "application/json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping, or too many clients wait for a check; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn doctor(State(app): State<AppState>) -> Response {
-    let why = match app.handoff.doctor().await {
+pub(super) async fn doctor(Extension(caller): Extension<Caller>) -> Response {
+    let why = match caller.app.handoff.doctor().await {
         Some(Reply::Bulk(json)) => {
             return ([(header::CONTENT_TYPE, "application/json")], json).into_response();
         }

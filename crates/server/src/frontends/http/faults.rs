@@ -1,10 +1,10 @@
 //! `/admin/faults`: lists, injects and heals partitions, link delays and pauses.
 
-use super::AppState;
+use super::access::Caller;
 use super::problem::Problem;
 use crate::faults::{FaultCommand, FaultError, FaultErrorKind, Report};
+use axum::Extension;
 use axum::body::{Body, to_bytes};
-use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use proto::ids::NodeId;
@@ -45,42 +45,46 @@ pub(super) struct Healing {
 /// Lists the partitions and delays that are active on each node.
 #[utoipa::path(get, path = "/admin/faults", tag = "admin", responses(
     (status = 200, description = "The faults", body = Report, content_type = "application/json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "The node was started without --allow-faults; code `faults_not_allowed`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this, code `forbidden`; or the node was started without --allow-faults, code `faults_not_allowed`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn list(State(app): State<AppState>) -> Result<Response, Problem> {
-    run(&app, FaultCommand::List).await
+pub(super) async fn list(Extension(caller): Extension<Caller>) -> Result<Response, Problem> {
+    run(&caller, FaultCommand::List).await
 }
 
 /// Injects a fault. Returns when every affected node has applied it.
 #[utoipa::path(post, path = "/admin/faults", tag = "admin", request_body(content = NewFault, content_type = "application/json"), responses(
     (status = 200, description = "The fault is active", body = Report, content_type = "application/json"),
     (status = 400, description = "The request is invalid and nothing was changed; code `bad_fault` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this, code `forbidden`; or a node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
     (status = 504, description = "A node did not respond and may still apply the change; code `unknown`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn make(State(app): State<AppState>, body: Body) -> Result<Response, Problem> {
+pub(super) async fn make(Extension(caller): Extension<Caller>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
     let NewFault { fault, nodes, span, ms } = parse(&body, EXAMPLE)?;
     let nodes: Vec<_> = nodes.into_iter().map(NodeId).collect();
-    run(&app, FaultCommand::new(&fault, &nodes, span.as_deref(), ms).map_err(problem)?).await
+    run(&caller, FaultCommand::new(&fault, &nodes, span.as_deref(), ms).map_err(problem)?).await
 }
 
 /// Heals all faults, or the link between two nodes.
 #[utoipa::path(delete, path = "/admin/faults", tag = "admin", request_body(content = Option<Healing>, content_type = "application/json"), responses(
     (status = 200, description = "The faults are healed", body = Report, content_type = "application/json"),
     (status = 400, description = "The request is invalid and nothing was changed; code `bad_fault`, `bad_body` or `unknown_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this, code `forbidden`; or a node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
     (status = 504, description = "A node did not respond and may still apply the change; code `unknown`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn heal(State(app): State<AppState>, uri: Uri, body: Body) -> Result<Response, Problem> {
+pub(super) async fn heal(
+    Extension(caller): Extension<Caller>,
+    uri: Uri,
+    body: Body,
+) -> Result<Response, Problem> {
     if uri.query().is_some_and(|query| !query.is_empty()) {
         // Otherwise a mistaken `?nodes=1,2` would heal everything.
         return Err(Problem::bad_request(
@@ -91,7 +95,7 @@ pub(super) async fn heal(State(app): State<AppState>, uri: Uri, body: Body) -> R
     let body = read(body).await?;
     let healing: Option<Healing> = if body.is_empty() { None } else { parse(&body, EXAMPLE)? };
     let nodes: Vec<_> = healing.into_iter().flat_map(|healing| healing.nodes).map(NodeId).collect();
-    run(&app, FaultCommand::new("heal", &nodes, None, None).map_err(problem)?).await
+    run(&caller, FaultCommand::new("heal", &nodes, None, None).map_err(problem)?).await
 }
 
 pub(super) async fn read(body: Body) -> Result<axum::body::Bytes, Problem> {
@@ -119,8 +123,8 @@ pub(super) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8], example: &str) -> Re
     serde_json::from_slice(body).map_err(|error| bad(&error))
 }
 
-async fn run(app: &AppState, command: FaultCommand) -> Result<Response, Problem> {
-    let report = app.handoff.fault(command).await.map_err(problem)?;
+async fn run(caller: &Caller, command: FaultCommand) -> Result<Response, Problem> {
+    let report = caller.app.handoff.fault(command).await.map_err(problem)?;
     let json = serde_json::to_string(&report).expect("texts and numbers are valid JSON");
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }

@@ -7,6 +7,7 @@ use crate::faults::{
 };
 use crate::frontends::cluster_changes::{self, Accepted, Rejected};
 use crate::frontends::resp::{class_of, foreign_connection, members};
+use crate::security::Security;
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;
@@ -62,13 +63,17 @@ const CLOCK_IS_WRONG: &str = "this machine's clock differs from the majority's; 
 /// The HTTP thread's end.
 #[derive(Clone)]
 pub(crate) struct Handoff {
-    calls: SyncSender<Call>,
+    calls: SyncSender<(Call, bool)>,
     waker: Arc<Waker>,
+    /// The caller logged in before the node had loaded the cluster's users. If there are any, its
+    /// calls fail.
+    pub(super) is_provisional: bool,
 }
 
 /// The core's end.
 pub(crate) struct Calls {
-    calls: Receiver<Call>,
+    calls: Receiver<(Call, bool)>,
+    security: Arc<Security>,
     in_flight: HashMap<ConnectionId, InFlight>,
     /// Calls that need the replicas of all workers.
     reports: Vec<Call>,
@@ -89,10 +94,11 @@ struct InFlight {
 }
 
 /// Both ends.
-pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>) -> (Handoff, Calls) {
+pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Security>) -> (Handoff, Calls) {
     let (sender, receiver) = sync_channel(MAX_CALLS);
     let calls = Calls {
         calls: receiver,
+        security,
         in_flight: HashMap::new(),
         reports: Vec::new(),
         request_count: 0,
@@ -104,7 +110,7 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>) -> (Handoff, Cal
         has_been_ready: false,
         is_stopping: false,
     };
-    (Handoff { calls: sender, waker }, calls)
+    (Handoff { calls: sender, waker, is_provisional: false }, calls)
 }
 
 fn failed(kind: ErrorKind, why: &str) -> Completion {
@@ -114,7 +120,7 @@ fn failed(kind: ErrorKind, why: &str) -> Completion {
 impl Handoff {
     async fn call<T>(&self, make: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
         let (responder, waiting) = oneshot::channel();
-        self.calls.try_send(make(responder)).ok()?;
+        self.calls.try_send((make(responder), self.is_provisional)).ok()?;
         self.waker.wake().ok()?;
         waiting.await.ok()
     }
@@ -175,7 +181,11 @@ impl Calls {
     /// Handles all pending calls, and submits the data requests to the core.
     pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
         self.has_been_ready = self.has_been_ready || core.is_ready();
-        while let Ok(call) = self.calls.try_recv() {
+        while let Ok((call, is_provisional)) = self.calls.try_recv() {
+            if is_provisional && self.security.users.table().stores_any() {
+                self.reject(call, "the node was starting; retry");
+                continue;
+            }
             match call {
                 Call::Data { name, request, responder } => {
                     self.request_count += 1;
@@ -234,7 +244,11 @@ impl Calls {
         for call in std::mem::take(&mut self.reports) {
             match call {
                 Call::Status { responder } => {
-                    let status = StatusWithFaults { status: &node.status(now), faults: &self.faults };
+                    let status = StatusWithFaults {
+                        status: &node.status(now),
+                        faults: &self.faults,
+                        security: self.security.status(),
+                    };
                     drop(responder.send(serde_json::to_string(&status).ok()));
                 }
                 Call::Metrics { responder } => drop(responder.send(self.text(node, now))),
@@ -248,19 +262,23 @@ impl Calls {
 
     /// Replies to all pending calls while there is no core yet.
     pub(crate) fn turn_without_core(&mut self, why: &str) {
-        while let Ok(call) = self.calls.try_recv() {
-            match call {
-                Call::Data { responder, .. } => {
-                    drop(responder.send(failed(ErrorKind::NoQuorum, why)));
-                }
-                Call::Status { responder } | Call::Members { responder } => drop(responder.send(None)),
-                Call::Order { .. } | Call::Settings { .. } => {} // dropping the sender means "not ready"
-                Call::Ready { responder, .. } => drop(responder.send(Err(why.to_owned()))),
-                Call::Metrics { responder } => drop(responder.send(self.metrics.text())),
-                Call::Doctor { responder } => drop(responder),
-                Call::Fault { responder, .. } => {
-                    drop(responder.send(Err(FaultError::new(FaultErrorKind::NotReady, why))));
-                }
+        while let Ok((call, _)) = self.calls.try_recv() {
+            self.reject(call, why);
+        }
+    }
+
+    fn reject(&self, call: Call, why: &str) {
+        match call {
+            Call::Data { responder, .. } => {
+                drop(responder.send(failed(ErrorKind::NoQuorum, why)));
+            }
+            Call::Status { responder } | Call::Members { responder } => drop(responder.send(None)),
+            Call::Order { .. } | Call::Settings { .. } => {} // dropping the sender means "not ready"
+            Call::Ready { responder, .. } => drop(responder.send(Err(why.to_owned()))),
+            Call::Metrics { responder } => drop(responder.send(self.metrics.text())),
+            Call::Doctor { responder } => drop(responder),
+            Call::Fault { responder, .. } => {
+                drop(responder.send(Err(FaultError::new(FaultErrorKind::NotReady, why))));
             }
         }
     }
@@ -322,7 +340,10 @@ impl Calls {
         );
         self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
-        crate::doctor::update_metrics(&status, &self.metrics);
+        crate::doctor::update_metrics(
+            &StatusWithFaults { status: &status, faults: &self.faults, security: self.security.status() },
+            &self.metrics,
+        );
         self.metrics.text()
     }
 }

@@ -4,18 +4,19 @@
 //! normalize the path segments `.` and `..`, so `/kvs/?key=` takes the key from the query. A body
 //! must be the complete, unencoded value.
 
-use super::AppState;
+use super::access::Caller;
 use super::options::{KEY_IN_QUERY, Options};
 use super::parameters::{HeaderOptions, QueryOptions};
 use super::preconditions::Met;
 use super::problem::{CONTENT_CODING, Problem};
 use super::response_headers::ResponseMeta;
+use axum::Extension;
 use axum::body::{Body, to_bytes};
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
+use proto::acl::scope_request_id;
 use proto::command::Command;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{KeyWrite, Read, StringRead, StringWrite, Write};
@@ -40,14 +41,15 @@ pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
         (status = 200, description = "The value", body = Vec<u8>, content_type = "application/octet-stream"),
         (status = 304, description = "The value still has that version"),
         (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The key does not exist at the requested level; code `not_found`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "The key holds a value that is not a string; code `wrong_type`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The value has a different version; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn get(
-    State(app): State<AppState>,
+    Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
@@ -55,7 +57,7 @@ pub(super) async fn get(
     let options = Options::read(&headers, &uri)?;
     options.for_read()?;
     let read = Read::String(StringRead::Get { key: key.clone() });
-    let (reply, meta) = submit(&app, "get", Command::Read { slot: slot_of(&key), read }, &options).await?;
+    let (reply, meta) = submit(&caller, "get", Command::Read { slot: slot_of(&key), read }, &options).await?;
     let is_there = matches!(reply, Reply::Bulk(_));
     let response = match reply {
         Reply::Bulk(value) => match options.preconditions.for_read(meta.certificate.version) {
@@ -83,7 +85,8 @@ pub(super) async fn get(
         (status = 200, description = "Replaced"),
         (status = 201, description = "Created"),
         (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction`, `partial_value` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
         (status = 408, description = "The body did not arrive in time; code `body_too_slow`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "The idempotency key is too old to determine whether the write was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The precondition failed; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
@@ -94,7 +97,7 @@ pub(super) async fn get(
         (status = 507, description = "The memory limit is reached, code `out_of_memory`; or the disk is nearly full, code `disk_full`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn put(
-    State(app): State<AppState>,
+    Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     uri: Uri,
     body: Body,
@@ -102,10 +105,11 @@ pub(super) async fn put(
     let key = key_after("/kvs/", &uri)?;
     let options = Options::read(&headers, &uri)?;
     check_complete_and_unencoded(&headers)?;
-    let (value, _held) = read_body(&app, &headers, body).await?;
+    let (value, _held) = read_body(&caller, &headers, body).await?;
     let (expiry, condition) = (options.expiry, options.preconditions.for_put());
     let write = Write::String(StringWrite::Put { key: key.clone(), value, expiry, condition });
-    let (reply, meta) = submit(&app, "put", Command::Write { slot: slot_of(&key), write }, &options).await?;
+    let (reply, meta) =
+        submit(&caller, "put", Command::Write { slot: slot_of(&key), write }, &options).await?;
     let response = match reply {
         Reply::Int(1) => StatusCode::CREATED.into_response(),
         Reply::Int(_) => StatusCode::OK.into_response(),
@@ -127,7 +131,8 @@ pub(super) async fn put(
     responses(
         (status = 200, description = "Deleted"),
         (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The key does not exist at the requested level; code `not_found`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "The idempotency key is too old to determine whether the write was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The precondition failed; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
@@ -135,7 +140,7 @@ pub(super) async fn put(
         (status = 504, description = "The write may or may not have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn delete(
-    State(app): State<AppState>,
+    Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
@@ -145,7 +150,7 @@ pub(super) async fn delete(
     let write =
         Write::Key(KeyWrite::Delete { key: key.clone(), condition: options.preconditions.for_delete() });
     let (reply, meta) =
-        submit(&app, "delete", Command::Write { slot: slot_of(&key), write }, &options).await?;
+        submit(&caller, "delete", Command::Write { slot: slot_of(&key), write }, &options).await?;
     let response = match reply {
         Reply::Int(1) => StatusCode::OK.into_response(),
         Reply::Int(_) => not_found().into_response(),
@@ -213,7 +218,7 @@ fn check_complete_and_unencoded(headers: &HeaderMap) -> Result<(), Problem> {
 
 /// Reads the value, and returns it with its share of the frontend's body budget.
 async fn read_body(
-    app: &AppState,
+    caller: &Caller,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<(Bytes, tokio::sync::OwnedSemaphorePermit), Problem> {
@@ -236,7 +241,7 @@ async fn read_body(
     let busy = || {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", "too many uploads are in progress; retry later")
     };
-    let permit = tokio::time::timeout(BODY_TIMEOUT, app.bodies.clone().acquire_many_owned(kib)).await;
+    let permit = tokio::time::timeout(BODY_TIMEOUT, caller.app.bodies.clone().acquire_many_owned(kib)).await;
     let permit = permit.map_err(|_| busy())?.map_err(|_| busy())?;
     let value =
         tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, MAX_VALUE_BYTES)).await.map_err(|_| slow())?;
@@ -250,12 +255,16 @@ async fn read_body(
 
 /// Submits a command to the core and waits for the reply.
 pub(super) async fn submit(
-    app: &AppState,
+    caller: &Caller,
     name: &'static str,
     command: Command,
     options: &Options,
 ) -> Result<(Reply, ResponseMeta), Problem> {
-    match app.handoff.data(name, options.request(command, app.ladder)).await {
+    let mut request = options.request(command, caller.account.user.level.unwrap_or(caller.app.ladder));
+    if let Some(id) = &mut request.client {
+        scope_request_id(caller.account.user.name(), id);
+    }
+    match caller.app.handoff.data(name, request).await {
         (Outcome::Done { reply, certificate }, achieved) => {
             Ok((reply, ResponseMeta { certificate, achieved }))
         }

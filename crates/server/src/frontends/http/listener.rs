@@ -5,23 +5,28 @@
 //! request's headers; `kvs` has a separate one for bodies. A client may half-close after its
 //! request and still receives the response.
 
+use super::access::Client;
 use super::handoff::Handoff;
 use super::pause::{PauseControl, PauseGuard};
 use super::problem::Problem;
 use super::{Settings, router};
+use crate::config::TlsMode;
 use crate::os::descriptors::MAX_REJECTING;
+use crate::security::tls::handshakes::{Handshakes, Negotiated};
 use axum::http::StatusCode;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use observe::metrics::Metrics;
-use std::io::{self, ErrorKind};
-use std::net::Shutdown;
+use std::io;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -54,6 +59,7 @@ impl HttpThread {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
         let (stop, stopping) = watch::channel(false);
         let is_local = listener.local_addr()?.ip().is_loopback();
+        let handshakes = settings.handshakes.clone();
         let app = router(handoff, settings, is_local);
         let pause = Arc::new(PauseControl::default());
         let control = pause.clone();
@@ -62,7 +68,15 @@ impl HttpThread {
                 tokio::spawn(control.hold());
                 match TcpListener::from_std(listener) {
                     Ok(listener) => {
-                        serve(listener, app, open, max_clients / LIMIT_DIVISOR, metrics, stopping).await
+                        serve(
+                            (listener, handshakes),
+                            app,
+                            open,
+                            max_clients / LIMIT_DIVISOR,
+                            metrics,
+                            stopping,
+                        )
+                        .await
                     }
                     Err(error) => tracing::error!("cannot start the HTTP server: {error}"),
                 }
@@ -94,6 +108,7 @@ impl HttpThread {
 struct Counted {
     open: Arc<AtomicUsize>,
     metrics: Arc<Metrics>,
+    is_plain: bool,
 }
 
 impl Counted {
@@ -101,7 +116,12 @@ impl Counted {
         open.fetch_add(1, Ordering::Relaxed);
         metrics.connections_accepted.inc();
         metrics.connected_clients.inc();
-        Counted { open: open.clone(), metrics: metrics.clone() }
+        Counted { open: open.clone(), metrics: metrics.clone(), is_plain: false }
+    }
+
+    fn set_plain(&mut self, is_plain: bool) {
+        self.is_plain = is_plain;
+        self.metrics.security.plaintext_clients.inc_by(is_plain.into());
     }
 }
 
@@ -109,11 +129,44 @@ impl Drop for Counted {
     fn drop(&mut self) {
         self.open.fetch_sub(1, Ordering::Relaxed);
         self.metrics.connected_clients.dec();
+        self.metrics.security.plaintext_clients.dec_by(self.is_plain.into());
     }
 }
 
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+/// A connection that is ready for HTTP, and whether it is without TLS.
+type Opened = (Box<dyn Stream>, Client, bool);
+
+/// Lets the handshake thread find out whether the client uses TLS.
+async fn negotiate(
+    handshakes: Option<Arc<Handshakes>>,
+    stream: TcpStream,
+    remote: SocketAddr,
+) -> Option<Opened> {
+    let is_required = handshakes.as_ref().is_some_and(|handshakes| handshakes.mode == TlsMode::Required);
+    let negotiated = match handshakes {
+        Some(handshakes) => {
+            handshakes.runtime.spawn(handshakes.clone().negotiate(stream, remote)).await.ok()??
+        }
+        None => Negotiated::Plain(stream),
+    };
+    let client = |certificate_names, lacks_tls| Client {
+        remote,
+        certificate_names,
+        lacks_tls,
+        user: Default::default(),
+    };
+    Some(match negotiated {
+        Negotiated::Plain(stream) => (Box::new(stream), client(Vec::new(), is_required), true),
+        Negotiated::Tls(stream, names) => (stream, client(names, false), false),
+    })
+}
+
 /// Sends a 503 response, and waits briefly for the client to read it.
-async fn reject_connection(stream: TcpStream) {
+async fn reject_connection(negotiating: impl Future<Output = Option<Opened>>) {
     let problem = Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "too_many_connections",
@@ -125,23 +178,16 @@ async fn reject_connection(stream: TcpStream) {
         body.len()
     );
     let respond = async {
-        stream.writable().await?;
-        stream.try_write(response.as_bytes())?; // an empty socket takes a few hundred bytes at once
-        socket2::SockRef::from(&stream).shutdown(Shutdown::Write)?;
-        loop {
-            stream.readable().await?;
-            match stream.try_read(&mut [0; 4096]) {
-                Ok(0) => return Ok(()),
-                Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
-                _ => {}
-            }
-        }
+        let (mut stream, ..) = negotiating.await?;
+        stream.write_all(response.as_bytes()).await.ok()?;
+        stream.shutdown().await.ok()?;
+        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.ok()
     };
     let _ = tokio::time::timeout(GRACE, respond).await; // a client that does not read is not waited for
 }
 
 async fn serve(
-    listener: TcpListener,
+    (listener, handshakes): (TcpListener, Option<Arc<Handshakes>>),
     app: axum::Router,
     open: Arc<AtomicUsize>,
     limit: usize,
@@ -155,8 +201,8 @@ async fn serve(
             _ = stopping.changed() => break,
         };
         while connections.try_join_next().is_some() {}
-        let stream = match accepted {
-            Ok((stream, _)) => stream,
+        let (stream, remote) = match accepted {
+            Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!("cannot accept an HTTP connection: {error}");
                 tokio::time::sleep(Duration::from_millis(100)).await; // avoids spinning when out of file descriptors
@@ -166,16 +212,28 @@ async fn serve(
         if connections.len() >= limit {
             metrics.connections_refused.inc();
             if connections.len() < limit + MAX_REJECTING {
-                connections.spawn(reject_connection(stream));
+                connections.spawn(reject_connection(negotiate(handshakes.clone(), stream, remote)));
             }
             continue;
         }
-        let counted = Counted::new(&open, &metrics);
+        let mut counted = Counted::new(&open, &metrics);
         let _ = stream.set_nodelay(true);
         let service = TowerToHyperService::new(app.clone());
-        let mut stopping = stopping.clone();
+        let (mut stopping, negotiating) = (stopping.clone(), negotiate(handshakes.clone(), stream, remote));
         connections.spawn(async move {
-            let _counted = counted;
+            let (stream, client, is_plain) = tokio::select! {
+                negotiated = negotiating => match negotiated {
+                    Some(negotiated) => negotiated,
+                    None => return,
+                },
+                _ = stopping.changed() => return,
+            };
+            counted.set_plain(is_plain);
+            let client = Arc::new(client);
+            let service = service_fn(move |mut request: hyper::Request<_>| {
+                request.extensions_mut().insert(client.clone());
+                service.call(request)
+            });
             let mut builder = http1::Builder::new();
             builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).half_close(true);
             let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));

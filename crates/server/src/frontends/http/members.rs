@@ -1,12 +1,12 @@
 //! `/admin/members`: lists members and replica moves; drains or removes a node, or sets its zone.
 //! QUARTET MEMBER and QUARTET PLAN do the same for Redis clients.
 
-use super::AppState;
+use super::access::Caller;
 use super::faults::{parse, read};
 use super::problem::Problem;
 use crate::frontends::cluster_changes::Rejected;
+use axum::Extension;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -37,11 +37,12 @@ pub(super) struct NewMember {
 /// Lists all members as this node sees them, and the current and planned replica moves.
 #[utoipa::path(get, path = "/admin/members", tag = "admin", responses(
     (status = 200, description = "`nodes` as in the status, descriptions of the moves in `now`, `next` and `blocked`, and whether moves are `paused`", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn members(State(app): State<AppState>) -> Response {
-    match app.handoff.members().await {
+pub(super) async fn members(Extension(caller): Extension<Caller>) -> Response {
+    match caller.app.handoff.members().await {
         Some(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
         None => not_ready().into_response(),
     }
@@ -52,21 +53,24 @@ pub(super) async fn members(State(app): State<AppState>) -> Response {
     (status = 200, description = "A dry run: the change would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
     (status = 202, description = "The change was submitted to the metadata group; `warnings` describes how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
     (status = 400, description = "The request is invalid and nothing was changed; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A browser sent a cross-site request; code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this, code `forbidden`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "The change would lose a quorum or data, or cannot finish; code `unsafe`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn order_member(State(app): State<AppState>, body: Body) -> Result<Response, Problem> {
+pub(super) async fn order_member(
+    Extension(caller): Extension<Caller>,
+    body: Body,
+) -> Result<Response, Problem> {
     let body = read(body).await?;
     let change: NewMember = parse(&body, "{\"node\":3,\"order\":\"drain\"}")?;
-    order(&app, words(&change)?, change.allow_unsafe, change.dry_run).await
+    order(&caller, words(&change)?, change.allow_unsafe, change.dry_run).await
 }
 
 /// Requests the same change as `QUARTET` with these arguments.
 pub(super) async fn order(
-    app: &AppState,
+    caller: &Caller,
     mut words: Vec<String>,
     allow_unsafe: bool,
     dry_run: bool,
@@ -74,7 +78,7 @@ pub(super) async fn order(
     words.insert(0, "QUARTET".to_owned());
     words.extend(allow_unsafe.then(|| "UNSAFE".to_owned()));
     words.extend(dry_run.then(|| "DRYRUN".to_owned()));
-    let checked = app.handoff.order(words.into_iter().map(Bytes::from).collect()).await;
+    let checked = caller.order(words.into_iter().map(Bytes::from).collect()).await?;
     let accepted = checked.ok_or_else(not_ready)?.map_err(|rejected| match rejected {
         Rejected::Invalid(why) => Problem::bad_request("bad_order", why),
         Rejected::Unsafe(why) => {

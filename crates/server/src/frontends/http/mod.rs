@@ -5,7 +5,7 @@
 //! requests to the core over a channel (`handoff`).
 //!
 //! * `listener`: connections and their limits. `pause`: stops serving while the node is paused.
-//!   `cross_site`: rejects cross-site browser requests.
+//!   `access`: logins and permissions. `cross_site`: rejects cross-site browser requests.
 //! * `options`: request headers and query parameters. `preconditions`: If-Match and If-None-Match.
 //!   `response_headers`: the metadata of a response.
 //! * Handlers: `kvs`, `conflicts`, `members`, `settings`, `faults`, `doctor`, and `admin` for
@@ -13,6 +13,7 @@
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
+mod access;
 mod admin;
 mod conflicts;
 mod cross_site;
@@ -36,14 +37,14 @@ pub(crate) use handoff::{Calls, Handoff, channel};
 pub(crate) use listener::HttpThread;
 
 use crate::driver::watchdog::Watchdog;
-use crate::frontends::password::Password;
+use crate::security::Security;
+use crate::security::tls::handshakes::Handshakes;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::middleware::{Next, from_fn_with_state, map_response};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use base64::Engine;
 use problem::Problem;
 use proto::level::Ladder;
 use std::sync::Arc;
@@ -53,10 +54,12 @@ use tokio::sync::Semaphore;
 const BODY_BUDGET_KIB: usize = 64 * 1024;
 
 /// The settings of this frontend.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Settings {
-    /// The password of all clients.
-    pub password: Option<Password>,
+    /// The users and the audit log.
+    pub security: Arc<Security>,
+    /// The handshake thread, if the port uses TLS.
+    pub handshakes: Option<Arc<Handshakes>>,
     /// The ladder for requests that choose no level.
     pub ladder: Ladder,
     /// Detects stuck workers.
@@ -67,7 +70,7 @@ pub(crate) struct Settings {
 #[derive(Clone)]
 struct AppState {
     handoff: Handoff,
-    password: Option<Password>,
+    security: Arc<Security>,
     ladder: Ladder,
     watchdog: Arc<Watchdog>,
     /// Whether the frontend listens on a loopback address.
@@ -77,9 +80,9 @@ struct AppState {
 }
 
 fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
-    let Settings { password, ladder, watchdog } = settings;
+    let Settings { security, ladder, watchdog, .. } = settings;
     let bodies = Arc::new(Semaphore::new(BODY_BUDGET_KIB));
-    let app = AppState { handoff, password, ladder, watchdog, is_local, bodies };
+    let app = AppState { handoff, security, ladder, watchdog, is_local, bodies };
     let admin = Router::new()
         .route("/admin/status", get(admin::status))
         .route("/admin/doctor", get(doctor::doctor))
@@ -94,7 +97,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
         .route("/conflicts/", get(conflicts::get))
         .merge(admin)
         .route("/metrics", get(admin::metrics))
-        .route_layer(from_fn_with_state(app.clone(), require_password));
+        .route_layer(from_fn_with_state(app.clone(), access::authorize));
     Router::new()
         .route("/healthz", get(admin::healthz))
         .route("/readyz", get(admin::readyz))
@@ -103,6 +106,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::disable()) // `kvs` reads bodies itself, within its own limit
+        .layer(from_fn(access::require_tls))
         .layer(map_response(forbid_caching))
         .with_state(app)
 }
@@ -129,42 +133,11 @@ async fn forbid_caching(mut response: Response) -> Response {
 
 /// Rejects requests that a browser sent for a page of another site.
 async fn reject_cross_site(State(app): State<AppState>, request: Request, next: Next) -> Response {
-    let is_open = app.is_local && app.password.is_none();
+    let is_open = app.is_local && app.security.users.table().is_open();
     match cross_site::check(request.method(), request.headers(), is_open) {
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into_response(),
     }
-}
-
-/// Rejects requests without the password, if one is set.
-async fn require_password(State(app): State<AppState>, request: Request, next: Next) -> Response {
-    match &app.password {
-        Some(password) if !is_authorized(password, request.headers()) => {
-            let mut response = Problem::new(
-                StatusCode::UNAUTHORIZED,
-                "unauthorized",
-                "the password is missing or wrong; use HTTP Basic authentication with the user `default`",
-            )
-            .into_response();
-            let challenge = HeaderValue::from_static("Basic realm=\"quartet\", charset=\"UTF-8\"");
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
-            response
-        }
-        _ => next.run(request).await,
-    }
-}
-
-fn is_authorized(password: &Password, headers: &HeaderMap) -> bool {
-    let Some(value) = headers.get(header::AUTHORIZATION) else { return false };
-    let Some((scheme, credentials)) = value.to_str().ok().and_then(|text| text.split_once(' ')) else {
-        return false;
-    };
-    let Ok(decoded) = base64::engine::general_purpose::STANDARD.decode(credentials.trim()) else {
-        return false;
-    };
-    let Some(colon) = decoded.iter().position(|&byte| byte == b':') else { return false };
-    let (user, given) = (&decoded[..colon], &decoded[colon + 1..]);
-    scheme.eq_ignore_ascii_case("basic") && (user == b"default" || user.is_empty()) && password.is(given)
 }
 
 /// Parses a request as the handlers do; for the fuzz targets. The bytes are a line with path and
@@ -186,7 +159,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
             headers.append(name, value);
         }
     }
-    let _ = is_authorized(&Password::new(b"secret"), &headers);
+    let _ = access::credentials(&headers);
     let _ = kvs::key_after("/kvs/", &uri);
     let _ = cross_site::check(&axum::http::Method::POST, &headers, true);
     if let Ok(options) = options::Options::read(&headers, &uri) {

@@ -1,11 +1,11 @@
 //! `/admin/settings`: shows and changes the cluster settings, as QUARTET SETTINGS does.
 
-use super::AppState;
+use super::access::Caller;
 use super::faults::{parse, read};
 use super::members::{not_ready, order};
 use super::problem::Problem;
+use axum::Extension;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use metadata::settings::{REPLACE_AFTER, REPLICAS};
@@ -33,11 +33,12 @@ pub(super) struct NewSettings {
 /// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
     (status = 200, description = "`replicas` and `replace_after_ms`", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn settings(State(app): State<AppState>) -> Result<Response, Problem> {
-    let json = app.handoff.settings().await.ok_or_else(not_ready)?;
+pub(super) async fn settings(Extension(caller): Extension<Caller>) -> Result<Response, Problem> {
+    let json = caller.app.handoff.settings().await.ok_or_else(not_ready)?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 
@@ -46,13 +47,16 @@ pub(super) async fn settings(State(app): State<AppState>) -> Result<Response, Pr
     (status = 200, description = "A dry run: the change would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
     (status = 202, description = "The change was submitted to the metadata group; `warnings` describes how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
     (status = 400, description = "The request is invalid; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A browser sent a cross-site request; code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this, code `forbidden`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "The change would lose a quorum; code `unsafe`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping (code `not_ready`), or some nodes run an earlier version (code `needs_upgrade`)", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn change_settings(State(app): State<AppState>, body: Body) -> Result<Response, Problem> {
+pub(super) async fn change_settings(
+    Extension(caller): Extension<Caller>,
+    body: Body,
+) -> Result<Response, Problem> {
     let body = read(body).await?;
     let NewSettings { replicas, replace_after_ms, allow_unsafe, dry_run } = parse(&body, "{\"replicas\":5}")?;
     let mut words = vec!["SETTINGS".to_owned()];
@@ -61,5 +65,5 @@ pub(super) async fn change_settings(State(app): State<AppState>, body: Body) -> 
     if words.len() == 1 {
         return Err(Problem::bad_request("bad_order", "set `replicas`, `replace_after_ms`, or both"));
     }
-    order(&app, words, allow_unsafe, dry_run).await
+    order(&caller, words, allow_unsafe, dry_run).await
 }

@@ -2,6 +2,7 @@
 //! password. The end-to-end tests cover responses from the state.
 
 use super::*;
+use crate::config::Config;
 use crate::frontends::http::handoff::channel;
 use observe::metrics::Metrics;
 use std::io::{Read, Write};
@@ -14,15 +15,14 @@ fn headers(value: &'static str) -> HeaderMap {
 }
 
 #[test]
-fn basic_credentials_are_checked() {
-    let password = Password::new(b"secret");
-    assert!(is_authorized(&password, &headers("Basic ZGVmYXVsdDpzZWNyZXQ="))); // default:secret
-    assert!(is_authorized(&password, &headers("basic OnNlY3JldA=="))); // :secret
-    assert!(!is_authorized(&password, &headers("Basic ZGVmYXVsdDp3cm9uZw=="))); // default:wrong
-    assert!(!is_authorized(&password, &headers("Basic cm9vdDpzZWNyZXQ="))); // root:secret
-    assert!(!is_authorized(&password, &headers("Bearer secret")));
-    assert!(!is_authorized(&password, &headers("Basic !!!")));
-    assert!(!is_authorized(&password, &HeaderMap::new()));
+fn basic_credentials_are_parsed() {
+    let parsed = |value| access::credentials(&headers(value));
+    let of = |user: &str| Some((user.into(), b"secret".to_vec()));
+    assert_eq!(parsed("Basic ZGVmYXVsdDpzZWNyZXQ="), of("default"));
+    assert_eq!(parsed("basic OnNlY3JldA=="), of("default"));
+    assert_eq!(parsed("Basic cm9vdDpzZWNyZXQ="), of("root"));
+    assert_eq!((parsed("Bearer OnNlY3JldA=="), parsed("Basic !!!")), (None, None));
+    assert_eq!(access::credentials(&HeaderMap::new()), None);
 }
 
 /// Sends a request to a frontend without a core, where every data request fails because the cluster
@@ -36,11 +36,13 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
     let poll = mio::Poll::new().expect("a poll");
     let waker = Arc::new(mio::Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));
     let metrics = Arc::new(Metrics::new());
-    let (handoff, mut calls) = channel(waker, metrics.clone());
+    let config = Config { password: password.map(Into::into), ..Config::new("data".into()) };
+    let security = Security::start(&config, false, &metrics).expect("it reads no file");
+    let (handoff, mut calls) = channel(waker, metrics.clone(), security.clone());
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let at = listener.local_addr().expect("bound");
-    let password = password.map(|password| Password::new(password.as_bytes()));
-    let settings = Settings { password, ..Settings::default() };
+    let settings =
+        Settings { security, handshakes: None, ladder: Ladder::default(), watchdog: Arc::default() };
     let thread =
         HttpThread::start(listener, handoff, settings, Arc::new(AtomicUsize::new(0)), limit, metrics)
             .expect("started");

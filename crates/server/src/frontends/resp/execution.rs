@@ -2,9 +2,10 @@
 //! the frontend.
 
 use super::Sibling;
+use super::access::audit::Audited;
 use super::commands::transactions::Queued;
 use super::commands::{
-    cluster, connection_commands, keyspace_notifications, pubsub, server_commands, standalone,
+    acl, cluster, connection_commands, keyspace_notifications, pubsub, server_commands, standalone,
 };
 use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use super::connection::pipeline::{Pending, ReplyTransform};
@@ -19,7 +20,7 @@ use node::io::Input;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
 use proto::commands::{
-    ConnectionCommand, Family, ParsedRequest, Row, ServerCommand, StoredCall, TransactionCommand,
+    AclCommand, ConnectionCommand, Family, ParsedRequest, Row, ServerCommand, StoredCall, TransactionCommand,
     parse_request_in, resolve, table,
 };
 use proto::ids::RequestId;
@@ -33,12 +34,26 @@ impl RespFrontend {
     pub(super) fn execute(
         &mut self,
         connection: &mut Connection,
-        head: ParsedCommand,
+        mut head: ParsedCommand,
         core: &mut Core,
         others: &mut [Sibling<'_>],
         now: Now,
     ) {
+        if connection.users_generation != self.shared.security.users.generation() {
+            self.reauthorize(connection, core, now);
+        }
+        if connection.is_closing && connection.session.account.is_none() {
+            return;
+        }
         let row = resolve(&head.argv);
+        if let Ok(Row {
+            family: Family::Connection(ConnectionCommand::Auth | ConnectionCommand::Hello),
+            ..
+        }) = row
+        {
+            let Some(undelayed) = self.delay_login(connection, head, now) else { return };
+            head = undelayed;
+        }
         if others.is_empty() && row.as_ref().is_ok_and(|row| self.must_park(connection, row)) {
             (connection.head, connection.is_parked) = (Some(head), true);
             return self.parked.push((super::index_of(connection.id), connection.id));
@@ -81,15 +96,24 @@ impl RespFrontend {
                     is_silent: is_silent(connection),
                 };
                 connection.last_row = meta.row;
-                if !connection.session.is_authenticated && !row.flags.contains(&"no_auth") {
-                    Some(Reply::error("NOAUTH Authentication required."))
+                if let Some(denied) = self.authorize(connection, row, &head.argv, now) {
+                    Some(denied)
                 } else if let Some(rejection) = connection.session.rejections.command(row, connection.taken) {
                     connection.session.transaction.abort();
                     Some(rejection)
                 } else {
                     let line = self.monitor_line(connection, row, &head.argv);
                     let words = self.shared.slow_log.keeps_all().then(|| head.argv.clone());
+                    let queued = connection.session.transaction.next_line(row, &head.argv);
+                    let is_audited = self.shared.security.audit.is_on();
+                    let audited = is_audited.then(|| Audited::of(connection, row, &head.argv)).flatten();
                     let dispatch = self.dispatch_command(connection, head, meta, core, others, now);
+                    if let Some(line) = queued {
+                        connection.session.transaction.keep_line(line);
+                    }
+                    if let Some(audited) = audited {
+                        self.audit_dispatched(connection, audited, &dispatch);
+                    }
                     // A command that was put back will be executed again.
                     if skipped && connection.head.is_some() {
                         connection.session.replies = ReplyMode::SkipNext;
@@ -124,6 +148,9 @@ impl RespFrontend {
                 // HELLO's reply uses the protocol version that it selected.
                 connection.reply(reply, connection.session.version, now.mono);
             }
+        }
+        if connection.users_generation == 0 {
+            self.reauthorize(connection, core, now);
         }
     }
 
@@ -202,7 +229,10 @@ impl RespFrontend {
             Family::Connection(ConnectionCommand::ClientUnblock) => {
                 self.client_unblock(argv, core, others, now)
             }
-            Family::Connection(_) | Family::Server(_) | Family::Cluster(_) => {
+            Family::Acl(command @ (AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply)) => {
+                self.change_users(connection, command, argv, meta, core, now)
+            }
+            Family::Acl(_) | Family::Connection(_) | Family::Server(_) | Family::Cluster(_) => {
                 self.run_local(connection, row, argv, core, others, now)
             }
         }
@@ -221,6 +251,9 @@ impl RespFrontend {
         match row.family {
             Family::Connection(ConnectionCommand::Tracking(command)) => {
                 return Dispatch::Reply(self.tracking_command(connection, command, argv, others));
+            }
+            Family::Acl(command) => {
+                return Dispatch::Reply(acl::run(connection, command, row, argv, &self.shared.security));
             }
             Family::Connection(ConnectionCommand::Reset) => self.stop_tracking(connection.id),
             _ => {}
@@ -296,7 +329,8 @@ impl RespFrontend {
         };
         connection.session.consistency.fill(&mut parsed.request);
         self.shared.trace.record_command(connection.trace_number(), argv);
-        match self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now) {
+        let transform = connection.hiding_keys(&table()[meta.row]);
+        match self.submit(connection, parsed, meta, transform, core, now) {
             Ok(request) => {
                 connection.awaited = awaited.map(|awaited| (request, awaited));
                 Dispatch::NoReply
@@ -344,6 +378,9 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
+        if let Some(account) = &connection.session.account {
+            account.sign(&mut parsed.request, || core.metadata().protocol());
+        }
         parsed.request.orders_writes = connection.port.standalone.is_some();
         let shape = Connection::shape(parsed.meta, parsed.request.level_chosen);
         let waited = connection.waited(meta.arrived, now.mono);
@@ -367,10 +404,13 @@ impl RespFrontend {
 }
 
 impl Connection {
-    /// Keeps the arguments of the command just started for the slow log, unless the command blocks.
+    /// Keeps the arguments of the command just started for the slow log, or, if it blocks, for a
+    /// later check of its permissions.
     pub(super) fn keep_arguments(&mut self, words: Vec<Bytes>, dispatch: &Dispatch) {
-        if matches!(dispatch, Dispatch::NoReply) && !matches!(self.awaited, Some((_, Awaited::Element))) {
-            self.pipeline.keep_arguments(words);
+        match dispatch {
+            Dispatch::NoReply if self.is_blocked() => self.blocking_command = Some(words),
+            Dispatch::NoReply => self.pipeline.keep_arguments(words),
+            _ => {}
         }
     }
 

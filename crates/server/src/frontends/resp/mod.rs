@@ -2,6 +2,7 @@
 //! the replies in order.
 //!
 //! * `admission`: accepts clients, and schedules which connection may start a command.
+//! * `access`: logins, permissions and audit records.
 //! * `connection`: one client's socket, buffers, session and commands in flight.
 //! * `execution`: dispatches one command.
 //! * `commands`: the commands that the frontend handles or translates itself.
@@ -17,6 +18,7 @@
 //! * Above the node's request budget, only small requests and one large request at a time proceed.
 //! * Nothing here blocks.
 
+mod access;
 mod admission;
 mod commands;
 mod connection;
@@ -26,6 +28,7 @@ mod state;
 
 pub(crate) use admission::early_clients::EarlyClients;
 pub(crate) use admission::listeners::{Listener, Port};
+pub(crate) use admission::negotiation::Negotiator;
 pub(crate) use commands::faults::FaultRequest;
 pub(crate) use commands::members;
 pub(crate) use commands::scripts::ScriptCache;
@@ -41,11 +44,13 @@ pub(crate) use state::slow_log::SlowLog;
 
 use crate::links::Throttle;
 use crate::os::readiness::Readiness;
+use crate::security::audit::Record;
 use crate::trace::Trace;
 use admission::Admission;
 use admission::accept::{LINGER_TIMEOUT, MAX_LINGERING};
 use admission::listeners::Listeners;
 use commands::keyspace_notifications::PendingSetting;
+use commands::user_changes::PendingUserChange;
 use connection::broadcast::Broadcasts;
 use connection::corking::Corks;
 use connection::pipeline::Popped;
@@ -64,6 +69,7 @@ use proto::limits::{
     MAX_NODE_REQUEST_BYTES,
 };
 use proto::outcome::{Achieved, Outcome};
+use proto::reply::Reply;
 use proto::resp::ProtocolError;
 use proto::time::{Mono, Now};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -110,6 +116,7 @@ type ConnectionRef = (usize, ConnectionId);
 #[derive(Debug)]
 pub(crate) struct RespFrontend {
     listeners: Listeners,
+    negotiator: Negotiator,
     first_token: usize,
     first_connection_token: usize,
     connections: Vec<Option<Box<Connection>>>,
@@ -143,6 +150,14 @@ pub(crate) struct RespFrontend {
     shared: Shared,
     /// Clients that wait until all nodes have the new `notify-keyspace-events`.
     pending_settings: Vec<PendingSetting>,
+    /// Clients that wait until all nodes have their change of users.
+    user_changes: Vec<PendingUserChange>,
+    /// The generation of the users that all connections have.
+    users_generation: u64,
+    /// Connections whose login waits after earlier failures, and until when.
+    delayed_logins: BTreeSet<(Mono, ConnectionRef)>,
+    /// The audit records of requests in flight.
+    audited: BTreeMap<(ConnectionId, RequestId), Vec<Record>>,
     /// The indexes of connections whose messages are held behind a blocking command, and until
     /// when.
     held_messages: BTreeMap<usize, Mono>,
@@ -159,7 +174,7 @@ pub(crate) struct RespFrontend {
 impl RespFrontend {
     /// Takes ownership of the listeners. `open` counts the connections of all frontends.
     pub(crate) fn new(
-        listeners: Vec<Listener>,
+        (listeners, negotiator): (Vec<Listener>, Negotiator),
         first_token: usize,
         registry: &Registry,
         core: &Core,
@@ -170,6 +185,7 @@ impl RespFrontend {
         Ok(RespFrontend {
             first_connection_token: first_token + listeners.count(),
             listeners,
+            negotiator,
             first_token,
             connections: Vec::new(),
             free: Vec::new(),
@@ -193,6 +209,10 @@ impl RespFrontend {
             monitoring_cores: BTreeSet::new(),
             shared,
             pending_settings: Vec::new(),
+            user_changes: Vec::new(),
+            users_generation: 0,
+            delayed_logins: BTreeSet::new(),
+            audited: BTreeMap::new(),
             held_messages: BTreeMap::new(),
             monitors: Vec::new(),
             throttle: Throttle::default(),
@@ -255,10 +275,16 @@ impl RespFrontend {
         achieved: Achieved,
         now: Mono,
     ) {
+        if !self.audited.is_empty() {
+            self.audit_completed(connection, request, &outcome);
+        }
         let at = index_of(connection);
         let Some(Some(found)) = self.connections.get_mut(at) else { return };
         if found.id != connection {
             return;
+        }
+        if let Outcome::Done { reply: Reply::Error(error), .. } = &outcome {
+            access::log_script_error(&self.shared, found, error, now);
         }
         self.shared.trace.record_outcome(connection.0 >> INDEX_BITS, &outcome);
         if !self.shared.client_caches.is_empty() {
@@ -438,6 +464,8 @@ impl RespFrontend {
             self.free.push(at);
             self.open.fetch_sub(1, Ordering::Relaxed);
             self.shared.metrics.connected_clients.dec();
+            self.shared.metrics.security.plaintext_clients.dec_by(connection.socket.tls().is_none().into());
+            self.audit_closed(connection.id);
             self.stop_tracking(connection.id);
             core.step(now, Input::ConnectionClosed { connection: connection.id });
             return;

@@ -130,7 +130,7 @@ impl RespFrontend {
     pub(super) fn must_park(&self, connection: &Connection, row: &Row) -> bool {
         let transaction = &connection.session.transaction;
         !self.layout.is_alone()
-            && connection.session.is_authenticated
+            && connection.session.account.is_some()
             && match transaction.is_open() {
                 true => {
                     matches!(row.family, Family::Transaction(TransactionCommand::Exec))

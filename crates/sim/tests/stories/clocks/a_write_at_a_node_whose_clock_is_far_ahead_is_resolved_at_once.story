@@ -25,5 +25,5 @@ run 4s
 1: SET@causal k x → OK (tentative)
 k at 1 2 3: "x"
 3 finds the clock of 3 right again
-2 finds the clock of 3 right again
 1 finds the clock of 3 right again
+2 finds the clock of 3 right again

@@ -9,7 +9,6 @@ elect 2
 elect 3
 held
 ---
-1 stops leading in term 1
 2 to 1: request-vote
 2 to 3: request-vote
 3 to 1: request-vote
@@ -21,6 +20,7 @@ crash 1 power
 start 1
 run 50ms
 ---
+1 stops leading in term 1
 1 to 2: request-vote-response
 2 to 3: request-vote
 3 to 1: request-vote

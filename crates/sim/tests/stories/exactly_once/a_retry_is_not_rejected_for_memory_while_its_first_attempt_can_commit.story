@@ -17,7 +17,7 @@ k is in shard 0, at 1 2 3
 x is in shard 1, at 2 3 1
 2: SETRANGE x 12000 y → 12001
 the memory of 1 is full
-the memory of 2 is full
 the memory of 3 is full
+the memory of 2 is full
 3 receives WITH k linearizable DEADLINE 5000 DO SET k v → OK
 2: GET k → "v"

@@ -7,7 +7,7 @@ overtake
 1: SET b 2
 run 10ms
 deliver
-run 200ms
+run 250ms
 log 2
 equal
 ---

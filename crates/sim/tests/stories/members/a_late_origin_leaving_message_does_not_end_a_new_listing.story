@@ -4,7 +4,7 @@
 nodes 4 replicas=3
 1: SET k v
 move 3 to 4
-run 1100ms
+run 1300ms
 hold origin-leaving from 3
 run 1s
 held

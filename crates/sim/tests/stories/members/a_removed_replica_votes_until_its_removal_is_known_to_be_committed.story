@@ -6,7 +6,7 @@ nodes 4 replicas=3
 1: SET k v
 hold append from 1 to 2
 move 3 to 4
-run 480ms
+run 700ms
 hold append-response from 3 to 1
 hold append-response from 4 to 1
 run 60ms

@@ -16,8 +16,8 @@ k is in shard 0, at 1 2 3
 x is in shard 1, at 2 3 4
 ann@3: SET@causal k 1 → OK (tentative)
 ann@2: SET x 1 → NOQUORUM
-1 is assigned a replica shard 1
 4 is assigned a replica shard 0
+1 is assigned a replica shard 1
 1 has rebuilt its replica shard 1
 4 has rebuilt its replica shard 0
 ann@2: SET x 2 → OK

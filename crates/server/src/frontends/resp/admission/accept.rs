@@ -4,7 +4,7 @@
 //! The limit is the node's maximum, or lower if the process may not open that many file descriptors
 //! ([`crate::os::descriptors`]).
 
-use super::listeners::Port;
+use super::negotiation::NewClient;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage};
 use mio::net::TcpStream;
@@ -14,7 +14,6 @@ use proto::ids::ConnectionId;
 use proto::reply::Reply;
 use proto::time::Mono;
 use std::io::Write;
-use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -28,45 +27,43 @@ const FULL: &str = "ERR max number of clients reached";
 /// An accepted client. It already counts as an open connection.
 #[derive(Debug)]
 pub(crate) struct AcceptedClient {
-    stream: TcpStream,
-    remote: SocketAddr,
-    port: Port,
+    client: NewClient,
     /// Unique since the node started. Also encodes the worker that serves the client.
     number: u64,
-    is_rejected: bool,
 }
 
 impl RespFrontend {
     pub(crate) fn accept(&mut self, registry: &Registry, core: &Core, now: Mono) {
         for _ in 0..ACCEPTS_PER_TURN {
-            let Some((stream, remote, port)) = self.listeners.accept() else { return };
-            self.admit(stream, remote, port, registry, core, now);
+            let Some((mut stream, remote, port)) = self.listeners.accept() else { break };
+            let open = self.open.load(Ordering::Relaxed) + self.negotiator.in_progress();
+            if open >= self.shared.max_clients + MAX_LINGERING {
+                self.count_rejection(remote, now);
+                let _ = stream.write(format!("-{FULL}\r\n").as_bytes());
+            } else if let Some(client) = self.negotiator.begin(stream, remote, port) {
+                self.admit(client, registry, core, now);
+            }
+        }
+        while let Some(client) = self.negotiator.finished() {
+            self.admit(client, registry, core, now);
         }
     }
 
-    fn admit(
-        &mut self,
-        mut stream: TcpStream,
-        remote: SocketAddr,
-        port: Port,
-        registry: &Registry,
-        core: &Core,
-        now: Mono,
-    ) {
-        let (open, most) = (self.open.load(Ordering::Relaxed), self.shared.max_clients);
-        let is_full = open >= most;
-        if is_full {
-            self.shared.counts.connections_refused += 1;
-            self.shared.metrics.connections_refused.inc();
-            if let Some(others) = self.throttle.admit(now) {
-                tracing::warn!(
-                    "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached"
-                );
-            }
-            if open >= most + MAX_LINGERING {
-                let _ = stream.write(format!("-{FULL}\r\n").as_bytes());
-                return;
-            }
+    fn count_rejection(&mut self, remote: std::net::SocketAddr, now: Mono) {
+        self.shared.counts.connections_refused += 1;
+        self.shared.metrics.connections_refused.inc();
+        if let Some(others) = self.throttle.admit(now) {
+            let most = self.shared.max_clients;
+            tracing::warn!(
+                "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached"
+            );
+        }
+    }
+
+    fn admit(&mut self, mut client: NewClient, registry: &Registry, core: &Core, now: Mono) {
+        if self.open.load(Ordering::Relaxed) >= self.shared.max_clients {
+            self.count_rejection(client.remote, now);
+            client.rejection = Some(FULL);
         }
         self.open.fetch_add(1, Ordering::Relaxed);
         let mut serving = self.layout.serving();
@@ -74,7 +71,7 @@ impl RespFrontend {
         let to = next.filter(|_| core.may_spread_clients()).unwrap_or_default();
         self.accepted_count += 1;
         let number = self.accepted_count * self.layout.count() as u64 + u64::from(to.0);
-        let accepted = AcceptedClient { stream, remote, port, number, is_rejected: is_full };
+        let accepted = AcceptedClient { client, number };
         match to == self.layout.me {
             true => self.add_connection(accepted, registry, now),
             false => self.outgoing.push((to, SiblingMessage::AcceptedClient(accepted))),
@@ -83,7 +80,7 @@ impl RespFrontend {
 
     /// Registers an accepted client as a connection of this frontend.
     pub(crate) fn add_connection(&mut self, accepted: AcceptedClient, registry: &Registry, now: Mono) {
-        let AcceptedClient { mut stream, remote, port, number, is_rejected } = accepted;
+        let AcceptedClient { mut client, number } = accepted;
         let at = self.free.pop().unwrap_or_else(|| {
             self.connections.push(None);
             self.connections.len() - 1
@@ -91,24 +88,32 @@ impl RespFrontend {
         let interest = Interest::READABLE | Interest::WRITABLE;
         #[cfg(target_os = "linux")]
         let interest = interest | Interest::PRIORITY; // for urgent data: see `readiness`
-        if registry.register(&mut stream, Token(self.first_connection_token + at), interest).is_err() {
+        if registry
+            .register(client.socket.tcp_mut(), Token(self.first_connection_token + at), interest)
+            .is_err()
+        {
             self.free.push(at);
             self.open.fetch_sub(1, Ordering::Relaxed);
             return;
         }
-        tune(&stream, self.shared.settings.seconds("tcp-keepalive"));
+        tune(client.socket.tcp(), self.shared.settings.seconds("tcp-keepalive"));
 
         self.shared.metrics.connected_clients.inc();
+        self.shared.metrics.security.plaintext_clients.inc_by(client.socket.tls().is_none().into());
 
         let id = ConnectionId(number << INDEX_BITS | at as u64);
-        let is_authenticated = self.shared.password.is_none();
-        let mut connection = Connection::new(id, stream, remote, port, is_authenticated, now);
-        if is_rejected {
-            connection.reply(Reply::error(FULL), connection.session.version, now);
+        let rejection = client.rejection;
+        let mut connection = Connection::new(id, client, now);
+        if let Some(rejection) = rejection {
+            connection.reply(Reply::error(rejection), connection.session.version, now);
             connection.is_closing = true;
             connection.is_dirty = true;
             self.dirty.push(at);
         } else {
+            let security = &self.shared.security;
+            let by_certificate =
+                security.log_in_by_certificate(&connection.certificate_names, connection.remote);
+            connection.begin_session(by_certificate, security);
             self.shared.counts.connections_received += 1;
             self.shared.metrics.connections_accepted.inc();
             connection.is_queued = true;

@@ -5,6 +5,7 @@
 
 use super::accept::{LINGER_TIMEOUT, MAX_LINGERING};
 use super::listeners::Port;
+use super::negotiation::{Negotiator, NewClient};
 use crate::frontends::resp::connection::Connection;
 use mio::net::TcpListener;
 use proto::ids::ConnectionId;
@@ -21,30 +22,42 @@ impl EarlyClients {
     /// Replies to new clients on these listeners, and discards the input of earlier ones.
     pub(crate) fn turn<'a>(
         &mut self,
-        listeners: impl Iterator<Item = &'a TcpListener>,
+        listeners: impl Iterator<Item = (&'a TcpListener, Port)>,
+        negotiator: &mut Negotiator,
         why: &str,
         now: Mono,
         scratch: &mut [u8],
     ) {
-        for port in listeners {
-            while let Ok((stream, remote)) = port.accept() {
-                let settings = Port::default();
-                let mut client = Connection::new(ConnectionId(0), stream, remote, settings, true, now);
-                client.reply(Reply::error(format!("LOADING {why}")), Version::default(), now);
-                client.write(now); // an empty socket takes a short line at once
-                if client.begin_linger(now) {
-                    if self.0.len() >= MAX_LINGERING {
-                        self.0.pop_front();
-                    }
-                    self.0.push_back(client);
+        for (listener, port) in listeners {
+            while let Ok((stream, remote)) = listener.accept() {
+                if negotiator.in_progress() < MAX_LINGERING
+                    && let Some(client) = negotiator.begin(stream, remote, port)
+                {
+                    self.reject(client, why, now);
                 }
             }
+        }
+        while let Some(client) = negotiator.finished() {
+            self.reject(client, why, now);
         }
         self.0.retain_mut(|client| {
             client.is_readable = true;
             let is_lingering = client.lingering_since.is_some_and(|since| now - since < LINGER_TIMEOUT);
             client.discard_input(scratch).is_ok() && is_lingering
         });
+    }
+
+    fn reject(&mut self, client: NewClient, why: &str, now: Mono) {
+        let error = client.rejection.map_or_else(|| format!("LOADING {why}"), str::to_owned);
+        let mut client = Connection::new(ConnectionId(0), client, now);
+        client.reply(Reply::error(error), Version::default(), now);
+        client.write(now); // an empty socket takes a short line at once
+        if client.begin_linger(now) {
+            if self.0.len() >= MAX_LINGERING {
+                self.0.pop_front();
+            }
+            self.0.push_back(client);
+        }
     }
 }
 
@@ -63,7 +76,13 @@ mod tests {
         let port = TcpListener::from_std(listener);
         let (mut early, mut scratch) = (EarlyClients::default(), vec![0; 4096]);
         let mut turn = |now| {
-            early.turn([&port].into_iter(), "it waits", now, &mut scratch);
+            early.turn(
+                [(&port, Port::default())].into_iter(),
+                &mut Negotiator::default(),
+                "it waits",
+                now,
+                &mut scratch,
+            );
             std::thread::sleep(Duration::from_millis(1));
             early.0.len()
         };

@@ -38,6 +38,7 @@
 pub(super) mod accept;
 pub(super) mod early_clients;
 pub(super) mod listeners;
+pub(super) mod negotiation;
 pub(super) mod scheduling;
 
 use proto::error::{ErrorKind, Failure};

@@ -37,6 +37,8 @@ impl RespFrontend {
     /// Accepts clients, reads their input and submits complete commands to the core.
     pub(crate) fn turn(&mut self, registry: &Registry, core: &mut Core, now: Now, scratch: &mut [u8]) {
         self.shared.backups.expire(now.mono);
+        self.follow_users(core, now);
+        self.resume_logins(core, now);
         self.accept(registry, core, now.mono);
         self.poll_pending_settings(core, now);
         self.admission.tick(!self.admission_queue.is_empty(), now.mono);
@@ -63,6 +65,7 @@ impl RespFrontend {
             }
             self.visit_admission_queue(&mut turn);
         }
+        self.poll_user_changes(turn.core, now);
         if now.mono - self.last_sweep >= SWEEP_INTERVAL {
             self.last_sweep = now.mono;
             self.sweep(turn.core, now);

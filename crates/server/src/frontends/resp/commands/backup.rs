@@ -135,7 +135,7 @@ fn end(at: Timestamp, context: &mut Context<'_>) {
     context.shared.core_inputs.push(Input::ReleasePointInTime { at });
 }
 
-/// The state of this node's point-in-time snapshots, and the cluster settings.
+/// The state of this node's point-in-time snapshots, and the cluster settings and users.
 fn state(at: Timestamp, context: &Context<'_>) -> Reply {
     let node = context.node();
     let (metadata_index, metadata) = node.first().metadata_copy();
@@ -170,6 +170,7 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
         "replicas": metadata.map.replication_factor,
         "count": metadata.map.shards.len(),
         "settings": settings,
+        "users": metadata.users.rules(),
         "directory_index": metadata_index.0,
     });
     Reply::Bulk(Bytes::from(all.to_string()))

@@ -3,6 +3,7 @@
 use crate::frontends::resp::connection::dispatch::Dispatch;
 use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::{RespFrontend, Sibling};
+use crate::security::users::UserTable;
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -16,6 +17,7 @@ struct KillFilter {
     id: Option<u64>,
     address: Option<Bytes>,
     local: Option<Bytes>,
+    user: Option<Bytes>,
     is_subscriber: Option<bool>,
     age_s: Option<u64>,
     /// The filter names a client type that does not exist here, such as a replica.
@@ -25,7 +27,7 @@ struct KillFilter {
 
 impl KillFilter {
     /// The options of `CLIENT KILL option value…`.
-    fn parse(options: &[Bytes]) -> Result<KillFilter, Reply> {
+    fn parse(options: &[Bytes], users: &UserTable) -> Result<KillFilter, Reply> {
         let (pairs, []) = options.as_chunks::<2>() else { return Err(Reply::error("ERR syntax error")) };
         let mut filter = KillFilter { skips_self: true, ..KillFilter::default() };
         for [option, value] in pairs {
@@ -43,7 +45,7 @@ impl KillFilter {
                 }
                 b"addr" => filter.address = Some(value.clone()),
                 b"laddr" => filter.local = Some(value.clone()),
-                b"user" if value.as_ref() == b"default" => {}
+                b"user" if users.get(value).is_some() => filter.user = Some(value.clone()),
                 b"user" => {
                     let user = String::from_utf8_lossy(value);
                     return Err(Reply::error(format!("ERR No such user '{user}'")));
@@ -75,6 +77,7 @@ impl KillFilter {
         !self.matches_none
             && self.id.is_none_or(|id| client.id.0 == id)
             && is(&self.address, &client.remote.to_string())
+            && is(&self.user, client.user())
             && is(&self.local, &client.local_address())
             && self.is_subscriber.is_none_or(|filter| client.session.subscriptions.is_empty() != filter)
             && self.age_s.is_none_or(|age_s| (now - client.opened).as_secs() >= age_s)
@@ -96,7 +99,9 @@ impl RespFrontend {
             _ => None,
         };
         let is_old_form = by_address.is_some();
-        let filter = match by_address.map_or_else(|| KillFilter::parse(&argv[2..]), Ok) {
+        let filter = match by_address
+            .map_or_else(|| KillFilter::parse(&argv[2..], &self.shared.security.users.table()), Ok)
+        {
             Ok(filter) => filter,
             Err(rejection) => return Dispatch::Reply(rejection),
         };

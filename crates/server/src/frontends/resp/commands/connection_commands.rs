@@ -4,16 +4,18 @@
 //! the connection: the new session starts when all earlier commands have completed.
 
 use super::pubsub;
+use crate::frontends::resp::access::login::authenticate;
 use crate::frontends::resp::connection::dispatch::{Dispatch, misrouted, upgrade_required};
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
+use proto::acl::DEFAULT_USER;
 use proto::commands::consistency::Consistency;
 use proto::commands::number::parse_i64;
 use proto::commands::{ConnectionCommand, Row, help};
 use proto::database::Database;
 use proto::reply::Reply;
-use proto::resp::{RequestDecoder, Version};
+use proto::resp::Version;
 
 /// The Redis version that this frontend reports. Some libraries enable `CLIENT TRACKING` only from
 /// 7.4.
@@ -34,15 +36,11 @@ pub(crate) fn run(
         ConnectionCommand::Echo => Reply::Bulk(copy(&argv[1])),
         ConnectionCommand::Quit => return Dispatch::ReplyAndClose(Reply::OK),
         ConnectionCommand::Reset => {
-            connection.session = Session {
-                is_authenticated: context.shared.password.is_none(),
-                consistency: connection.port.consistency,
-                ..Default::default()
-            };
+            connection.session = Session { consistency: connection.port.consistency, ..Default::default() };
             connection.wants_new_session = true;
-            if context.shared.password.is_some() {
-                connection.decoder = RequestDecoder::unauthenticated();
-            }
+            let security = &context.shared.security;
+            connection
+                .begin_session(security.users.table().named_by(&connection.certificate_names), security);
             Reply::Simple("RESET")
         }
         ConnectionCommand::Select => select(connection, &argv[1], context),
@@ -116,33 +114,22 @@ fn ping(argv: &[Bytes]) -> Reply {
     }
 }
 
-fn authenticate(
-    connection: &mut Connection,
-    user: &[u8],
-    password: &[u8],
-    context: &Context<'_>,
-) -> Result<(), Reply> {
-    let is_right = match &context.shared.password {
-        Some(expected) => expected.is(password) && user == b"default",
-        None => user == b"default",
-    };
-    if !is_right {
-        return Err(Reply::error("WRONGPASS invalid username-password pair or user is disabled."));
-    }
-    connection.session.is_authenticated = true;
-    connection.decoder.authenticated();
-    Ok(())
-}
-
 fn auth(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> Reply {
     let (user, password) = match argv {
         [_, password] => {
-            if context.shared.password.is_none() {
+            if context
+                .shared
+                .security
+                .users
+                .table()
+                .get(DEFAULT_USER.as_bytes())
+                .is_some_and(|default| default.user.accepts_any_password)
+            {
                 return Reply::error(
                     "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?",
                 );
             }
-            (&b"default"[..], password)
+            (DEFAULT_USER.as_bytes(), password)
         }
         [_, user, password] => (&user[..], password),
         _ => return Reply::error("ERR syntax error"),
@@ -180,7 +167,7 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
     {
         return rejection;
     }
-    if !connection.session.is_authenticated {
+    if connection.session.account.is_none() {
         return Reply::error(
             "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time",
         );

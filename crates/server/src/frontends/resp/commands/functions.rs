@@ -11,10 +11,10 @@ use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::core::Core;
-use node::state_machine::types::glob;
 use proto::command::Command;
 use proto::commands::{FunctionCommand, StoredCall, help};
 use proto::database::Database;
+use proto::glob;
 use proto::ops::{HashRead, Read};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -149,6 +149,7 @@ pub(crate) fn on_scripts(source: &'static str, arguments: Vec<Bytes>) -> Command
         arguments,
         database: Database::SCRIPTS,
         may_write: true,
+        rights: None,
         seed: 0,
     }))
 }

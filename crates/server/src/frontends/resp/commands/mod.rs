@@ -4,8 +4,10 @@
 //! * Connections: `connection_commands`, `client_kill`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `keyspace_notifications`.
 //! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`, `restored_stream`.
+//! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
 
+pub(super) mod acl;
 pub(super) mod admin;
 pub(super) mod backup;
 pub(super) mod client_kill;
@@ -26,3 +28,4 @@ pub(super) mod server_commands;
 pub(super) mod standalone;
 pub(super) mod tracking;
 pub(super) mod transactions;
+pub(super) mod user_changes;

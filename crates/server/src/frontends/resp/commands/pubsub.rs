@@ -103,7 +103,12 @@ impl RespFrontend {
         for id in to {
             let at = index_of(*id);
             let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
-            if connection.id != *id {
+            // After RESET the core keeps the subscriptions until the next command.
+            let has_left = connection.wants_new_session || connection.session.account.is_none();
+            if connection.id != *id
+                || has_left
+                || connection.restrictions().is_some_and(|rights| !rights.may_receive(message))
+            {
                 continue;
             }
             let version = connection.session.version;

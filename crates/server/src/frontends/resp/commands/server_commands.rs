@@ -7,11 +7,11 @@ use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
 use bytes::Bytes;
-use node::state_machine::types::glob;
 use proto::commands::{
     Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
     command_info, command_list, help,
 };
+use proto::glob;
 use proto::reply::Reply;
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::Time => time(clock::wall_us()),
         ServerCommand::QuartetStatus => {
             let (status, faults) = (context.node().status(context.now), &*context.shared.faults);
-            json(&StatusWithFaults { status: &status, faults })
+            json(&StatusWithFaults { status: &status, faults, security: context.shared.security.status() })
         }
         ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.node().first())),
         ServerCommand::QuartetBackup => backup::run(argv, context),

@@ -4,10 +4,12 @@
 //! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
 //! command with invalid options is queued, and its error is one of the replies.
 
+use crate::frontends::resp::access::exec_aborted;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
-use crate::frontends::resp::connection::pipeline::ReplyTransform;
+use crate::frontends::resp::connection::pipeline::{HiddenKeys, ReplyTransform};
 use crate::frontends::resp::{RespFrontend, Sibling};
+use crate::security::users::log::Context;
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
@@ -31,6 +33,15 @@ pub(crate) enum Queued {
     Known(Reply),
 }
 
+/// A queued command as the client sent it. EXEC checks it again, because permissions may change.
+#[derive(Debug)]
+pub(crate) struct QueuedLine {
+    pub position: usize,
+    pub row: &'static Row,
+    pub argv: Vec<Bytes>,
+    pub database: Database,
+}
+
 /// The transaction of a connection, and the keys that it watches.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
@@ -43,6 +54,7 @@ pub(crate) struct Transaction {
 #[derive(Debug, Default)]
 struct Queue {
     commands: Vec<Queued>,
+    lines: Vec<QueuedLine>,
     bytes: usize,
     is_broken: bool,
     /// The database for the next queued command; a queued SELECT changes it.
@@ -56,6 +68,30 @@ impl Transaction {
             .iter()
             .flat_map(|queue| &queue.commands)
             .any(|queued| matches!(queued, Queued::Own(row, _) if is_such(row)))
+    }
+
+    /// The queued commands as the client sent them.
+    pub(crate) fn lines(&self) -> &[QueuedLine] {
+        self.queue.as_ref().map_or(&[], |queue| &queue.lines)
+    }
+
+    /// The line that a command would have if it were queued next.
+    #[inline]
+    pub(crate) fn next_line(&self, row: &'static Row, argv: &[Bytes]) -> Option<QueuedLine> {
+        let queue = self.queue.as_ref()?;
+        Some(QueuedLine {
+            position: queue.commands.len(),
+            row,
+            argv: argv.to_vec(),
+            database: queue.database,
+        })
+    }
+
+    /// Keeps that line, if its command was queued.
+    pub(crate) fn keep_line(&mut self, line: QueuedLine) {
+        if let Some(queue) = self.queue.as_mut().filter(|queue| queue.commands.len() > line.position) {
+            queue.lines.push(line);
+        }
     }
 
     /// Whether this command must be queued for EXEC.
@@ -227,6 +263,14 @@ impl RespFrontend {
             let why = if is_watch_lost { "WATCH failed" } else { "of previous errors" };
             return Dispatch::Reply(Reply::error(format!("EXECABORT Transaction discarded because {why}.")));
         }
+        for QueuedLine { row, argv, database, .. } in &queue.lines {
+            if let Err(denied) = self.check(connection, (row, argv, *database), Context::Transaction, now) {
+                return Dispatch::Reply(exec_aborted(denied));
+            }
+        }
+        // A queued AUTH takes effect below. The other commands were checked for this user.
+        let (account, restrictions) =
+            (connection.session.account.clone(), connection.restrictions().cloned());
         let (mut commands, mut known) = (Vec::new(), Vec::new());
         for (queued, at) in queue.commands.into_iter().zip(0..) {
             match queued {
@@ -249,7 +293,16 @@ impl RespFrontend {
         let mut request = Request::new(Command::Transaction { watches, commands });
         connection.session.consistency.fill(&mut request);
         let parsed = ParsedRequest { request, meta: false };
-        match self.submit(connection, parsed, meta, ReplyTransform::Insert(known), core, now) {
+        let mut transform = ReplyTransform::Insert(known);
+        if let Some(rights) = restrictions {
+            let listings = queue.lines.iter().filter(|line| line.row.lists_keys());
+            let listings = listings.map(|line| (Some(line.position), line.row, line.database)).collect();
+            transform = ReplyTransform::HideKeys(Box::new(HiddenKeys { rights, listings, first: transform }));
+        }
+        let next_account = std::mem::replace(&mut connection.session.account, account);
+        let submitted = self.submit(connection, parsed, meta, transform, core, now);
+        connection.session.account = next_account;
+        match submitted {
             Ok(_) => Dispatch::NoReply,
             Err(rejection) => Dispatch::Reply(rejection),
         }

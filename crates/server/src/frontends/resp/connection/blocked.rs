@@ -35,6 +35,12 @@ impl Connection {
     /// Handles the outcome of the blocking command. Returns the outcome for the client.
     pub(crate) fn unblocked(&mut self, request: RequestId, mut outcome: Outcome) -> Outcome {
         let has_overflowed = std::mem::take(&mut self.has_overflowed);
+        self.blocking_command = None;
+        if let (Outcome::Done { reply: reply @ (Reply::Nil | Reply::NilArray), .. }, Some(denial)) =
+            (&mut outcome, self.denial.take())
+        {
+            *reply = denial;
+        }
         match &mut outcome {
             Outcome::Done { reply: Reply::Nil | Reply::NilArray, .. }
             | Outcome::Failed(Failure { kind: ErrorKind::Unknown, .. })

@@ -66,6 +66,7 @@ impl RespFrontend {
 mod tests {
     use super::super::pipeline::Pending;
     use super::*;
+    use crate::frontends::resp::admission::negotiation::NewClient;
     use proto::ids::{ConnectionId, RequestId};
     use proto::outcome::{Achieved, Certificate, Outcome};
     use proto::reply::Reply;
@@ -77,7 +78,7 @@ mod tests {
         let address = listener.local_addr().expect("its address");
         let stream = mio::net::TcpStream::connect(address).expect("it listens");
         let mut connection =
-            Connection::new(ConnectionId(0), stream, address, Default::default(), true, Mono(0));
+            Connection::new(ConnectionId(0), NewClient::plain(stream, address, Default::default()), Mono(0));
         for arrived in arrivals {
             connection.pipeline.push(Pending::new(Version::Resp2, Default::default(), 0, 0, *arrived));
         }

@@ -20,8 +20,10 @@ pub(super) mod replies;
 pub(super) mod reply_buffer;
 
 use super::admission::listeners::Port;
+use super::admission::negotiation::NewClient;
 use super::commands::scripts::ScriptCache;
 use super::commands::transactions::Transaction;
+use crate::security::users::Account;
 use bytes::{Bytes, BytesMut};
 use mio::net::TcpStream;
 use pipeline::Pipeline;
@@ -40,7 +42,9 @@ use reply_buffer::ReplyBuffer;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{ErrorKind, Read};
 use std::net::{Shutdown, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
+use tls::Socket;
 
 /// Bytes that any connection may buffer, even when the node's budget is exhausted.
 pub(crate) const SMALL_BYTES: usize = 64 * 1024;
@@ -67,8 +71,8 @@ pub(crate) enum ReplyMode {
 pub(crate) struct Session {
     /// The protocol version.
     pub version: Version,
-    /// The client sent the password, or none is required.
-    pub is_authenticated: bool,
+    /// Its user; `None` until it has logged in, if it must.
+    pub account: Option<Arc<Account>>,
     /// CLIENT SETNAME.
     pub name: Bytes,
     /// CLIENT SETINFO LIB-NAME.
@@ -108,6 +112,8 @@ pub(crate) enum Awaited {
     Element,
     /// A pop or stream read over several slots that never blocks.
     Attempt,
+    /// A change of users.
+    UserChange,
     /// The read of the script for the next command, an EVALSHA.
     Script {
         /// Its SHA-1.
@@ -139,9 +145,17 @@ pub(crate) struct ParsedCommand {
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub id: ConnectionId,
-    pub stream: TcpStream,
+    pub socket: Socket<TcpStream>,
     pub remote: SocketAddr,
     pub session: Session,
+    /// The user names in its TLS certificate.
+    pub certificate_names: Vec<String>,
+    /// The generation of the users that `session.account` is from.
+    pub users_generation: u64,
+    /// The arguments of its blocking command, to check it again when users change.
+    pub blocking_command: Option<Vec<Bytes>>,
+    /// The error with which that command ends, because it is no longer allowed.
+    pub denial: Option<Reply>,
     /// The port that the client connected to.
     pub port: Port,
     /// Set by RESET. The next command starts a new session in the core, after all earlier commands
@@ -184,7 +198,7 @@ pub(crate) struct Connection {
     pub head: Option<ParsedCommand>,
     /// When the bytes of the input arrived: pairs of a number of bytes and a time.
     arrivals: VecDeque<(usize, Mono)>,
-    /// `head` waits for the other workers.
+    /// `head` waits for the other workers, or is a delayed login.
     pub is_parked: bool,
     /// It is queued for a turn.
     pub is_queued: bool,
@@ -221,29 +235,23 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// A connection that has sent nothing yet.
-    pub(crate) fn new(
-        id: ConnectionId,
-        stream: TcpStream,
-        remote: SocketAddr,
-        port: Port,
-        is_authenticated: bool,
-        now: Mono,
-    ) -> Connection {
+    pub(crate) fn new(id: ConnectionId, client: NewClient, now: Mono) -> Connection {
+        let NewClient { socket, remote, port, certificate_names, .. } = client;
         Connection {
             id,
-            stream,
+            socket,
             remote,
-            session: Session { is_authenticated, consistency: port.consistency, ..Session::default() },
+            certificate_names,
+            users_generation: 0,
+            blocking_command: None,
+            denial: None,
+            session: Session { consistency: port.consistency, ..Session::default() },
             port,
             wants_new_session: false,
             awaited: None,
             stored_script: None,
             rejection: None,
-            decoder: if is_authenticated {
-                RequestDecoder::default()
-            } else {
-                RequestDecoder::unauthenticated()
-            },
+            decoder: RequestDecoder::default(),
             input: BytesMut::new(),
             taken: 0,
             pipeline: Pipeline::default(),
@@ -412,7 +420,7 @@ impl Connection {
     /// Reads once and returns the number of bytes. 0 with `is_readable` still set means EOF.
     pub(crate) fn read(&mut self, scratch: &mut [u8], now: Mono) -> usize {
         loop {
-            match self.stream.read(scratch) {
+            match self.socket.read(scratch) {
                 Ok(0) => return 0,
                 Ok(n) => {
                     self.last_read = now;
@@ -428,7 +436,8 @@ impl Connection {
                         None => self.arrivals.push_back((n, now)),
                     }
                     // A short read has emptied the socket: later bytes are a new event.
-                    self.is_readable = n == scratch.len() || self.is_hung_up;
+                    self.is_readable =
+                        n == scratch.len() || self.is_hung_up || self.socket.has_buffered_input();
                     return n;
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
@@ -454,7 +463,8 @@ impl Connection {
             return false;
         }
         if self.lingering_since.is_none() {
-            let _ = self.stream.shutdown(Shutdown::Write); // fails only if the client is gone, and then reading shows it
+            self.socket.send_close_notify();
+            let _ = self.socket.tcp().shutdown(Shutdown::Write); // fails only if the client is gone, and then reading shows it
             self.lingering_since = Some(now);
             self.is_readable = true;
             (self.input, self.head, self.partial_bytes) = (BytesMut::new(), None, 0);
@@ -467,7 +477,7 @@ impl Connection {
     pub(crate) fn discard_input(&mut self, scratch: &mut [u8]) -> Result<(), ConnectionEnd> {
         let mut read = 0;
         while self.is_readable && read < READ_PER_TURN_BYTES {
-            match self.stream.read(scratch) {
+            match self.socket.read(scratch) {
                 Ok(0) => return Err(ConnectionEnd::Closed),
                 Ok(n) => read += n,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_readable = false,
@@ -479,9 +489,11 @@ impl Connection {
     }
 
     /// Total bytes received from the client, including those still in the socket.
-    pub(crate) fn received(&self) -> u64 {
-        let unread = rustix::io::ioctl_fionread(&self.stream).unwrap_or(0);
-        self.taken + self.input.len() as u64 + unread
+    pub(crate) fn received(&mut self) -> u64 {
+        let in_kernel = rustix::io::ioctl_fionread(self.socket.tcp()).unwrap_or(0);
+        let unread = self.socket.unread_bytes(in_kernel as usize);
+        self.is_readable |= self.socket.has_buffered_input();
+        self.taken + (self.input.len() + unread) as u64
     }
 
     /// Handles an outcome that the next command may be waiting for. Returns the outcome for the
@@ -500,7 +512,7 @@ impl Connection {
                 let is_given = matches!(&outcome, Outcome::Done { reply, .. } if !reply.is_error());
                 self.session.rejections.setting(Setting::Session, !is_given, sends_reply);
             }
-            Awaited::Attempt => {}
+            Awaited::Attempt | Awaited::UserChange => {}
             Awaited::Element => return self.unblocked(request, outcome),
             Awaited::Function => self.found_function(&outcome),
             Awaited::Versions { keys } => return self.session.transaction.watch(keys, outcome),
@@ -531,7 +543,7 @@ impl Connection {
     /// Writes as much as the socket accepts and returns the byte count. Drops the replies if the
     /// client is gone.
     pub(crate) fn write(&mut self, now: Mono) -> usize {
-        let written = if self.is_gone { Ok(0) } else { self.out.write_to(&mut self.stream) };
+        let written = if self.is_gone { Ok(0) } else { self.out.write_to(&mut self.socket) };
         if written.is_err() {
             (self.is_gone, self.is_readable) = (true, true); // the socket may still have commands
         }
@@ -557,7 +569,7 @@ impl Connection {
 
     /// The node's end of the socket.
     pub(crate) fn local_address(&self) -> String {
-        self.stream.local_addr().map_or_else(|_| String::new(), |address| address.to_string())
+        self.socket.tcp().local_addr().map_or_else(|_| String::new(), |address| address.to_string())
     }
 
     /// A line of CLIENT LIST.
@@ -570,7 +582,7 @@ impl Connection {
         let local = self.local_address();
         let resp = if session.version == Version::Resp3 { 3 } else { 2 };
         format!(
-            "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 obl={} oll=0 omem=0 tot-mem={} events=r cmd={} user=default redir=-1 resp={resp} lib-name={} lib-ver={}",
+            "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 obl={} oll=0 omem=0 tot-mem={} events=r cmd={} user={} redir=-1 resp={resp} lib-name={} lib-ver={}",
             self.id,
             self.remote,
             text(&session.name),
@@ -587,6 +599,7 @@ impl Connection {
             self.out.len_bytes(),
             self.request_bytes() + self.reply_bytes(),
             proto::commands::table()[self.last_row].name,
+            session.account.as_ref().map_or(proto::acl::DEFAULT_USER, |account| account.user.name()),
             text(&session.library),
             text(&session.library_version),
         )

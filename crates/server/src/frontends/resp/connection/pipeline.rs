@@ -12,6 +12,9 @@ use crate::frontends::resp::commands::dump_restore;
 use crate::frontends::resp::commands::functions::Listing;
 use bytes::Bytes;
 use observe::metrics::OutcomeClass;
+use proto::acl::Rights;
+use proto::commands::Row;
+use proto::database::Database;
 use proto::ids::RequestId;
 use proto::level::Level;
 use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
@@ -20,6 +23,7 @@ use proto::reply::Reply;
 use proto::resp::Version;
 use proto::time::Mono;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// Small, because a connection's reply size is unknown until the first reply.
 const FIRST_WINDOW: usize = 4;
@@ -69,6 +73,34 @@ pub(crate) enum ReplyTransform {
     Listing(Listing),
     /// SCRIPT EXISTS: 1 for each script that is cached here (`true`) or was found, else 0.
     ScriptExists(Vec<bool>),
+    /// Removes the keys that the user may not read.
+    HideKeys(Box<HiddenKeys>),
+}
+
+/// The listings of keys in a reply to a user with restrictions.
+#[derive(Debug)]
+pub(crate) struct HiddenKeys {
+    pub rights: Arc<Rights>,
+    /// Each listing's position in the reply of EXEC, if it is part of one, its command and its
+    /// database.
+    pub listings: Vec<(Option<usize>, &'static Row, Database)>,
+    /// The conversion that comes before.
+    pub first: ReplyTransform,
+}
+
+impl HiddenKeys {
+    fn apply(self, reply: Reply) -> Reply {
+        let mut reply = self.first.apply(reply);
+        for (position, row, database) in self.listings {
+            let listing = match (position, &mut reply) {
+                (Some(at), Reply::Array(replies)) => replies.get_mut(at),
+                (Some(_), _) => None,
+                (None, whole) => Some(whole),
+            };
+            listing.into_iter().for_each(|listing| self.rights.hide_keys(row, database, listing));
+        }
+        reply
+    }
 }
 
 impl ReplyTransform {
@@ -77,6 +109,7 @@ impl ReplyTransform {
             (ReplyTransform::Dumped, reply) => dump_restore::dumped(reply),
             (_, reply) if reply.is_error() => reply,
             (ReplyTransform::Replace(reply), _) => reply,
+            (ReplyTransform::HideKeys(hidden), reply) => hidden.apply(reply),
             (ReplyTransform::Insert(own), Reply::Array(mut replies)) => {
                 own.into_iter().for_each(|(at, reply)| replies.insert(at, reply));
                 Reply::Array(replies)
@@ -216,6 +249,11 @@ impl Pipeline {
         self.in_flight += 1;
         self.waiting.push_back(pending);
         RequestId(self.first + self.waiting.len() as u64 - 1)
+    }
+
+    /// The request ID of the next command.
+    pub(crate) fn next_request(&self) -> RequestId {
+        RequestId(self.first + self.waiting.len() as u64)
     }
 
     /// Keeps the arguments of the last command pushed.

@@ -127,7 +127,8 @@ fn is_on_keys(row: &Row) -> bool {
     match row.family {
         Family::Data(_) => !row.is_connection_scoped() || row.name == "watch",
         Family::Wrapper | Family::Scripts(_) | Family::Payload(_) => true,
-        Family::Connection(_)
+        Family::Acl(_)
+        | Family::Connection(_)
         | Family::Server(_)
         | Family::Cluster(_)
         | Family::Transaction(_)

@@ -7,11 +7,12 @@ use super::rates::Rates;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
 use crate::faults::FaultView;
-use crate::frontends::password::Password;
 use crate::frontends::resp::commands::backup::Backups;
 use crate::frontends::resp::commands::scripts::ScriptCache;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{Buffers, Port, Sibling};
+use crate::security::users::log::MAX_LEN_SETTING;
+use crate::security::{Security, locked};
 use crate::trace::Trace;
 use bytes::Bytes;
 use node::core::Core;
@@ -58,8 +59,8 @@ impl Counts {
 /// Shared by all connections of one worker.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// The password of all clients, if there is one.
-    pub password: Option<Password>,
+    /// The users and the audit log.
+    pub security: Arc<Security>,
     /// CONFIG.
     pub settings: Settings,
     /// The maximum number of clients, across all frontends.
@@ -106,6 +107,7 @@ impl Shared {
         let reply = self.settings.set(pairs);
         self.slow_log.follow(&self.settings);
         self.latency.follow(&self.settings);
+        locked(&self.security.users.log).set_max_len(self.settings.number(MAX_LEN_SETTING));
         reply
     }
 

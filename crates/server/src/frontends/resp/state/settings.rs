@@ -8,9 +8,10 @@
 //! * For any other name, GET returns nothing and SET returns an error.
 
 use crate::frontends::resp::commands::tracking::MAX_KEYS_SETTING;
+use crate::security::users::log::MAX_LEN_SETTING;
 use bytes::Bytes;
-use node::state_machine::types::glob;
 use proto::commands::number::parse_i64;
+use proto::glob;
 use proto::key_events;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_SCRIPT_BUDGET, MAX_VALUE_BYTES, MIN_SCRIPT_BUDGET};
 use proto::reply::Reply;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 /// The writable parameters, with their initial values.
 const WRITABLE: &[(&str, &str)] = &[
+    (MAX_LEN_SETTING, "128"),
     ("active-expire-effort", "1"),
     ("activedefrag", "no"),
     ("activerehashing", "yes"),
@@ -84,10 +86,15 @@ const WRITABLE: &[(&str, &str)] = &[
 /// (`tcp-keepalive`) or closed (`timeout`).
 const DURATIONS: [&str; 2] = ["tcp-keepalive", "timeout"];
 /// Numbers that have an effect: the slow log's threshold (microseconds; -1 disables it) and length,
-/// LATENCY's threshold (milliseconds; 0 disables it), and the size of the tracking table (0 for the
-/// node's maximum).
-const NUMBERS: [&str; 4] =
-    ["latency-monitor-threshold", "slowlog-log-slower-than", "slowlog-max-len", MAX_KEYS_SETTING];
+/// LATENCY's threshold (milliseconds; 0 disables it), the size of the tracking table (0 for the
+/// node's maximum), and the length of `ACL LOG`.
+const NUMBERS: [&str; 5] = [
+    MAX_LEN_SETTING,
+    "latency-monitor-threshold",
+    "slowlog-log-slower-than",
+    "slowlog-max-len",
+    MAX_KEYS_SETTING,
+];
 const SCRIPT_BUDGET: &str = "script-budget";
 const MAX_VALUE_SHOWN_BYTES: usize = 1024;
 
@@ -96,6 +103,7 @@ const ALWAYS_DURABLE: &str = "writes are always fsynced before they are acknowle
 
 /// Read-only parameters that are the same on every node, with the reason why they cannot be set.
 const FIXED: &[(&str, &str, &str)] = &[
+    ("acl-pubsub-default", "resetchannels", "a new user has no channels; grant them with its rules"),
     ("appendfsync", "always", ALWAYS_DURABLE),
     ("appendonly", "yes", ALWAYS_DURABLE),
     ("cluster-enabled", "yes", "the mode depends on the port; start the node with --standalone-port"),
@@ -137,7 +145,11 @@ impl Settings {
             ("maxmemory", memory_limit_bytes.unwrap_or(0).to_string(), STARTUP_ONLY),
             ("port", port.to_string(), STARTUP_ONLY),
             // Clients may see that there is a password, but not the password.
-            ("requirepass", if has_password { "(set)" } else { "" }.to_owned(), STARTUP_ONLY),
+            (
+                "requirepass",
+                if has_password { "(set)" } else { "" }.to_owned(),
+                "use ACL SETUSER default, or --requirepass-file at startup",
+            ),
         ];
         let fixed = FIXED.iter().map(|(name, value, why)| (*name, (*value).to_owned(), *why));
         let limits =

@@ -10,7 +10,7 @@ use crate::frontends::resp::connection::Connection;
 use crate::os::clock;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
-use proto::commands::{Family, Row, ServerCommand};
+use proto::commands::{AclCommand, Family, Row, ServerCommand};
 use proto::limits::MAX_SLOW_COMMANDS;
 use proto::reply::Reply;
 use std::collections::VecDeque;
@@ -86,7 +86,12 @@ impl SlowLog {
         if self.slower_than.is_none_or(|least| took < least) || words.is_empty() {
             return;
         }
-        if row.flags.contains(&"no_auth") || matches!(row.family, Family::Server(ServerCommand::ConfigSet)) {
+        let may_be_secret = matches!(
+            row.family,
+            Family::Server(ServerCommand::ConfigSet)
+                | Family::Acl(AclCommand::SetUser | AclCommand::DryRun | AclCommand::Apply)
+        );
+        if may_be_secret || row.flags.contains(&"no_auth") {
             return;
         }
         let oldest = if self.entries.len() >= self.max_len { self.entries.pop_back() } else { None };

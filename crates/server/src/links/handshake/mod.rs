@@ -8,6 +8,7 @@
 //!
 //! dialler  → Hello                   identity, purpose, a nonce
 //!          ← Hello      accepter
+//!          ⇄ TLS 1.3                 if both have a secret and support it
 //!          → Verdict                 its proof; whether it accepts the other
 //!          ← Verdict    accepter     its proof; whether it accepts the other
 //! ```
@@ -23,7 +24,7 @@
 //! * A payload has at most `MAX_HANDSHAKE_BYTES`.
 //! * Any error closes the connection.
 
-use super::proof::{PROOF_BYTES, Role, Secret};
+use super::proof::{Binding, PROOF_BYTES, Role, Secret, Transcript};
 use bytes::{Buf, BytesMut};
 use metadata::Address;
 use proto::ids::{ClusterId, Incarnation, NodeId};
@@ -73,6 +74,21 @@ pub(crate) struct Hello {
     pub has_secret: bool,
     /// The protocol versions that it supports.
     pub speaks: Versions,
+    /// Whether it was started with a client password. This is a byte behind the other fields, which
+    /// earlier releases neither send nor read.
+    #[serde(skip)]
+    pub has_password: bool,
+}
+
+impl Hello {
+    fn encode(&self) -> Vec<u8> {
+        postcard::to_stdvec(&(self, self.has_password)).expect("writing to memory cannot fail")
+    }
+
+    /// Whether the node encrypts its links with peers that do so too.
+    pub(super) fn supports_tls(&self) -> bool {
+        self.has_secret && self.speaks.newest >= Versions::ENCRYPTED_LINKS
+    }
 }
 
 /// Why one side rejects the other.
@@ -113,6 +129,8 @@ pub(crate) enum HandshakeError {
     Malformed(&'static str),
     /// The peer's protocol version is not supported.
     Version(u8),
+    /// The TLS handshake failed.
+    Tls(String),
     /// This side rejects the peer. Send the bytes in the output buffer, then close.
     Rejected(Rejection),
     /// The peer rejects this side.
@@ -148,6 +166,12 @@ impl fmt::Display for HandshakeError {
                     Versions::OURS.newest
                 )
             }
+            HandshakeError::Tls(why) => {
+                write!(
+                    f,
+                    "the TLS handshake failed: {why}; check --peer-ca, --peer-cert and --peer-key on both nodes"
+                )
+            }
             HandshakeError::Rejected(rejection) => write!(f, "rejected the peer: {}", rejection.message),
             HandshakeError::RejectedByPeer { rejection, .. } => {
                 write!(f, "the peer rejected this node: {}", rejection.message)
@@ -161,6 +185,9 @@ impl fmt::Display for HandshakeError {
 pub(crate) enum Progress {
     /// More bytes are needed.
     More,
+    /// Send the output, then start TLS with the rest of the buffer. Call [`Handshake::secured`]
+    /// when it is established.
+    StartTls,
     /// The other side has proved itself. The rest of the buffer is its first frame.
     Done(Hello),
 }
@@ -174,6 +201,16 @@ pub(crate) struct Handshake {
     theirs: Option<(Hello, Vec<u8>)>,
     secret: Option<Secret>,
     is_loopback: bool,
+    /// Whether a peer with a secret must use TLS.
+    pub(super) requires_tls: bool,
+    channel: Channel,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Channel {
+    Plain,
+    AwaitsTls,
+    Tls(Binding),
 }
 
 impl Handshake {
@@ -185,8 +222,17 @@ impl Handshake {
         is_loopback: bool,
         out: &mut BytesMut,
     ) -> Handshake {
-        let our_bytes = postcard::to_stdvec(&ours).expect("writing to memory cannot fail");
-        let handshake = Handshake { role, ours, our_bytes, theirs: None, secret, is_loopback };
+        let (our_bytes, channel) = (ours.encode(), Channel::Plain);
+        let handshake = Handshake {
+            role,
+            ours,
+            our_bytes,
+            theirs: None,
+            secret,
+            is_loopback,
+            requires_tls: false,
+            channel,
+        };
         if role == Role::Dialler {
             put(out, HELLO, &handshake.our_bytes);
         }
@@ -206,14 +252,47 @@ impl Handshake {
         wanted: impl Fn(&Hello) -> Option<Rejection>,
         out: &mut BytesMut,
     ) -> Result<Progress, HandshakeError> {
-        while let Some((kind, payload)) = take(buffer)? {
+        while !self.awaits_tls()
+            && let Some((kind, payload)) = take(buffer)?
+        {
             match (kind, self.theirs.is_some()) {
-                (HELLO, false) => self.hello(payload, &wanted, out)?,
+                (HELLO, false) => {
+                    self.hello(payload, &wanted, out)?;
+                    if self.awaits_tls() {
+                        return Ok(Progress::StartTls);
+                    }
+                }
                 (VERDICT, true) => return self.verdict(&payload, &wanted, out).map(Progress::Done),
                 _ => return Err(HandshakeError::Malformed("unexpected handshake message")),
             }
         }
         Ok(Progress::More)
+    }
+
+    pub(super) fn awaits_tls(&self) -> bool {
+        self.channel == Channel::AwaitsTls
+    }
+
+    /// Continues inside the TLS session that has this binding.
+    pub(super) fn secured(
+        &mut self,
+        binding: Binding,
+        wanted: &impl Fn(&Hello) -> Option<Rejection>,
+        out: &mut BytesMut,
+    ) -> Result<(), HandshakeError> {
+        self.channel = Channel::Tls(binding);
+        self.send_first_verdict(wanted, out)
+    }
+
+    fn send_first_verdict(
+        &self,
+        wanted: &impl Fn(&Hello) -> Option<Rejection>,
+        out: &mut BytesMut,
+    ) -> Result<(), HandshakeError> {
+        match self.role {
+            Role::Dialler => self.send_verdict(self.theirs().and_then(wanted), true, out),
+            Role::Accepter => Ok(()),
+        }
     }
 
     fn hello(
@@ -222,37 +301,40 @@ impl Handshake {
         wanted: &impl Fn(&Hello) -> Option<Rejection>,
         out: &mut BytesMut,
     ) -> Result<(), HandshakeError> {
-        let theirs: Hello = decode(&payload)?;
+        let (theirs, rest): (Hello, _) = decode(&payload)?;
+        let theirs = Hello { has_password: rest.first() == Some(&1), ..theirs };
         if !Versions::OURS.overlaps(theirs.speaks) {
             return Err(HandshakeError::Version(theirs.speaks.newest));
         }
         if self.role == Role::Accepter {
             self.ours.purpose = theirs.purpose;
-            self.our_bytes = postcard::to_stdvec(&self.ours).expect("writing to memory cannot fail");
+            self.our_bytes = self.ours.encode();
             put(out, HELLO, &self.our_bytes);
         }
-        let without_secret = self.without_secret(&theirs);
-        let may_prove = without_secret.is_none();
-        let rejection =
-            without_secret.or_else(|| if self.role == Role::Dialler { wanted(&theirs) } else { None });
+        let (mismatch, uses_tls) =
+            (self.mismatch(&theirs), self.ours.supports_tls() && theirs.supports_tls());
         self.theirs = Some((theirs, payload));
-        if self.role == Role::Dialler || rejection.is_some() {
-            self.send_verdict(rejection, may_prove, out)?;
+        if mismatch.is_some() {
+            return self.send_verdict(mismatch, false, out);
         }
-        Ok(())
+        if uses_tls {
+            self.channel = Channel::AwaitsTls;
+            return Ok(());
+        }
+        self.send_first_verdict(wanted, out)
     }
 
-    /// The rejection if only one side has a secret, or if a remote connection has none.
-    fn without_secret(&self, theirs: &Hello) -> Option<Rejection> {
+    /// The rejection if the connection cannot be protected as required.
+    fn mismatch(&self, theirs: &Hello) -> Option<Rejection> {
         let message = match (self.secret.is_some(), theirs.has_secret) {
-            (true, false) => {
-                "one of the two nodes has no cluster secret; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
-            }
-            (false, true) => {
+            (true, false) | (false, true) => {
                 "one of the two nodes has no cluster secret; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
             }
             (false, false) if !self.is_loopback => {
                 "without a cluster secret only peers on the same machine are accepted; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
+            }
+            (true, true) if self.requires_tls && !theirs.supports_tls() => {
+                "this cluster requires encrypted links, which one of the two nodes does not support; upgrade the older node"
             }
             _ => return None,
         };
@@ -265,11 +347,16 @@ impl Handshake {
         wanted: &impl Fn(&Hello) -> Option<Rejection>,
         out: &mut BytesMut,
     ) -> Result<Hello, HandshakeError> {
-        let verdict: Verdict = decode(payload)?;
+        let (verdict, _): (Verdict, _) = decode(payload)?;
         let (theirs, _) = self.theirs.clone().expect("a verdict comes after a hello");
         let verdict_bytes = postcard::to_stdvec(&verdict.rejection).expect("writing to memory cannot fail");
         let proven = match &self.secret {
-            Some(secret) => secret.verify(self.role.other(), self.hellos(), &verdict_bytes, &verdict.proof),
+            Some(secret) => {
+                let shared =
+                    secret.verify(self.transcript(self.role.other(), &verdict_bytes), &verdict.proof);
+                // The reply proves the secret that the peer has.
+                shared.map(|shared| self.secret = Some(shared)).is_some()
+            }
             None => self.is_loopback,
         };
         if let Some(mut rejection) = verdict.rejection {
@@ -299,7 +386,7 @@ impl Handshake {
     ) -> Result<(), HandshakeError> {
         let verdict_bytes = postcard::to_stdvec(&rejection).expect("writing to memory cannot fail");
         let proof = match &self.secret {
-            Some(secret) if may_prove => secret.prove(self.role, self.hellos(), &verdict_bytes).to_vec(),
+            Some(secret) if may_prove => secret.prove(self.transcript(self.role, &verdict_bytes)),
             Some(_) => vec![0; PROOF_BYTES],
             None => Vec::new(),
         };
@@ -308,12 +395,14 @@ impl Handshake {
         rejection.map_or(Ok(()), |rejection| Err(HandshakeError::Rejected(rejection)))
     }
 
-    fn hellos(&self) -> [&[u8]; 2] {
+    fn transcript<'a>(&'a self, sender: Role, verdict: &'a [u8]) -> Transcript<'a> {
         let theirs = self.theirs.as_ref().map_or(&[][..], |(_, bytes)| bytes);
-        match self.role {
+        let hellos = match self.role {
             Role::Dialler => [&self.our_bytes, theirs],
             Role::Accepter => [theirs, &self.our_bytes],
-        }
+        };
+        let binding = if let Channel::Tls(binding) = &self.channel { Some(binding) } else { None };
+        Transcript { sender, hellos, verdict, binding }
     }
 }
 
@@ -350,12 +439,9 @@ fn take(buffer: &mut BytesMut) -> Result<Option<(u8, Vec<u8>)>, HandshakeError> 
     Ok(Some((kind, buffer.split_to(length).to_vec())))
 }
 
-fn decode<T: for<'a> Deserialize<'a>>(payload: &[u8]) -> Result<T, HandshakeError> {
-    match postcard::take_from_bytes(payload) {
-        // A newer build may append fields.
-        Ok((value, _)) => Ok(value),
-        Err(_) => Err(HandshakeError::Malformed("malformed handshake message")),
-    }
+/// Also returns the rest, because a newer build may append fields.
+fn decode<T: for<'a> Deserialize<'a>>(payload: &[u8]) -> Result<(T, &[u8]), HandshakeError> {
+    postcard::take_from_bytes(payload).map_err(|_| HandshakeError::Malformed("malformed handshake message"))
 }
 
 /// Sanitizes a peer's text for the log.
@@ -367,7 +453,7 @@ fn printable(message: &str) -> String {
 /// No side without the secret is accepted.
 pub(crate) fn read_all(bytes: &[u8]) {
     for role in [Role::Dialler, Role::Accepter] {
-        for secret in [None, Some(Secret::new(b"secret".to_vec()))] {
+        for secret in [None, Some(Secret::new(b"secret".to_vec(), None))] {
             let ours = Hello {
                 nonce: [9; 32],
                 purpose: Purpose::Frames,
@@ -379,6 +465,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
                 wanted: NodeId(2),
                 has_secret: secret.is_some(),
                 speaks: Versions::OURS,
+                has_password: false,
             };
             let has_secret = secret.is_some();
             let mut out = BytesMut::new();
@@ -388,6 +475,9 @@ pub(crate) fn read_all(bytes: &[u8]) {
                 buffer.extend_from_slice(piece);
                 match handshake.receive(&mut buffer, |_| None, &mut out) {
                     Ok(Progress::More) => {}
+                    Ok(Progress::StartTls) => {
+                        handshake.secured([3; 32], &|_| None, &mut out).expect("nothing is rejected")
+                    }
                     Ok(Progress::Done(_)) => {
                         assert!(!has_secret, "a peer was accepted without the secret");
                         break;
@@ -403,157 +493,4 @@ pub(crate) fn read_all(bytes: &[u8]) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn hello(node: u64, secret: bool) -> Hello {
-        Hello {
-            nonce: [node as u8; 32],
-            purpose: Purpose::Frames,
-            cluster: Some(ClusterId([7; 16])),
-            node: NodeId(node),
-            incarnation: Incarnation(1),
-            start: node,
-            peer: None,
-            wanted: NodeId(0),
-            has_secret: secret,
-            speaks: Versions::OURS,
-        }
-    }
-
-    type End = Result<Progress, HandshakeError>;
-
-    /// Runs both sides until both have ended.
-    fn talk(
-        secrets: [Option<&str>; 2],
-        is_loopback: bool,
-        wanted: impl Fn(Role, &Hello) -> Option<Rejection>,
-    ) -> (End, End) {
-        let secret = |at: usize| secrets[at].map(|text| Secret::new(text.into()));
-        let (mut to_accepter, mut to_dialler) = (BytesMut::new(), BytesMut::new());
-        let mut no_output = BytesMut::new();
-        let mut dialler = Handshake::new(
-            Role::Dialler,
-            hello(1, secrets[0].is_some()),
-            secret(0),
-            is_loopback,
-            &mut to_accepter,
-        );
-        let mut accepter = Handshake::new(
-            Role::Accepter,
-            hello(2, secrets[1].is_some()),
-            secret(1),
-            is_loopback,
-            &mut no_output,
-        );
-        assert!(no_output.is_empty());
-        let (mut ends, open) =
-            ([None, None], |end: &Option<End>| matches!(end, None | Some(Ok(Progress::More))));
-        for _ in 0..4 {
-            if open(&ends[1]) {
-                ends[1] = Some(accepter.receive(
-                    &mut to_accepter,
-                    |hello| wanted(Role::Accepter, hello),
-                    &mut to_dialler,
-                ));
-            }
-            if open(&ends[0]) {
-                ends[0] = Some(dialler.receive(
-                    &mut to_dialler,
-                    |hello| wanted(Role::Dialler, hello),
-                    &mut to_accepter,
-                ));
-            }
-        }
-        let [a, b] = ends.map(|end| end.expect("each side ran"));
-        (a, b)
-    }
-
-    fn everyone(_: Role, _: &Hello) -> Option<Rejection> {
-        None
-    }
-
-    fn rejection(kind: RejectionKind) -> Rejection {
-        Rejection { kind, message: "no".into() }
-    }
-
-    #[test]
-    fn two_nodes_with_the_same_secret_connect() {
-        let (dialler, accepter) = talk([Some("s"), Some("s")], false, everyone);
-        assert!(matches!(dialler, Ok(Progress::Done(hello)) if hello.node == NodeId(2)));
-        assert!(matches!(accepter, Ok(Progress::Done(hello)) if hello.node == NodeId(1)));
-    }
-
-    #[test]
-    fn without_a_secret_only_loopback_is_accepted() {
-        let (dialler, accepter) = talk([None, None], true, everyone);
-        assert!(dialler.is_ok() && accepter.is_ok());
-        let (dialler, accepter) = talk([None, None], false, everyone);
-        assert!(dialler.expect_err("rejected").to_string().contains("only peers on the same machine"));
-        assert!(accepter.is_err());
-    }
-
-    #[test]
-    fn different_secrets_fail_on_both_sides_without_revealing_a_proof() {
-        let (dialler, accepter) = talk([Some("s"), Some("t")], true, everyone);
-        assert!(matches!(accepter, Err(HandshakeError::Rejected(_))));
-        assert!(matches!(dialler, Err(HandshakeError::RejectedByPeer { proven: false, .. })));
-        let (dialler, accepter) = talk([None, Some("t")], true, everyone);
-        assert!(dialler.is_err() && accepter.is_err());
-        let (dialler, accepter) = talk([Some("s"), None], true, everyone);
-        assert!(dialler.is_err() && accepter.is_err());
-    }
-
-    #[test]
-    fn a_rejection_reaches_the_peer_with_its_proof() {
-        for rejecter in [Role::Dialler, Role::Accepter] {
-            let wanted =
-                |role, _: &Hello| (role == rejecter).then(|| rejection(RejectionKind::OldIncarnation));
-            let (dialler, accepter) = talk([Some("s"), Some("s")], false, wanted);
-            let (rejected, rejecting) =
-                if rejecter == Role::Dialler { (accepter, dialler) } else { (dialler, accepter) };
-            assert_eq!(rejecting, Err(HandshakeError::Rejected(rejection(RejectionKind::OldIncarnation))));
-            let expected = HandshakeError::RejectedByPeer {
-                rejection: rejection(RejectionKind::OldIncarnation),
-                proven: true,
-            };
-            assert_eq!(rejected, Err(expected));
-        }
-    }
-
-    #[test]
-    fn a_newer_build_is_accepted_only_with_a_common_version() {
-        let newest = Versions::OURS.newest;
-        let receive = |oldest: u8, newest: u8| {
-            let later = Hello { speaks: Versions { oldest, newest }, ..hello(1, false) };
-            let mut payload = postcard::to_stdvec(&later).expect("writing to memory cannot fail");
-            payload.push(7);
-            let mut bytes = BytesMut::new();
-            put(&mut bytes, HELLO, &payload);
-            bytes[4] = newest;
-            let mut out = BytesMut::new();
-            let mut accepter = Handshake::new(Role::Accepter, hello(2, false), None, true, &mut out);
-            accepter.receive(&mut bytes, |_| None, &mut out)
-        };
-        assert!(matches!(receive(newest, newest + 1), Ok(Progress::More)));
-        let end = receive(newest + 1, newest + 2);
-        assert!(matches!(end, Err(HandshakeError::Version(version)) if version == newest + 2), "{end:?}");
-    }
-
-    #[test]
-    fn malformed_input_is_rejected_before_anything_is_stored() {
-        let mut out = BytesMut::new();
-        for bytes in [
-            &b"GET / HTTP/1.1\r\n"[..],
-            b"QTH1\x01\x01\xff\xff",
-            b"QTH1\x63\x01\x00\x00",
-            b"QTH1\x01\x02\x00\x00",
-            b"QTH1\x01\x01\x04\x00abcd",
-        ] {
-            let mut accepter = Handshake::new(Role::Accepter, hello(2, true), None, true, &mut out);
-            let end = accepter.receive(&mut BytesMut::from(bytes), |_| None, &mut out);
-            assert!(end.is_err(), "{bytes:?} gave {end:?}");
-        }
-        assert!(out.is_empty());
-    }
-}
+mod tests;

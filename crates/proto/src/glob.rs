@@ -8,7 +8,7 @@
 //! length of the name times the length of the pattern in words, regardless of their content
 //! ([`Pattern::steps`]). An unclosed `[` extends to the end of the pattern, as in Redis.
 
-use proto::limits::MAX_PATTERN_BYTES;
+use crate::limits::MAX_PATTERN_BYTES;
 
 /// Whether a pattern matches a text. For many texts, read the pattern once ([`Pattern`]). A pattern
 /// longer than the limit matches nothing.

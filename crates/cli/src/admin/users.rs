@@ -1,0 +1,63 @@
+//! `users`: prints the cluster's users as an ACL file, or replaces them by those of a file.
+
+use crate::arguments::{Users, UsersAction};
+use crate::connect::access::Access;
+use crate::connect::reply::text_of;
+use crate::connect::{self, Retry};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::{output, text};
+use proto::acl::file;
+use quartet_client::Reply;
+use std::path::Path;
+
+pub(crate) fn run(arguments: &Users) -> Result<Exit, Failure> {
+    let lines = match &arguments.action {
+        UsersAction::List { access } => {
+            lines(connect::send(access, &[b"ACL", b"LIST"], Retry::UntilDeadline)?)?
+        }
+        UsersAction::Apply { file, dry_run, access } => apply(file, *dry_run, access)?,
+    };
+    lines.iter().try_for_each(|line| output::print(format_args!("{line}")))?;
+    Ok(Exit::Done)
+}
+
+/// Returns one line for each user that changes.
+fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, Failure> {
+    let bytes = text::read_bytes(path)
+        .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", path.display())))?;
+    let contents = text::utf8(&bytes);
+    match file::parse(&contents) {
+        Err(error) => {
+            return Err(Failure::bad_input(format!("{}: {error}; nothing was changed", path.display())));
+        }
+        Ok(users) if users.is_empty() => {
+            let why = "defines no user; to delete all others, list only the user `default`";
+            return Err(Failure::bad_input(format!("{} {why}", path.display())));
+        }
+        Ok(_) => {}
+    }
+    let mut words: Vec<&[u8]> = vec![b"QUARTET", b"USERS", &contents];
+    words.extend(is_dry_run.then_some(&b"DRYRUN"[..]));
+    let changes = lines(connect::send(access, &words, Retry::Never)?)?;
+    match (changes.is_empty(), is_dry_run) {
+        (true, _) => output::eprint(format_args!("the users already match {}", path.display())),
+        (false, true) => output::eprint(format_args!("this is a dry run; nothing was changed")),
+        (false, false) => {}
+    }
+    Ok(changes)
+}
+
+fn lines(reply: Reply) -> Result<Vec<String>, Failure> {
+    match reply {
+        Reply::Array(lines) => Ok(lines.iter().filter_map(text_of).collect()),
+        Reply::Error(text) => {
+            let exit = match text.split(' ').next() {
+                Some("UNKNOWN") => Exit::Unknown,
+                Some("CLUSTERDOWN" | "TRYAGAIN") => Exit::Unreachable,
+                _ => return Err(Failure::bad_input(text)),
+            };
+            Err(Failure::new(exit, text))
+        }
+        _ => Err(Failure::bad_input("the node sent an unexpected reply")),
+    }
+}

@@ -1,0 +1,62 @@
+//! Checks of passwords and certificates.
+
+use super::finding::{Finding, Kind, node_list};
+use super::status::Certificate;
+use super::survey::Survey;
+use std::collections::BTreeSet;
+
+const DAY_S: i64 = 86_400;
+/// A certificate is reported this long before it expires, or in the last fifth of its lifetime if
+/// that is shorter. Automatic renewals happen earlier.
+const WARNING_PERIOD_S: i64 = 14 * DAY_S;
+
+pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
+    passwords(survey, found);
+    for status in survey.statuses.values() {
+        found.extend(status.certificates.iter().filter_map(|certificate| expiry(status.node, certificate)));
+        for error in &status.certificate_errors {
+            let message = format!("node {} keeps its previous TLS files: {error}", status.node);
+            found.push(Kind::CertificateRejected.finding(
+                [status.node],
+                message,
+                "correct the file before the node restarts",
+            ));
+        }
+    }
+}
+
+fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
+    let with = |has_password| {
+        survey.statuses.values().filter(move |status| status.has_password == Some(has_password))
+    };
+    let open: Vec<u64> = with(false).map(|status| status.node).collect();
+    let peers = with(false).flat_map(|status| status.protected_peers.iter().copied());
+    let protected: BTreeSet<u64> = with(true).map(|status| status.node).chain(peers).collect();
+    if !protected.is_empty() && !open.is_empty() {
+        let message = format!(
+            "any client can read and write all keys through {}: a password is set only on {}",
+            node_list(&open),
+            node_list(&protected)
+        );
+        let action = "restart the unprotected nodes with the same password (--requirepass-file)";
+        found.push(Kind::PasswordMissing.finding(open, message, action));
+    }
+    let exposed: Vec<u64> = with(false).filter(|status| status.exposed).map(|status| status.node).collect();
+    if !exposed.is_empty() {
+        let message = format!("other machines can connect to {} without a password", node_list(&exposed));
+        let action =
+            "set a password for the user `default` (--requirepass-file or ACL SETUSER), or disable that user";
+        found.push(Kind::OpenToNetwork.finding(exposed, message, action));
+    }
+}
+
+fn expiry(node: u64, Certificate { option, expires_in_s, lifetime_s }: &Certificate) -> Option<Finding> {
+    let (kind, when) = match *expires_in_s {
+        ..=0 => (Kind::CertificateExpired, "has expired".to_owned()),
+        left if left > WARNING_PERIOD_S.min(lifetime_s / 5) => return None,
+        left if left >= 2 * DAY_S => (Kind::CertificateExpiring, format!("expires in {} days", left / DAY_S)),
+        left => (Kind::CertificateExpiring, format!("expires in {} minutes", left / 60)),
+    };
+    let message = format!("the certificate of --{option} on node {node} {when}");
+    Some(kind.finding([node], message, "replace the file; the node reloads it without a restart"))
+}

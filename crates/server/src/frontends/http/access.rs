@@ -1,0 +1,257 @@
+//! Logs HTTP requests in, by Basic authentication or by the connection's certificate, and checks
+//! each route as the Redis command that it stands for.
+//!
+//! Invariant: a guarded handler gets its [`Caller`] only from [`authorize`], and a route that
+//! `command_of` does not know is denied to every user with restrictions.
+
+use super::AppState;
+use super::kvs::key_after;
+use super::problem::Problem;
+use crate::frontends::cluster_changes::{Accepted, Rejected};
+use crate::security::audit::{Event, Record};
+use crate::security::users::log::Context;
+use crate::security::users::{Account, LoginError};
+use crate::security::{Security, locked};
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use bytes::Bytes;
+use proto::acl::{DEFAULT_USER, Denial};
+use proto::commands::{Row, resolve};
+use proto::database::{Database, plain};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// How long a login may wait for its turn after earlier failures.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// One connection.
+#[derive(Debug)]
+pub(super) struct Client {
+    pub remote: SocketAddr,
+    /// The user names in its certificate.
+    pub certificate_names: Vec<String>,
+    /// It has no TLS, although the port requires it.
+    pub lacks_tls: bool,
+    /// The user of its previous request. Only a change is recorded as a login.
+    pub user: Mutex<String>,
+}
+
+/// The user of a request, with the state that handlers need.
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub app: AppState,
+    pub account: Arc<Account>,
+    remote: SocketAddr,
+}
+
+/// Rejects plaintext requests on a port that requires TLS, except those of probes.
+pub(super) async fn require_tls(
+    Extension(client): Extension<Arc<Client>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if client.lacks_tls && !matches!(request.uri().path(), "/healthz" | "/readyz") {
+        return Problem::bad_request("tls_required", "this port requires TLS; use https://").into_response();
+    }
+    next.run(request).await
+}
+
+/// Runs a request if its user may.
+pub(super) async fn authorize(
+    State(mut app): State<AppState>,
+    Extension(client): Extension<Arc<Client>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    app.handoff.is_provisional = !app.security.users.is_loaded();
+    let command = command_of(request.method(), request.uri());
+    let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
+    let account = match log_in(&app.security, &client, credentials(request.headers())).await {
+        Ok(Some(account)) => account,
+        Ok(None) => {
+            app.security.denied_anonymous(client.remote, row.map_or("", |row| row.name));
+            return unauthorized();
+        }
+        Err(LoginError::Rejected) => return unauthorized(),
+        Err(LoginError::TooEarly) => {
+            let why = "too many failed logins; the password was not checked, retry later";
+            return Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_logins", why).into_response();
+        }
+    };
+    let caller = Caller { app, account, remote: client.remote };
+    let checked = match (row, &command) {
+        (Some(row), Some((words, database))) => caller.check(row, words, *database),
+        _ if caller.account.is_unrestricted => Ok(()),
+        _ => Err(forbidden(&Denial::Command(request.uri().path().to_owned()))),
+    };
+    if let Err(problem) = checked {
+        return problem.into_response();
+    }
+    // `Caller::order` records a change with its arguments.
+    let is_order = request.method() == Method::POST && row.is_some_and(|row| row.name != "quartet|fault");
+    let audited = row
+        .filter(|_| !is_order)
+        .and_then(|row| caller.audit(row, &format!("{} {}", request.method(), request.uri().path())));
+    request.extensions_mut().insert(caller);
+    let response = next.run(request).await;
+    if let Some(audited) = audited {
+        audited.end(response.status().is_success());
+    }
+    response
+}
+
+async fn log_in(
+    security: &Security,
+    client: &Client,
+    credentials: Option<(Vec<u8>, Vec<u8>)>,
+) -> Result<Option<Arc<Account>>, LoginError> {
+    let users = security.users.table();
+    // A cluster without a password and without users ignores credentials, as a proxy may add them.
+    let is_ignored = |name: &[u8]| users.is_open() && !users.stores_any() && users.get(name).is_none();
+    let (account, method) = match credentials.filter(|(name, _)| !is_ignored(name)) {
+        Some((name, password)) => {
+            let waiting = async {
+                while let delay = security.users.login_delay(&name, client.remote)
+                    && !delay.is_zero()
+                {
+                    tokio::time::sleep(delay).await;
+                }
+            };
+            tokio::time::timeout(LOGIN_TIMEOUT, waiting).await.map_err(|_| LoginError::TooEarly)?;
+            (security.log_in(&name, &password, client.remote, || describe(client.remote))?, "password")
+        }
+        None => match users.named_by(&client.certificate_names) {
+            Some(account) => (account, "certificate"),
+            None => {
+                return Ok(security
+                    .log_in_by_certificate(&client.certificate_names, client.remote)
+                    .or_else(|| users.anonymous()));
+            }
+        },
+    };
+    let mut previous = locked(&client.user);
+    if *previous != account.user.name() {
+        *previous = account.user.name().to_owned();
+        security.logged_in(&account, method, client.remote);
+    }
+    Ok(Some(account))
+}
+
+/// The user and the password of Basic authentication. An empty user is the default one.
+pub(super) fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
+    let (scheme, encoded) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    let decoded = base64::engine::general_purpose::STANDARD.decode(encoded.trim()).ok()?;
+    let colon =
+        decoded.iter().position(|byte| *byte == b':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let user = if colon == 0 { DEFAULT_USER.as_bytes() } else { &decoded[..colon] };
+    Some((user.to_vec(), decoded[colon + 1..].to_vec()))
+}
+
+/// The command that a request stands for, and its database.
+fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
+    let words = |line: &'static str| line.split(' ').map(Bytes::from).collect::<Vec<_>>();
+    let on_key = |name: &'static str, route: &str, rest: &[Bytes]| {
+        // The handler rejects an invalid key.
+        let key = key_after(route, uri).unwrap_or_default();
+        Some(([&[Bytes::from(name), key.slice_ref(plain(&key))], rest].concat(), Database::of(&key)))
+    };
+    let line = match (uri.path(), method) {
+        (path, &Method::PUT) if path.starts_with("/kvs/") => return on_key("SET", "/kvs/", &[Bytes::new()]),
+        (path, &Method::DELETE) if path.starts_with("/kvs/") => return on_key("DEL", "/kvs/", &[]),
+        (path, _) if path.starts_with("/kvs/") => return on_key("GET", "/kvs/", &[]),
+        (path, _) if path.starts_with("/conflicts/") => return on_key("CONFLICTS", "/conflicts/", &[]),
+        ("/admin/status" | "/metrics", _) => "QUARTET STATUS",
+        ("/admin/doctor", _) => "QUARTET DOCTOR",
+        ("/admin/members", &Method::POST) => "QUARTET MEMBER KEEP 0",
+        ("/admin/members", _) => "QUARTET PLAN",
+        ("/admin/settings", _) => "QUARTET SETTINGS",
+        ("/admin/faults", _) => "QUARTET FAULT",
+        _ => return None,
+    };
+    Some((words(line), Database::MAIN))
+}
+
+fn describe(remote: SocketAddr) -> String {
+    format!("addr={remote}")
+}
+
+fn unauthorized() -> Response {
+    let why = "the user or password is missing or wrong; use HTTP Basic authentication, with the user `default` for the password of --requirepass-file";
+    let challenge = HeaderValue::from_static("Basic realm=\"quartet\", charset=\"UTF-8\"");
+    ([(header::WWW_AUTHENTICATE, challenge)], Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", why))
+        .into_response()
+}
+
+fn forbidden(denial: &Denial) -> Problem {
+    Problem::new(StatusCode::FORBIDDEN, "forbidden", denial.to_string())
+}
+
+impl Caller {
+    fn check(&self, row: &Row, words: &[Bytes], database: Database) -> Result<(), Problem> {
+        if self.account.is_unrestricted {
+            return Ok(());
+        }
+        self.account.user.rights.check(row, words, database).map_err(|denial| {
+            let user = self.account.user.name();
+            self.app.security.denied(
+                user,
+                self.remote,
+                row.name,
+                &denial,
+                Context::Http,
+                describe(self.remote),
+            );
+            forbidden(&denial)
+        })
+    }
+
+    fn audit(&self, row: &Row, detail: &str) -> Option<PendingRecord> {
+        let event = Event::of(row).filter(|_| self.app.security.audit.is_on())?;
+        let record =
+            Record::new(event, self.account.user.name(), Some(self.remote), row.name).with_detail(detail);
+        Some(PendingRecord(self.app.security.clone(), Some(record.ended("unknown"))))
+    }
+
+    /// Requests a cluster change, given as the arguments of the Redis command. `None` while the
+    /// node is starting or stopping.
+    pub(super) async fn order(
+        &self,
+        words: Vec<Bytes>,
+    ) -> Result<Option<Result<Accepted, Rejected>>, Problem> {
+        let mut audited = None;
+        if let Ok(row) = resolve(&words) {
+            self.check(row, &words, Database::MAIN)?;
+            audited = self.audit(row, "POST");
+            audited.iter_mut().for_each(|pending| {
+                pending.1 = pending.1.take().map(|record| record.with_arguments(row, &words))
+            });
+        }
+        let result = self.app.handoff.order(words).await;
+        if let Some(audited) = audited {
+            audited.end(matches!(result, Some(Ok(_))));
+        }
+        Ok(result)
+    }
+}
+
+/// An audit record that is written when it is dropped, even if the client has disconnected.
+struct PendingRecord(Arc<Security>, Option<Record>);
+
+impl PendingRecord {
+    fn end(mut self, is_success: bool) {
+        self.1 = self.1.take().map(|record| record.ended(if is_success { "ok" } else { "failed" }));
+    }
+}
+
+impl Drop for PendingRecord {
+    fn drop(&mut self) {
+        if let Some(record) = self.1.take() {
+            self.0.audit.write(|| record);
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Enforces the permissions of users on Redis connections. `proto::acl` makes the decisions.
+//!
+//! * This file: checks commands, and applies changed permissions to open connections.
+//! * `login`: AUTH, and its delay after failures. `audit`: the outcomes of audited commands.
+//!
+//! Invariant: a connection takes the newest users before each command, and an idle one before the
+//! next message is delivered to it.
+
+pub(super) mod audit;
+pub(super) mod login;
+
+use super::RespFrontend;
+use super::connection::Connection;
+use super::connection::pipeline::{HiddenKeys, ReplyTransform};
+use crate::security::users::log::Context;
+use crate::security::{locked, users::Account};
+use bytes::Bytes;
+use node::core::Core;
+use node::io::Input;
+use proto::acl::{Denial, Rights};
+use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, resolve};
+use proto::database::Database;
+use proto::reply::Reply;
+use proto::time::Now;
+use std::sync::Arc;
+
+impl Connection {
+    /// The permissions of its user, unless everything is allowed.
+    #[inline]
+    pub(crate) fn restrictions(&self) -> Option<&Arc<Rights>> {
+        self.session
+            .account
+            .as_ref()
+            .filter(|account| !account.is_unrestricted)
+            .map(|account| &account.user.rights)
+    }
+
+    /// The name of its user; empty if it has not logged in.
+    pub(crate) fn user(&self) -> &str {
+        self.session.account.as_ref().map_or("", |account| account.user.name())
+    }
+
+    /// Hides the keys that its user may not read from the reply to this command.
+    #[inline]
+    pub(super) fn hiding_keys(&self, row: &'static Row) -> ReplyTransform {
+        let Some(rights) = self.restrictions().filter(|_| row.lists_keys()) else {
+            return ReplyTransform::Unchanged;
+        };
+        let listings = vec![(None, row, self.session.database)];
+        ReplyTransform::HideKeys(Box::new(HiddenKeys {
+            rights: rights.clone(),
+            listings,
+            first: ReplyTransform::Unchanged,
+        }))
+    }
+}
+
+/// The error of an EXEC that was denied, itself or in one of its commands.
+pub(super) fn exec_aborted(denied: Reply) -> Reply {
+    match denied {
+        Reply::Error(why) => Reply::error(format!("EXECABORT Transaction discarded because of: {why}")),
+        other => other,
+    }
+}
+
+impl RespFrontend {
+    /// The error for a command that the connection may not run.
+    #[inline]
+    pub(super) fn authorize(
+        &self,
+        connection: &mut Connection,
+        row: &Row,
+        argv: &[Bytes],
+        now: Now,
+    ) -> Option<Reply> {
+        match &connection.session.account {
+            Some(account) if account.is_unrestricted => None,
+            Some(_) => self.authorize_restricted(connection, row, argv, now),
+            None if row.flags.contains(&"no_auth") => None,
+            None => {
+                self.shared.security.denied_anonymous(connection.remote, row.name);
+                Some(Reply::error("NOAUTH Authentication required."))
+            }
+        }
+    }
+
+    fn authorize_restricted(
+        &self,
+        connection: &mut Connection,
+        row: &Row,
+        argv: &[Bytes],
+        now: Now,
+    ) -> Option<Reply> {
+        let transaction = &connection.session.transaction;
+        let is_in_multi = transaction.is_open();
+        let (database, context) = match is_in_multi {
+            true => (transaction.database(), Context::Transaction),
+            false => (connection.session.database, Context::TopLevel),
+        };
+        let error = self.check(connection, (row, argv, database), context, now).err()?;
+        // An earlier attempt of this command may have read its script.
+        (connection.stored_script, connection.rejection) = (None, None);
+        connection.session.transaction.abort();
+        match row.family {
+            Family::Transaction(TransactionCommand::Exec) if is_in_multi => {
+                connection.session.transaction = Default::default();
+                return Some(exec_aborted(error));
+            }
+            Family::Connection(ConnectionCommand::Select) if !is_in_multi => {
+                connection.session.rejections.database(true)
+            }
+            _ => {}
+        }
+        Some(error)
+    }
+
+    /// Checks a command, and records a denial.
+    pub(super) fn check(
+        &self,
+        connection: &Connection,
+        (row, argv, database): (&Row, &[Bytes], Database),
+        context: Context,
+        now: Now,
+    ) -> Result<(), Reply> {
+        let Some(rights) = connection.restrictions() else { return Ok(()) };
+        rights.check(row, argv, database).map_err(|denial| {
+            let client = connection.describe(now.mono);
+            self.shared.security.denied(rights.user(), connection.remote, row.name, &denial, context, client);
+            denial.reply()
+        })
+    }
+
+    /// Applies changed users to all connections. None may be taken out of the table.
+    #[inline]
+    pub(crate) fn follow_users(&mut self, core: &mut Core, now: Now) {
+        let generation = self.shared.security.users.generation();
+        if std::mem::replace(&mut self.users_generation, generation) == generation {
+            return;
+        }
+        for at in 0..self.connections.len() {
+            if let Some(mut connection) = self.connections[at].take() {
+                self.reauthorize(&mut connection, core, now);
+                self.settle(at, connection, Ok(()), core, now);
+            }
+        }
+    }
+
+    /// Gives a connection the current rules of its user. Closes it if the user was deleted, or may
+    /// no longer receive the messages that it has asked for.
+    pub(super) fn reauthorize(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
+        let table = self.shared.security.users.table();
+        connection.users_generation = table.generation;
+        let Some(before) = &connection.session.account else {
+            return table.anonymous().into_iter().for_each(|default| connection.log_in(default));
+        };
+        connection.session.account =
+            table.successor(before).filter(|account| self.may_keep_messages(connection, account));
+        if connection.session.account.is_none() {
+            self.end_session(connection, core, now);
+        } else if connection.is_blocked()
+            && let Some(argv) = &connection.blocking_command
+            && let Ok(row) = resolve(argv)
+            && let Err(error) =
+                self.check(connection, (row, argv, connection.session.database), Context::TopLevel, now)
+        {
+            connection.denial = Some(error);
+            core.step(now, Input::Unblock { connection: connection.id, with_error: false });
+        }
+    }
+
+    fn may_keep_messages(&self, connection: &Connection, account: &Account) -> bool {
+        let (rights, monitor) = (&account.user.rights, [Bytes::from_static(b"MONITOR")]);
+        let may_monitor =
+            || resolve(&monitor).is_ok_and(|row| rights.check(row, &monitor, Database::MAIN).is_ok());
+        let prefixes = self.shared.client_caches.mode(connection.id).and_then(|mode| mode.prefixes.as_ref());
+        account.is_unrestricted
+            || connection
+                .session
+                .subscriptions
+                .iter()
+                .all(|subscription| rights.allows_subscription(subscription))
+                && prefixes.into_iter().flatten().all(|prefix| rights.allows_tracking(prefix))
+                && (!connection.session.is_monitor || may_monitor())
+    }
+
+    /// The commands in flight still get their replies, but none blocks any longer.
+    fn end_session(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
+        (connection.is_closing, connection.session.is_monitor) = (true, false);
+        self.stop_tracking(connection.id);
+        for subscription in std::mem::take(&mut connection.session.subscriptions) {
+            core.step(now, Input::Subscribe { connection: connection.id, subscription, is_on: false });
+        }
+        if connection.is_blocked() {
+            connection.denial = Some(Reply::error("NOPERM this user was deleted"));
+            core.step(now, Input::StopWaiting { connection: connection.id });
+        }
+    }
+}
+
+/// Adds the denial that ended a script to `ACL LOG`. The script may have run on another node.
+pub(super) fn log_script_error(
+    shared: &super::Shared,
+    connection: &Connection,
+    error: &str,
+    now: proto::time::Mono,
+) {
+    if let Some((rights, denial)) = connection.restrictions().zip(Denial::in_script_error(error)) {
+        let client = connection.describe(now);
+        locked(&shared.security.users.log).add(
+            denial.reason_and_object(),
+            Context::Script,
+            rights.user(),
+            client,
+        );
+    }
+}

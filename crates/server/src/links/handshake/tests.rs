@@ -1,0 +1,198 @@
+//! Both sides of the handshake, without sockets.
+
+use super::*;
+
+fn hello(node: u64, secret: bool) -> Hello {
+    Hello {
+        nonce: [node as u8; 32],
+        purpose: Purpose::Frames,
+        cluster: Some(ClusterId([7; 16])),
+        node: NodeId(node),
+        incarnation: Incarnation(1),
+        start: node,
+        peer: None,
+        wanted: NodeId(0),
+        has_secret: secret,
+        speaks: Versions::OURS,
+        has_password: node == 1,
+    }
+}
+
+type End = Result<Progress, HandshakeError>;
+
+/// A side with these secrets: `NEW` or `NEW,OLD`.
+fn side(
+    role: Role,
+    secrets: Option<&str>,
+    speaks: Versions,
+    is_loopback: bool,
+    out: &mut BytesMut,
+) -> Handshake {
+    let secret = secrets.map(|text| match text.split_once(',') {
+        Some((new, old)) => Secret::new(new.into(), Some(old.into())),
+        None => Secret::new(text.into(), None),
+    });
+    let hello = Hello { speaks, ..hello(if role == Role::Dialler { 1 } else { 2 }, secret.is_some()) };
+    Handshake::new(role, hello, secret, is_loopback, out)
+}
+
+fn talk(
+    secrets: [Option<&str>; 2],
+    is_loopback: bool,
+    wanted: impl Fn(Role, &Hello) -> Option<Rejection>,
+) -> (End, End) {
+    let mut out = BytesMut::new();
+    let sides = [(Role::Dialler, secrets[0]), (Role::Accepter, secrets[1])]
+        .map(|(role, secrets)| side(role, secrets, Versions::OURS, is_loopback, &mut out));
+    run(sides, out, [[1; 32]; 2], wanted)
+}
+
+/// Runs both sides until both have ended. Each sees its own binding of the TLS session.
+fn run(
+    mut sides: [Handshake; 2],
+    first_hello: BytesMut,
+    bindings: [Binding; 2],
+    wanted: impl Fn(Role, &Hello) -> Option<Rejection>,
+) -> (End, End) {
+    let (mut inboxes, mut ends) = ([BytesMut::new(), first_hello], [Ok(Progress::More), Ok(Progress::More)]);
+    for at in [1, 0].repeat(4) {
+        if ends[at] != Ok(Progress::More) {
+            continue;
+        }
+        let (side, mut out) = (&mut sides[at], BytesMut::new());
+        let role = side.role;
+        let wanted = |hello: &Hello| wanted(role, hello);
+        ends[at] = side.receive(&mut inboxes[at], wanted, &mut out).and_then(|progress| match progress {
+            Progress::StartTls => side.secured(bindings[at], &wanted, &mut out).map(|()| Progress::More),
+            other => Ok(other),
+        });
+        inboxes[1 - at].extend(out);
+    }
+    ends.into()
+}
+
+fn is_linked(ends: &(End, End)) -> bool {
+    matches!(ends, (Ok(Progress::Done(_)), Ok(Progress::Done(_))))
+}
+
+#[test]
+fn an_intermediary_with_two_tls_sessions_fails() {
+    let mut out = BytesMut::new();
+    let sides =
+        [Role::Dialler, Role::Accepter].map(|role| side(role, Some("s"), Versions::OURS, false, &mut out));
+    let (dialler, accepter) = run(sides, out, [[1; 32], [2; 32]], everyone);
+    assert!(dialler.is_err() && accepter.is_err());
+}
+
+#[test]
+fn neighbouring_steps_of_a_rotation_connect() {
+    for (one, other) in [("a", "b,a"), ("b,a", "b,a"), ("b,a", "b")] {
+        assert!(is_linked(&talk([Some(one), Some(other)], false, everyone)), "{one} to {other}");
+        assert!(is_linked(&talk([Some(other), Some(one)], false, everyone)), "{other} to {one}");
+    }
+    assert!(!is_linked(&talk([Some("b,a"), Some("d,c")], false, everyone)));
+}
+
+#[test]
+fn an_earlier_release_connects_in_plaintext_until_tls_is_required() {
+    let earlier = Versions { newest: Versions::ENCRYPTED_LINKS - 1, ..Versions::OURS };
+    for old_role in [Role::Dialler, Role::Accepter] {
+        for requires_tls in [false, true] {
+            let mut out = BytesMut::new();
+            let sides = [Role::Dialler, Role::Accepter].map(|role| match role == old_role {
+                true => side(role, Some("a"), earlier, false, &mut out),
+                false => {
+                    Handshake { requires_tls, ..side(role, Some("b,a"), Versions::OURS, false, &mut out) }
+                }
+            });
+            assert_eq!(is_linked(&run(sides, out, [[1; 32], [2; 32]], everyone)), !requires_tls);
+        }
+    }
+}
+
+fn everyone(_: Role, _: &Hello) -> Option<Rejection> {
+    None
+}
+
+fn rejection(kind: RejectionKind) -> Rejection {
+    Rejection { kind, message: "no".into() }
+}
+
+#[test]
+fn two_nodes_with_the_same_secret_connect() {
+    let (dialler, accepter) = talk([Some("s"), Some("s")], false, everyone);
+    assert!(matches!(dialler, Ok(Progress::Done(hello)) if hello.node == NodeId(2)));
+    assert!(matches!(accepter, Ok(Progress::Done(hello)) if hello.node == NodeId(1) && hello.has_password));
+}
+
+#[test]
+fn without_a_secret_only_loopback_is_accepted() {
+    let (dialler, accepter) = talk([None, None], true, everyone);
+    assert!(dialler.is_ok() && accepter.is_ok());
+    let (dialler, accepter) = talk([None, None], false, everyone);
+    assert!(dialler.expect_err("rejected").to_string().contains("only peers on the same machine"));
+    assert!(accepter.is_err());
+}
+
+#[test]
+fn different_secrets_fail_on_both_sides_without_revealing_a_proof() {
+    let (dialler, accepter) = talk([Some("s"), Some("t")], true, everyone);
+    assert!(matches!(accepter, Err(HandshakeError::Rejected(_))));
+    assert!(matches!(dialler, Err(HandshakeError::RejectedByPeer { proven: false, .. })));
+    let (dialler, accepter) = talk([None, Some("t")], true, everyone);
+    assert!(dialler.is_err() && accepter.is_err());
+    let (dialler, accepter) = talk([Some("s"), None], true, everyone);
+    assert!(dialler.is_err() && accepter.is_err());
+}
+
+#[test]
+fn a_rejection_reaches_the_peer_with_its_proof() {
+    for rejecter in [Role::Dialler, Role::Accepter] {
+        let wanted = |role, _: &Hello| (role == rejecter).then(|| rejection(RejectionKind::OldIncarnation));
+        let (dialler, accepter) = talk([Some("s"), Some("s")], false, wanted);
+        let (rejected, rejecting) =
+            if rejecter == Role::Dialler { (accepter, dialler) } else { (dialler, accepter) };
+        assert_eq!(rejecting, Err(HandshakeError::Rejected(rejection(RejectionKind::OldIncarnation))));
+        let expected = HandshakeError::RejectedByPeer {
+            rejection: rejection(RejectionKind::OldIncarnation),
+            proven: true,
+        };
+        assert_eq!(rejected, Err(expected));
+    }
+}
+
+#[test]
+fn a_newer_build_is_accepted_only_with_a_common_version() {
+    let newest = Versions::OURS.newest;
+    let receive = |oldest: u8, newest: u8| {
+        let later = Hello { speaks: Versions { oldest, newest }, ..hello(1, false) };
+        let mut payload = postcard::to_stdvec(&later).expect("writing to memory cannot fail");
+        payload.push(7);
+        let mut bytes = BytesMut::new();
+        put(&mut bytes, HELLO, &payload);
+        bytes[4] = newest;
+        let mut out = BytesMut::new();
+        let mut accepter = Handshake::new(Role::Accepter, hello(2, false), None, true, &mut out);
+        accepter.receive(&mut bytes, |_| None, &mut out)
+    };
+    assert!(matches!(receive(newest, newest + 1), Ok(Progress::More)));
+    let end = receive(newest + 1, newest + 2);
+    assert!(matches!(end, Err(HandshakeError::Version(version)) if version == newest + 2), "{end:?}");
+}
+
+#[test]
+fn malformed_input_is_rejected_before_anything_is_stored() {
+    let mut out = BytesMut::new();
+    for bytes in [
+        &b"GET / HTTP/1.1\r\n"[..],
+        b"QTH1\x01\x01\xff\xff",
+        b"QTH1\x63\x01\x00\x00",
+        b"QTH1\x01\x02\x00\x00",
+        b"QTH1\x01\x01\x04\x00abcd",
+    ] {
+        let mut accepter = Handshake::new(Role::Accepter, hello(2, true), None, true, &mut out);
+        let end = accepter.receive(&mut BytesMut::from(bytes), |_| None, &mut out);
+        assert!(end.is_err(), "{bytes:?} gave {end:?}");
+    }
+    assert!(out.is_empty());
+}

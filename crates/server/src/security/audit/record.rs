@@ -1,0 +1,135 @@
+//! The records of the audit log, and which commands get one.
+//!
+//! Invariant: no record contains a password or its hash.
+
+use bytes::Bytes;
+use proto::acl::redact;
+use proto::commands::{AclCommand, Categories, Family, Row, ServerCommand};
+use proto::limits::{MAX_AUDIT_ARGUMENT_BYTES, MAX_AUDIT_ARGUMENTS};
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use serde::Serialize;
+use std::net::SocketAddr;
+
+const REDACTED: &str = "(redacted)";
+
+/// The kind of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Event {
+    Login,
+    Denial,
+    /// A change of users.
+    Users,
+    /// Any other command in `@admin`.
+    Admin,
+    Flush,
+}
+
+impl Event {
+    /// The kind of record that a command gets when it runs.
+    #[inline]
+    pub(crate) fn of(row: &Row) -> Option<Event> {
+        match row.family {
+            Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply) => Some(Event::Users),
+            _ if row.categories().intersects(Categories::ADMIN) => Some(Event::Admin),
+            _ => matches!(row.name, "flushall" | "flushdb" | "function|flush" | "script|flush")
+                .then_some(Event::Flush),
+        }
+    }
+}
+
+/// One event, without its time and node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+pub(crate) struct Record {
+    event: Event,
+    /// Empty if the client has not logged in.
+    user: String,
+    address: Option<SocketAddr>,
+    command: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    arguments: Vec<String>,
+    outcome: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    detail: String,
+}
+
+impl Record {
+    /// A record with the outcome `ok`.
+    pub(crate) fn new(event: Event, user: &str, address: Option<SocketAddr>, command: &str) -> Record {
+        let (user, command) = (user.to_owned(), command.to_owned());
+        Record { event, user, address, command, arguments: Vec::new(), outcome: "ok", detail: String::new() }
+    }
+
+    pub(crate) fn with_detail(self, detail: &str) -> Record {
+        Record { detail: detail.to_owned(), ..self }
+    }
+
+    /// Adds the arguments of a command, without those that may be secret.
+    pub(crate) fn with_arguments(self, row: &Row, argv: &[Bytes]) -> Record {
+        let words = &argv[1 + usize::from(row.container().is_some())..];
+        let is_secret = |name: &Bytes| {
+            let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+            name.contains("pass") || name.contains("auth")
+        };
+        let shown = |(at, word): (usize, &Bytes)| {
+            let word = &word[..word.len().min(MAX_AUDIT_ARGUMENT_BYTES)];
+            match row.family {
+                // A name that looks like a password rule is one: the name was left out.
+                Family::Acl(AclCommand::SetUser) if at > 0 || word.starts_with(b">") => redact(word),
+                Family::Acl(AclCommand::DryRun) if at > 1 => REDACTED.to_owned(),
+                Family::Acl(AclCommand::Apply) if at == 0 => REDACTED.to_owned(),
+                Family::Server(ServerCommand::ConfigSet) if at % 2 == 1 && is_secret(&words[at - 1]) => {
+                    REDACTED.to_owned()
+                }
+                Family::Server(ServerCommand::QuartetRelay)
+                    if at > 2
+                        && (!words[1].eq_ignore_ascii_case(b"quartet")
+                            || words[2].eq_ignore_ascii_case(b"users")) =>
+                {
+                    REDACTED.to_owned()
+                }
+                _ => String::from_utf8_lossy(word).into_owned(),
+            }
+        };
+        let mut arguments: Vec<String> =
+            words.iter().enumerate().take(MAX_AUDIT_ARGUMENTS).map(shown).collect();
+        if words.len() > MAX_AUDIT_ARGUMENTS {
+            arguments.push(format!("({} more)", words.len() - MAX_AUDIT_ARGUMENTS));
+        }
+        Record { arguments, ..self }
+    }
+
+    /// Sets the outcome: `ok`, `failed`, `denied` or `unknown`.
+    pub(crate) fn ended(self, outcome: &'static str) -> Record {
+        Record { outcome, ..self }
+    }
+
+    /// Sets the outcome from a reply. The text of an error is left out, because it may quote an
+    /// argument.
+    pub(crate) fn ended_with(self, reply: &Reply) -> Record {
+        match reply {
+            Reply::Error(text) if text.starts_with("UNKNOWN") => self.ended("unknown"),
+            // A nil array is an EXEC whose watched key has changed.
+            Reply::Error(_) | Reply::NilArray => self.ended("failed"),
+            _ => self,
+        }
+    }
+
+    /// Sets the outcome from the core's.
+    pub(crate) fn ended_as(self, outcome: &Outcome) -> Record {
+        match outcome {
+            Outcome::Done { reply, .. } => self.ended_with(reply),
+            Outcome::Failed(failure) if failure.kind == proto::error::ErrorKind::Unknown => {
+                self.ended("unknown")
+            }
+            Outcome::Failed(_) => self.ended("failed"),
+        }
+    }
+
+    /// Whether repetitions may be counted instead of written. Changes keep their order.
+    pub(super) fn may_be_merged(&self) -> bool {
+        matches!(self.event, Event::Login | Event::Denial)
+            || self.event == Event::Admin && self.arguments.is_empty()
+    }
+}

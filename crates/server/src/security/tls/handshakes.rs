@@ -1,0 +1,99 @@
+//! The thread for the TLS handshakes of Redis and HTTP clients.
+//!
+//! A handshake takes up to several milliseconds of CPU time. On a worker, a burst of new clients
+//! would delay requests and could cause elections. The first byte of a connection tells TLS from
+//! plaintext, so both work on the same port.
+//!
+//! Invariant: each handshake ends within `MAX_TLS_HANDSHAKE_MS`. The frontends limit their number,
+//! by counting them as connections.
+
+use super::{Certificates, inspect};
+use crate::config::TlsMode;
+use crate::links::Throttle;
+use crate::os::clock::Clock;
+use crate::security::locked;
+use proto::limits::MAX_TLS_HANDSHAKE_MS;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::runtime::Handle;
+use tokio::time::{Instant, timeout_at};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+/// The content type of the record that starts every TLS connection.
+const HANDSHAKE_RECORD: u8 = 0x16;
+
+/// A client whose protocol is known.
+#[derive(Debug)]
+pub(crate) enum Negotiated {
+    Plain(TcpStream),
+    /// With the user names in its verified certificate, if it sent one.
+    Tls(Box<TlsStream<TcpStream>>, Vec<String>),
+}
+
+/// A handle to the thread.
+#[derive(Debug)]
+pub(crate) struct Handshakes {
+    pub mode: TlsMode,
+    /// Runs tasks on the thread.
+    pub runtime: Handle,
+    certificates: Arc<Certificates>,
+    clock: Clock,
+    throttle: Mutex<Throttle>,
+}
+
+impl Handshakes {
+    /// Starts the thread, if the client ports use TLS. It runs until the process exits.
+    pub(crate) fn start(certificates: &Arc<Certificates>) -> io::Result<Option<Arc<Handshakes>>> {
+        let Some(mode) = certificates.client_mode() else { return Ok(None) };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
+        let handshakes = Handshakes {
+            mode,
+            runtime: runtime.handle().clone(),
+            certificates: certificates.clone(),
+            clock: Clock::start(),
+            throttle: Mutex::default(),
+        };
+        let run = move || runtime.block_on(std::future::pending::<()>());
+        std::thread::Builder::new().name("quartet-tls".into()).spawn(run)?;
+        Ok(Some(Arc::new(handshakes)))
+    }
+
+    /// Performs the handshake if the client begins one. Spawn this on [`Handshakes::runtime`].
+    /// Returns `None` if the handshake fails or the client disconnects.
+    pub(crate) async fn negotiate(
+        self: Arc<Self>,
+        stream: TcpStream,
+        remote: SocketAddr,
+    ) -> Option<Negotiated> {
+        let _ = stream.set_nodelay(true);
+        let deadline = Instant::now() + Duration::from_millis(MAX_TLS_HANDSHAKE_MS);
+        let mut first = [0];
+        match timeout_at(deadline, stream.peek(&mut first)).await {
+            Ok(Ok(0) | Err(_)) => return None,
+            Ok(Ok(_)) if first == [HANDSHAKE_RECORD] => {}
+            // A connection pool may connect long before its first command. A TLS client does not.
+            _ => return Some(Negotiated::Plain(stream)),
+        }
+        let accepting = TlsAcceptor::from(self.certificates.for_clients()?).accept(stream);
+        match timeout_at(deadline, accepting).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+            Ok(stream) => {
+                let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+                let names = certificate.map(|der| inspect::user_names(der)).unwrap_or_default();
+                Some(Negotiated::Tls(Box::new(stream), names))
+            }
+            Err(error) => {
+                self.certificates.metrics.security.tls_handshake_failures.inc();
+                if let Some(others) = locked(&self.throttle).admit(self.clock.mono()) {
+                    tracing::warn!(
+                        "the TLS handshake of client {remote} (and {others} earlier ones) failed: {error}"
+                    );
+                }
+                None
+            }
+        }
+    }
+}

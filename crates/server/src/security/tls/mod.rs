@@ -1,0 +1,253 @@
+//! The node's TLS configurations, which follow their files.
+//!
+//! A thread reads the files every few seconds and on SIGHUP, and compares their contents. Invalid
+//! files are logged and change nothing, because a renewal writes one file after the other. Open
+//! connections keep the configuration of their handshake.
+//!
+//! * `configs`: builds the configurations. `inspect`: names and expiry of certificates.
+//! * `handshakes`: the thread for the handshakes of clients.
+
+mod configs;
+pub(crate) mod handshakes;
+mod inspect;
+
+pub(crate) use configs::PeerTls;
+
+use super::locked;
+use crate::config::{Config, TlsFiles, TlsMode};
+use crate::error::ServerError;
+use observe::metrics::Metrics;
+use rustls::ServerConfig;
+use serde::Serialize;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+use tls::files::{FileError, PemFile};
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The TLS configurations for clients and for peers.
+#[derive(Debug)]
+pub(crate) struct Certificates {
+    clients: Option<(TlsMode, Reloading<Arc<ServerConfig>>)>,
+    peers: Peers,
+    reload: SyncSender<()>,
+    metrics: Arc<Metrics>,
+}
+
+#[derive(Debug)]
+enum Peers {
+    /// Without a cluster secret, links are not encrypted.
+    Plain,
+    Generated(PeerTls),
+    FromFiles(Reloading<PeerTls>),
+}
+
+/// A file in use, in the status.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct CertificateStatus {
+    /// The option that names it.
+    option: &'static str,
+    /// When it expires, in seconds since the Unix epoch.
+    expires_at: i64,
+    /// The seconds until then; negative afterwards.
+    expires_in_s: i64,
+    /// The seconds for which it is valid in total.
+    lifetime_s: i64,
+}
+
+/// The contents of a certificate, its key and a CA bundle.
+#[derive(Clone, PartialEq, Eq)]
+struct Contents {
+    certificate: PemFile,
+    key: PemFile,
+    ca: Option<PemFile>,
+}
+
+impl Contents {
+    fn read(files: &TlsFiles) -> Result<Contents, FileError> {
+        Ok(Contents {
+            certificate: PemFile::read(&files.certificate)?,
+            key: PemFile::read(&files.key)?,
+            ca: files.ca.as_deref().map(PemFile::read).transpose()?,
+        })
+    }
+}
+
+/// A configuration that is built from files.
+struct Reloading<T> {
+    files: TlsFiles,
+    /// The options that name the certificate and the CA bundle.
+    options: [&'static str; 2],
+    build: fn(&Contents) -> Result<T, FileError>,
+    state: Mutex<Loaded<T>>,
+}
+
+impl<T> std::fmt::Debug for Reloading<T> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.files.fmt(f)
+    }
+}
+
+struct Loaded<T> {
+    contents: Contents,
+    config: T,
+    /// The validity of the certificate, then that of the CA bundle.
+    validities: Vec<inspect::Validity>,
+    /// Why the latest reload failed.
+    error: Option<FileError>,
+}
+
+impl<T> Loaded<T> {
+    fn new(contents: Contents, build: fn(&Contents) -> Result<T, FileError>) -> Result<Loaded<T>, FileError> {
+        let config = build(&contents)?;
+        let mut validities = vec![inspect::validity_of_chain(&contents.certificate)?];
+        validities.extend(contents.ca.as_ref().map(inspect::validity_of_bundle).transpose()?);
+        Ok(Loaded { contents, config, validities, error: None })
+    }
+}
+
+impl<T: Clone> Reloading<T> {
+    fn load(
+        files: &TlsFiles,
+        options: [&'static str; 2],
+        build: fn(&Contents) -> Result<T, FileError>,
+    ) -> Result<Reloading<T>, ServerError> {
+        let loaded = Contents::read(files).and_then(|contents| Loaded::new(contents, build));
+        let state = Mutex::new(loaded.map_err(|error| ServerError::new(error.to_string()))?);
+        Ok(Reloading { files: files.clone(), options, build, state })
+    }
+
+    fn config(&self) -> T {
+        locked(&self.state).config.clone()
+    }
+
+    /// Returns whether the configuration has changed.
+    fn reload(&self, metrics: &Metrics) -> bool {
+        let before = locked(&self.state).contents.clone();
+        let loaded = Contents::read(&self.files)
+            .and_then(|contents| (contents != before).then(|| Loaded::new(contents, self.build)).transpose());
+        let mut state = locked(&self.state);
+        match loaded {
+            Ok(Some(loaded)) => {
+                *state = loaded;
+                tracing::info!("reloaded the TLS files of --{}", self.options[0]);
+                return true;
+            }
+            Ok(None) => state.error = None,
+            Err(error) if state.error.as_ref() == Some(&error) => {}
+            Err(error) => {
+                tracing::warn!("{error}; keeping the previous TLS files of --{}", self.options[0]);
+                metrics.security.tls_reload_failures.inc();
+                state.error = Some(error);
+            }
+        }
+        false
+    }
+
+    fn report(&self, certificates: &mut Vec<CertificateStatus>, errors: &mut Vec<String>) {
+        let (state, now_s) = (locked(&self.state), (crate::os::clock::wall_us() / 1_000_000) as i64);
+        certificates.extend(self.options.iter().zip(&state.validities).map(|(option, validity)| {
+            CertificateStatus {
+                option,
+                expires_at: validity.end,
+                expires_in_s: validity.end - now_s,
+                lifetime_s: validity.end - validity.start,
+            }
+        }));
+        errors.extend(state.error.as_ref().map(ToString::to_string));
+    }
+}
+
+impl Certificates {
+    /// Loads the files and starts the thread that follows them.
+    pub(crate) fn start(config: &Config, metrics: &Arc<Metrics>) -> Result<Arc<Certificates>, ServerError> {
+        let clients = config
+            .tls
+            .as_ref()
+            .map(|files| Reloading::load(files, ["tls-cert", "tls-client-ca"], configs::for_clients));
+        let peers = match (&config.peer_tls, &config.secret) {
+            (Some(files), _) => {
+                Peers::FromFiles(Reloading::load(files, ["peer-cert", "peer-ca"], PeerTls::from_files)?)
+            }
+            (None, Some(_)) => Peers::Generated(PeerTls::generated()),
+            (None, None) => Peers::Plain,
+        };
+        let (reload, requests) = sync_channel(1);
+        let clients = clients.transpose()?.map(|clients| (config.tls_mode, clients));
+        let certificates = Arc::new(Certificates { clients, peers, reload, metrics: metrics.clone() });
+        certificates.update_metrics();
+        if config.tls.is_some() || config.peer_tls.is_some() {
+            let weak = Arc::downgrade(&certificates);
+            std::thread::Builder::new()
+                .name("quartet-certs".into())
+                .spawn(move || follow(&weak, &requests))
+                .map_err(|error| ServerError::new(format!("cannot start the node: {error}")))?;
+        }
+        Ok(certificates)
+    }
+
+    /// Whether the client ports use TLS.
+    pub(crate) fn client_mode(&self) -> Option<TlsMode> {
+        self.clients.as_ref().map(|(mode, _)| *mode)
+    }
+
+    fn for_clients(&self) -> Option<Arc<ServerConfig>> {
+        self.clients.as_ref().map(|(_, clients)| clients.config())
+    }
+
+    /// The configuration for peer links; `None` without a cluster secret.
+    pub(crate) fn for_peers(&self) -> Option<PeerTls> {
+        match &self.peers {
+            Peers::Plain => None,
+            Peers::Generated(tls) => Some(tls.clone()),
+            Peers::FromFiles(peers) => Some(peers.config()),
+        }
+    }
+
+    /// Returns whether there are files.
+    pub(super) fn reload_now(&self) -> bool {
+        !matches!(self.reload.try_send(()), Err(TrySendError::Disconnected(())))
+    }
+
+    /// Logs a warning for each advertised host that the client certificate does not name.
+    pub(crate) fn check_hosts(&self, hosts: &[&str]) {
+        let Some((_, clients)) = &self.clients else { return };
+        let certificate = locked(&clients.state).contents.certificate.clone();
+        for host in hosts.iter().filter(|host| !inspect::is_valid_for(&certificate, host)) {
+            tracing::warn!(
+                "the certificate in {} is not valid for the advertised host {host}, so cluster clients will reject this node; add that name, or change --advertise",
+                clients.files.certificate.display()
+            );
+        }
+    }
+
+    /// The files in use, and the errors of the latest reload.
+    pub(super) fn status(&self) -> (Vec<CertificateStatus>, Vec<String>) {
+        let (mut certificates, mut errors) = (Vec::new(), Vec::new());
+        if let Some((_, clients)) = &self.clients {
+            clients.report(&mut certificates, &mut errors);
+        }
+        if let Peers::FromFiles(peers) = &self.peers {
+            peers.report(&mut certificates, &mut errors);
+        }
+        (certificates, errors)
+    }
+
+    fn update_metrics(&self) {
+        for certificate in self.status().0 {
+            self.metrics.security.certificate_expiry(certificate.option, certificate.expires_at);
+        }
+    }
+}
+
+fn follow(certificates: &Weak<Certificates>, requests: &Receiver<()>) {
+    while requests.recv_timeout(RELOAD_INTERVAL) != Err(RecvTimeoutError::Disconnected) {
+        let Some(all) = certificates.upgrade() else { return };
+        let clients = all.clients.as_ref().is_some_and(|(_, clients)| clients.reload(&all.metrics));
+        let peers = matches!(&all.peers, Peers::FromFiles(peers) if peers.reload(&all.metrics));
+        if clients || peers {
+            all.update_metrics();
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! The users of this node, and their logins.
+//!
+//! The table has the cluster's stored users and those from the node's options: `default` until the
+//! cluster stores it, and `admin`. The first worker replaces the table when the metadata changes,
+//! before the node announces that it has the change. Every command compares the table's generation
+//! with its connection's, so no thread runs one under older rules.
+//!
+//! * `backoff`: delays repeated failed logins. `log`: `ACL LOG`.
+
+mod backoff;
+pub(crate) mod log;
+
+use super::audit::{Event, Record};
+use super::{Security, locked};
+use crate::links::Throttle;
+use crate::os::clock::Clock;
+use backoff::Backoff;
+use log::{AclLog, Context};
+use metadata::users::Users;
+use proto::acl::{DEFAULT_USER, Denial, User, scope_request_id};
+use proto::command::{Command, Request};
+use proto::database::Database;
+use proto::printable::escape;
+use proto::versions::Versions;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The user of `--admin-password-file`.
+pub(crate) const ADMIN_USER: &str = "admin";
+
+/// A user of this node.
+#[derive(Debug)]
+pub(crate) struct Account {
+    pub user: User,
+    /// Whether it needs no checks.
+    pub is_unrestricted: bool,
+    /// Distinguishes it from a deleted user of the same name.
+    created: u64,
+}
+
+impl Account {
+    fn new(user: User, created: u64) -> Arc<Account> {
+        Arc::new(Account { is_unrestricted: user.rights.is_unrestricted(), user, created })
+    }
+
+    /// Makes a request this user's: its request ID, and its scripts.
+    #[inline]
+    pub(crate) fn sign(&self, request: &mut Request, core_protocol: impl FnOnce() -> u8) {
+        if let Some(id) = &mut request.client {
+            scope_request_id(self.user.name(), id);
+        }
+        let commands = match &mut request.command {
+            Command::Transaction { commands, .. } => &mut commands[..],
+            script @ Command::Script(_) => std::slice::from_mut(script),
+            _ => return,
+        };
+        // Without restrictions, the rights only name the user for the audit log.
+        if self.is_unrestricted && (self.user.name() == DEFAULT_USER || core_protocol() < Versions::USERS) {
+            return;
+        }
+        for command in commands {
+            // The node's own scripts maintain the stored scripts and functions.
+            if let Command::Script(script) = command
+                && script.database != Database::SCRIPTS
+            {
+                script.rights = Some(self.user.rights.clone());
+            }
+        }
+    }
+
+    /// The default password may come from a file. The node strips its line break, and clients that
+    /// read the same file may send it.
+    fn accepts(&self, password: &[u8]) -> bool {
+        self.user.accepts(password)
+            || self.user.name() == DEFAULT_USER && self.user.accepts(trimmed(password))
+    }
+}
+
+fn trimmed(password: &[u8]) -> &[u8] {
+    let last = password.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n'));
+    &password[..last.map_or(0, |last| last + 1)]
+}
+
+/// All users at one time.
+#[derive(Debug)]
+pub(crate) struct UserTable {
+    pub generation: u64,
+    accounts: BTreeMap<String, Arc<Account>>,
+    stored: Arc<Users>,
+}
+
+impl UserTable {
+    pub(crate) fn get(&self, name: &[u8]) -> Option<&Arc<Account>> {
+        self.accounts.get(std::str::from_utf8(name).ok()?)
+    }
+
+    /// In the order of their names.
+    pub(crate) fn accounts(&self) -> impl Iterator<Item = &Arc<Account>> {
+        self.accounts.values()
+    }
+
+    /// The current rules of a logged-in user; `None` if it was deleted.
+    pub(crate) fn successor(&self, account: &Account) -> Option<Arc<Account>> {
+        self.accounts.get(account.user.name()).filter(|now| now.created == account.created).cloned()
+    }
+
+    /// The user of a client that has not logged in, if there is one.
+    pub(crate) fn anonymous(&self) -> Option<Arc<Account>> {
+        self.accounts.get(DEFAULT_USER).filter(|default| default.user.is_open()).cloned()
+    }
+
+    /// Whether clients need not log in.
+    pub(crate) fn is_open(&self) -> bool {
+        self.anonymous().is_some()
+    }
+
+    pub(crate) fn stores_default(&self) -> bool {
+        self.stored.by_name.contains_key(DEFAULT_USER)
+    }
+
+    /// Whether the cluster stores any user.
+    pub(crate) fn stores_any(&self) -> bool {
+        !self.stored.by_name.is_empty()
+    }
+
+    /// The first enabled user among the names in a client certificate.
+    pub(crate) fn named_by(&self, certificate: &[String]) -> Option<Arc<Account>> {
+        certificate
+            .iter()
+            .filter_map(|name| self.accounts.get(name))
+            .find(|found| found.user.is_enabled)
+            .cloned()
+    }
+}
+
+/// The current table, with the state of logins.
+#[derive(Debug)]
+pub(crate) struct NodeUsers {
+    /// The default user according to the options.
+    pub default: User,
+    admin: Option<User>,
+    generation: AtomicU64,
+    table: Mutex<Arc<UserTable>>,
+    is_loaded: AtomicBool,
+    backoff: Mutex<Backoff>,
+    throttle: Mutex<Throttle>,
+    pub log: Mutex<AclLog>,
+    clock: Clock,
+}
+
+/// Why a login failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LoginError {
+    /// The user is unknown or disabled, or the password is wrong.
+    Rejected,
+    /// The password was not checked, because of earlier failures.
+    TooEarly,
+}
+
+impl NodeUsers {
+    pub(super) fn new(password: Option<&[u8]>, admin_password: Option<&[u8]>) -> NodeUsers {
+        let empty = UserTable { generation: 0, accounts: BTreeMap::new(), stored: Arc::default() };
+        let users = NodeUsers {
+            default: User::unrestricted(DEFAULT_USER, password.map(trimmed)),
+            admin: admin_password.map(|password| User::unrestricted(ADMIN_USER, Some(password))),
+            generation: AtomicU64::new(0),
+            table: Mutex::new(Arc::new(empty)),
+            is_loaded: AtomicBool::new(false),
+            backoff: Mutex::default(),
+            throttle: Mutex::default(),
+            log: Mutex::default(),
+            clock: Clock::start(),
+        };
+        users.replace(&Arc::default());
+        users
+    }
+
+    /// The generation of the current table.
+    #[inline]
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn table(&self) -> Arc<UserTable> {
+        locked(&self.table).clone()
+    }
+
+    /// Whether the table has the cluster's users. Until then it has only those of the options.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.is_loaded.load(Ordering::Acquire)
+    }
+
+    /// Whether this is a user from the node's options that no command can change.
+    pub(crate) fn is_fixed(&self, name: &str) -> bool {
+        self.admin.is_some() && name == ADMIN_USER
+    }
+
+    /// Builds the next table. Unchanged users keep their accounts.
+    fn replace(&self, stored: &Arc<Users>) {
+        let before = self.table();
+        let mut accounts = BTreeMap::from([(DEFAULT_USER.to_owned(), Account::new(self.default.clone(), 0))]);
+        for (name, user) in &stored.by_name {
+            let kept = before.accounts.get(name).filter(|_| before.stored.by_name.get(name) == Some(user));
+            // Storing the default user does not make it another user.
+            let created = if name == DEFAULT_USER { 0 } else { user.created };
+            let account =
+                kept.cloned().unwrap_or_else(|| Account::new(User::stored(name, &user.rules.0), created));
+            accounts.insert(name.clone(), account);
+        }
+        accounts.extend(self.admin.clone().map(|admin| (ADMIN_USER.to_owned(), Account::new(admin, 0))));
+        let generation = before.generation + 1;
+        *locked(&self.table) = Arc::new(UserTable { generation, accounts, stored: stored.clone() });
+        self.generation.store(generation, Ordering::Release);
+    }
+
+    /// How long the next login of this user from this address must wait.
+    pub(crate) fn login_delay(&self, name: &[u8], remote: SocketAddr) -> Duration {
+        let known = self.table().get(name).cloned();
+        locked(&self.backoff).delay(
+            remote.ip(),
+            known.as_ref().map(|found| found.user.name()),
+            self.clock.mono(),
+        )
+    }
+}
+
+impl Security {
+    /// Adopts the users of the cluster metadata.
+    pub(crate) fn follow_users(&self, stored: &Arc<Users>) {
+        let before = self.users.table();
+        if before.stored != *stored {
+            self.users.replace(stored);
+        }
+        let was_loaded = self.users.is_loaded.swap(true, Ordering::Release);
+        if !was_loaded || !before.is_open() {
+            self.warn_if_open();
+        }
+        if !was_loaded && self.users.table().stores_default() && !self.users.default.is_open() {
+            tracing::info!(
+                "ignoring --requirepass-file: the cluster stores the user `default`; change it with ACL SETUSER"
+            );
+        }
+    }
+
+    /// Checks a password, and records a failure. `describe` returns the client's line for `ACL
+    /// LOG`.
+    pub(crate) fn log_in(
+        &self,
+        name: &[u8],
+        password: &[u8],
+        remote: SocketAddr,
+        describe: impl FnOnce() -> String,
+    ) -> Result<Arc<Account>, LoginError> {
+        let (found, now) = (self.users.table().get(name).cloned(), self.users.clock.mono());
+        let known = found.as_ref().map(|found| found.user.name());
+        let mut backoff = locked(&self.users.backoff);
+        if !backoff.delay(remote.ip(), known, now).is_zero() {
+            return Err(LoginError::TooEarly);
+        }
+        let account = found.clone().filter(|found| found.accepts(password));
+        backoff.record(remote.ip(), known, account.is_some(), now);
+        drop(backoff);
+        account.ok_or_else(|| {
+            self.login_failed(name, "password", remote, describe());
+            LoginError::Rejected
+        })
+    }
+
+    /// Logs a new connection in by the names in its certificate, and records the result.
+    pub(crate) fn log_in_by_certificate(&self, names: &[String], remote: SocketAddr) -> Option<Arc<Account>> {
+        let first = names.first()?;
+        let account = self.users.table().named_by(names);
+        match &account {
+            Some(account) => self.logged_in(account, "certificate", remote),
+            None => self.login_failed(first.as_bytes(), "certificate", remote, format!("addr={remote}")),
+        }
+        account
+    }
+
+    /// Records a login. `method` is `password` or `certificate`.
+    pub(crate) fn logged_in(&self, account: &Account, method: &str, remote: SocketAddr) {
+        self.audit.write(|| {
+            Record::new(Event::Login, account.user.name(), Some(remote), "auth").with_detail(method)
+        });
+    }
+
+    fn login_failed(&self, name: &[u8], method: &str, remote: SocketAddr, client: String) {
+        let name = String::from_utf8_lossy(&name[..name.len().min(proto::limits::MAX_USER_NAME_BYTES)]);
+        self.metrics.security.login_failures.inc();
+        self.audit.write(|| {
+            Record::new(Event::Login, &name, Some(remote), "auth").with_detail(method).ended("failed")
+        });
+        locked(&self.users.log).add(("auth", "AUTH".to_owned()), Context::TopLevel, &name, client);
+        if let Some(others) = locked(&self.users.throttle).admit(self.users.clock.mono()) {
+            let name = escape(&name);
+            tracing::warn!(
+                "client {remote} failed to log in as '{name}' by {method} (and {others} earlier failures)"
+            );
+        }
+    }
+
+    /// Records that a client's command was denied. `client` is its line for `ACL LOG`.
+    pub(crate) fn denied(
+        &self,
+        user: &str,
+        remote: SocketAddr,
+        command: &'static str,
+        denial: &Denial,
+        context: Context,
+        client: String,
+    ) {
+        locked(&self.users.log).add(denial.reason_and_object(), context, user, client);
+        self.count_denial(user, Some(remote), command, denial);
+    }
+
+    /// Records a denial in the metrics and the audit log.
+    pub(super) fn count_denial(
+        &self,
+        user: &str,
+        remote: Option<SocketAddr>,
+        command: &'static str,
+        denial: &Denial,
+    ) {
+        self.metrics.security.denied.inc();
+        self.audit.write(|| {
+            let (reason, object) = denial.reason_and_object();
+            Record::new(Event::Denial, user, remote, command)
+                .with_detail(&format!("{reason} {object}"))
+                .ended("denied")
+        });
+    }
+
+    /// Records that a client which has not logged in sent a command.
+    pub(crate) fn denied_anonymous(&self, remote: SocketAddr, command: &'static str) {
+        self.audit.write(|| {
+            Record::new(Event::Denial, "", Some(remote), command).with_detail("not logged in").ended("denied")
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trailing_line_breaks_of_the_default_password_are_ignored() {
+        let table = NodeUsers::new(Some(b"open sesame"), Some(b"root")).table();
+        let accepts = |name: &str, password: &[u8]| table.get(name.as_bytes()).expect(name).accepts(password);
+        assert!(accepts("default", b"open sesame") && accepts("default", b"open sesame\r\n"));
+        for wrong in [&b"open sesame "[..], b"\nopen sesame", b"\n", b"", b"root"] {
+            assert!(!accepts("default", wrong));
+        }
+        assert!(accepts("admin", b"root") && !table.is_open());
+    }
+}
