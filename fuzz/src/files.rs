@@ -1,7 +1,11 @@
 //! Fuzz targets for files that users pass to `quartet`: histories (`check`), requests (`run`), cart
-//! state, exports and RDB files (`import`).
+//! state, exports and RDB files (`import`), and ACL files (`users`).
 
+use bytes::Bytes;
 use checker::{Scope, SearchLimits, ShrinkLimits, check_history, counterexamples, parse_history, to_svg};
+use proto::acl::{User, file};
+use proto::commands::resolve;
+use proto::database::Database;
 
 /// An arbitrary history. The checker may find it malformed, inconclusive or in violation. The
 /// report is deterministic, and records round-trip.
@@ -29,6 +33,30 @@ pub fn histories(bytes: &[u8]) {
     assert!(svg.ends_with("</svg>\n"));
     let report = check_history(&history, Scope::All, search).expect("as before");
     assert_eq!(report.to_string(), first_report);
+}
+
+/// An ACL file, whose rules are also those of `ACL SETUSER`. A user has the same permissions after
+/// it is stored and after it is listed.
+pub fn acl_files(bytes: &[u8]) {
+    let users = match file::parse(bytes) {
+        Ok(users) => users,
+        Err(error) => return assert!(!error.why.is_empty()),
+    };
+    for (name, user) in &users {
+        let listed = file::parse(user.line().as_bytes()).expect("a listed user can be parsed");
+        for again in [&User::stored(name, &user.rules()), &listed[name]] {
+            assert_eq!(again.line(), user.line());
+            for command in
+                ["GET a:1", "SET c v", "CONFIG GET a", "SELECT 1", "PSUBSCRIBE news.*", "SORT x BY *"]
+            {
+                let argv: Vec<Bytes> = command.split(' ').map(Bytes::from).collect();
+                let check = |user: &User| {
+                    user.rights.check(resolve(&argv).expect("a command"), &argv, Database::MAIN)
+                };
+                assert_eq!(check(again), check(user), "{command}");
+            }
+        }
+    }
 }
 
 /// Configuration files of `quartet start`.

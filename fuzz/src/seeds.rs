@@ -50,6 +50,12 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         ]),
         "request_files" => request_files(),
         "import_files" => import_files(),
+        "acl_files" => lines(&[
+            "# users\r\nuser default off\r\nuser ann on >sesame >b <b ~a:* %R~b:[a-c]? %W~c &news.* +@all -@admin -keys\n",
+            "user bob nopass +get +config|get -config|set +select|1 db=0,2 level=causal (%RW~x* +@list alldbs) (+ping)",
+            "user cy reset allkeys allchannels allcommands resetkeys ~\\* clearselectors resetdbs resetlevel nocommands",
+            "user di #5e884898da28047151d0e56f8dc6292773603d0d6aabbdd62a11ef721d1542d8 resetpass resetchannels sanitize-payload",
+        ]),
         "lua_scripts" => crate::lua::seeds(),
         _ => Vec::new(),
     }
