@@ -65,7 +65,8 @@ fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: &'a [u8]
     if pattern == b"#" {
         return Some(element);
     }
-    let (key, field) = lookup(of, pattern, element).filter(|(key, _)| state.covers(slot_of(key)))?;
+    let is_here = |key: &Bytes| Database::of(key) == Database::of(of) && state.covers(slot_of(key));
+    let (key, field) = lookup(of, pattern, element).filter(|(key, _)| is_here(key))?;
     let item = state.get(&key)?;
     match (&item.value, field) {
         (Value::Hash(hash), Some(field)) => hash.get(field).map(|field| field.value.as_slice()),
