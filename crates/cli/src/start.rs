@@ -47,6 +47,23 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     let join = arguments.join.iter().map(|address| address.trim().parse::<Address>());
     let join =
         join.collect::<Result<_, _>>().map_err(|error| Failure::bad_input(format!("--join: {error}")))?;
+    // Each option may come from another source, so clap cannot check this.
+    let Start { tls_cert, tls_key, tls, tls_client_ca, peer_cert, peer_key, peer_ca, .. } = arguments;
+    for (option, is_set, needed, file) in [
+        ("tls-cert", tls_cert.is_some(), "tls-key", tls_key),
+        ("tls-key", tls_key.is_some(), "tls-cert", tls_cert),
+        ("tls", tls.is_some(), "tls-cert", tls_cert),
+        ("tls-client-ca", tls_client_ca.is_some(), "tls-cert", tls_cert),
+        ("peer-cert", peer_cert.is_some(), "peer-key", peer_key),
+        ("peer-key", peer_key.is_some(), "peer-cert", peer_cert),
+        ("peer-ca", peer_ca.is_some(), "peer-cert", peer_cert),
+    ] {
+        if is_set && file.is_none() {
+            return Err(Failure::bad_input(
+                arguments.sources.locate(&format!("--{option} needs --{needed}")),
+            ));
+        }
+    }
     let mut config = Config::new(arguments.data.clone());
     config.listen.clone_from(&arguments.listen);
     config.advertise.clone_from(&arguments.advertise);
@@ -71,9 +88,9 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     let files = |certificate: &Option<PathBuf>, key: &Option<PathBuf>, ca: &Option<PathBuf>| {
         Some(TlsFiles { certificate: certificate.clone()?, key: key.clone()?, ca: ca.clone() })
     };
-    config.tls = files(&arguments.tls_cert, &arguments.tls_key, &arguments.tls_client_ca);
-    config.peer_tls = files(&arguments.peer_cert, &arguments.peer_key, &arguments.peer_ca);
-    if arguments.tls.as_deref() == Some("optional") {
+    config.tls = files(tls_cert, tls_key, tls_client_ca);
+    config.peer_tls = files(peer_cert, peer_key, peer_ca);
+    if tls.as_deref() == Some("optional") {
         config.tls_mode = TlsMode::Optional;
     }
     config.audit_log.clone_from(&arguments.audit_log);

@@ -1,9 +1,9 @@
 //! Cluster metadata: the members, the replicas of each shard, and their preferred leaders.
 //!
-//! The metadata group (group 0) is a small replicated state machine with the members, the shard map,
-//! the settings and the users. It is not on any request's path, because every node caches its state. This
-//! crate has that state and its changes, the routing table derived from it, the planners for
-//! leadership and replicas, and cluster bootstrap.
+//! The metadata group (group 0) is a small replicated state machine with the members, the shard
+//! map, the settings and the users. It is not on any request's path, because every node caches its
+//! state. This crate has that state and its changes, the routing table derived from it, the
+//! planners for leadership and replicas, and cluster bootstrap.
 //!
 //! Invariant: everything here is pure and deterministic; the caller provides time, randomness and
 //! durability. Consensus belongs to `node`, links and files to `server`.

@@ -385,6 +385,8 @@ pub const MAX_ACL_LOG_ENTRIES: usize = 1_024;
 pub const MAX_UNDELAYED_LOGIN_FAILURES: u32 = 5;
 /// The longest interval between two login attempts after more failures, in milliseconds.
 pub const MAX_LOGIN_DELAY_MS: u64 = 1_000;
+/// The longest time that a login waits for its turn after failures from the same address.
+pub const MAX_LOGIN_WAIT_MS: u64 = 5_000;
 /// Pairs of a user and an address whose failed logins a node counts. Beyond that it forgets those
 /// with the fewest.
 pub const MAX_LOGIN_SOURCES: usize = 4_096;

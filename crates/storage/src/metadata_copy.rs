@@ -5,8 +5,8 @@
 //! `docs/internals/formats/metadata.md` describes the file format. The state inside it is opaque
 //! here.
 //!
-//! The file is only a cache. A damaged file is treated as missing, and the other nodes supply a
-//! newer copy.
+//! A damaged file is treated as missing, and the other nodes supply a newer copy. Until then the
+//! node does not know the cluster's users, so it must not let clients in.
 
 use crate::disk::{Disk, DiskError, DiskOp};
 use bytes::Bytes;
@@ -31,6 +31,14 @@ pub fn load(disk: &mut dyn Disk) -> Result<Option<(LogIndex, Bytes)>, DiskError>
     };
     let bytes = disk.read(METADATA_FILE, 0, len_bytes)?;
     Ok(decode(&bytes))
+}
+
+/// Whether the file exists and is invalid.
+///
+/// # Errors
+/// A disk operation failed.
+pub fn is_damaged(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(disk.len_bytes(METADATA_FILE)?.is_some() && load(disk)?.is_none())
 }
 
 fn decode(bytes: &Bytes) -> Option<(LogIndex, Bytes)> {

@@ -80,7 +80,7 @@ pub fn explain(error: &io::Error) -> Option<String> {
             "; specify the CA that signed the server's certificate"
         }
         InvalidCertificate(_) if format!("{error:?}").contains("CaUsedAsEndEntity") => {
-            "; the server uses a CA's certificate as its own, as from a plain `openssl req -x509`; create one with `quartet certs`, or add `-addext basicConstraints=critical,CA:FALSE`"
+            return Some("TLS handshake failed: the server uses a CA's certificate as its own, as from a plain `openssl req -x509`; create one with `quartet certs`, or add `-addext basicConstraints=critical,CA:FALSE`".to_owned());
         }
         InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => {
             "; the certificate must name every host that clients use, including the advertised one"

@@ -4,7 +4,8 @@
 //! * A short read means that the socket is empty, unless [`Socket::has_buffered_input`].
 //! * An end of the stream is `Ok(0)`, with or without `close_notify`.
 //! * A write counts bytes only once the kernel has them. So an empty queue in the caller means that
-//!   everything is sent. After a short or blocked write, the caller must offer the same bytes again.
+//!   everything is sent. After a short or blocked write, the caller must offer the same bytes
+//!   again.
 //! * Reads advance a handshake. Writes block until it is complete.
 
 use rustls::Connection;

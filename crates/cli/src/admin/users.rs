@@ -26,16 +26,8 @@ fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, 
     let bytes = text::read_bytes(path)
         .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", path.display())))?;
     let contents = text::utf8(&bytes);
-    match file::parse(&contents) {
-        Err(error) => {
-            return Err(Failure::bad_input(format!("{}: {error}; nothing was changed", path.display())));
-        }
-        Ok(users) if users.is_empty() => {
-            let why = "defines no user; to delete all others, list only the user `default`";
-            return Err(Failure::bad_input(format!("{} {why}", path.display())));
-        }
-        Ok(_) => {}
-    }
+    file::parse(&contents)
+        .map_err(|error| Failure::bad_input(format!("{}: {error}; nothing was changed", path.display())))?;
     let mut words: Vec<&[u8]> = vec![b"QUARTET", b"USERS", &contents];
     words.extend(is_dry_run.then_some(&b"DRYRUN"[..]));
     let changes = lines(connect::send(access, &words, Retry::Never)?)?;

@@ -25,7 +25,11 @@ pub(crate) fn run(arguments: &Wait) -> Result<Exit, Failure> {
     let unreachable = until_serving(&addresses, &connector, access.deadline, arguments.settled)?;
     if !unreachable.is_empty() {
         let unreachable: Vec<String> = unreachable.iter().map(u64::to_string).collect();
-        output::eprint(format_args!("the cluster is ready; node {} is unreachable", unreachable.join(", ")));
+        let (noun, verb) = if unreachable.len() == 1 { ("node", "is") } else { ("nodes", "are") };
+        output::eprint(format_args!(
+            "the cluster is ready; {noun} {} {verb} unreachable",
+            unreachable.join(", ")
+        ));
     }
     Ok(Exit::Done)
 }
@@ -95,6 +99,9 @@ fn poll(addresses: &[String], connector: &Connector, settled: bool) -> Result<Ve
     for (id, view) in connect::in_parallel(&mut others, |member| (member.id, member.view(ATTEMPT_TIMEOUT))) {
         match view {
             Ok(view) => views.push(view),
+            Err(error) if error.message.contains("NOPERM") => {
+                return Err(Problem::Permanent(Failure::bad_input(error.message)));
+            }
             Err(_) => unreachable.push(id),
         }
     }

@@ -111,8 +111,8 @@ pub(crate) struct Start {
     /// File whose first line is the client password [default: the password in $QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE")]
     pub(crate) requirepass_file: Option<PathBuf>,
-    /// File whose first line is the secret that authenticates nodes to each other [default: the
-    /// secret in $QUARTET_CLUSTER_SECRET]
+    /// File whose first line is the secret that authenticates nodes to each other and encrypts
+    /// their links [default: the secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
     /// File with a second secret that is accepted, while the secret is being changed [default: the
@@ -124,26 +124,26 @@ pub(crate) struct Start {
     #[arg(long, value_name = "FILE")]
     pub(crate) admin_password_file: Option<PathBuf>,
     /// PEM certificate that enables TLS on the RESP and HTTP ports; reloaded when it changes
-    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) tls_cert: Option<PathBuf>,
     /// Private key of --tls-cert
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) tls_key: Option<PathBuf>,
     /// Whether clients must use TLS; `optional` serves both kinds on the same ports [default:
     /// required]
-    #[arg(long, value_name = "MODE", value_parser = ["required", "optional"], requires = "tls_cert")]
+    #[arg(long, value_name = "MODE", value_parser = ["required", "optional"])]
     pub(crate) tls: Option<String>,
     /// CAs of client certificates; such a certificate logs in as the user that it names
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) tls_client_ca: Option<PathBuf>,
     /// PEM certificate that this node presents to other nodes, in addition to the cluster secret
-    #[arg(long, value_name = "FILE", requires = "peer_key")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) peer_cert: Option<PathBuf>,
     /// Private key of --peer-cert
-    #[arg(long, value_name = "FILE", requires = "peer_cert")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) peer_key: Option<PathBuf>,
     /// Require other nodes to present a certificate from these CAs
-    #[arg(long, value_name = "FILE", requires = "peer_cert")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) peer_ca: Option<PathBuf>,
     /// Append logins, denials and administrative commands to this file as JSON lines; reopened on
     /// SIGHUP
@@ -211,8 +211,8 @@ pub(crate) struct Dev {
     /// File whose first line is the client password [default: the password in $QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE")]
     pub(crate) requirepass_file: Option<PathBuf>,
-    /// File whose first line is the secret that authenticates nodes to each other [default: the
-    /// secret in $QUARTET_CLUSTER_SECRET]
+    /// File whose first line is the secret that authenticates nodes to each other and encrypts
+    /// their links [default: the secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
 }

@@ -5,6 +5,7 @@
 //! An option that takes an address or a path rejects a URL with credentials here, before any
 //! message can quote a part of it.
 
+use crate::connect::has_password;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Command, Error, Parser};
 use proto::printable::{self, escape, redact_url};
@@ -19,7 +20,9 @@ pub(super) fn parse<T: Parser>(words: &[OsString]) -> Result<T, Error> {
     let mut matches =
         command::<T>().try_get_matches_from(words).map_err(|error| redacted::<T>(error, words))?;
     if let Some(url) = url_with_credentials(&matches) {
-        let why = format!("'{url}' has credentials, which only `import --from-redis` accepts in a URL");
+        let why = format!(
+            "'{url}' has credentials, which only `import --from-redis` accepts in a URL; --at accepts a user without a password"
+        );
         return Err(invalid(T::command(), &why));
     }
     T::from_arg_matches_mut(&mut matches)
@@ -73,11 +76,14 @@ fn url_with_credentials(matches: &ArgMatches) -> Option<String> {
     nested.or_else(|| {
         matches.ids().find_map(|id| {
             let values = matches.try_get_raw(id.as_str()).ok()??.map(|value| value.to_string_lossy());
-            let value = values.collect::<Vec<_>>().join(",");
+            let values: Vec<_> = values.collect();
+            let value = values.join(",");
             let is_path = matches.try_get_one::<PathBuf>(id.as_str()).is_ok();
             let is_checked = ADDRESSES.contains(&id.as_str()) || is_path && value.contains("://");
             let shown = redact_url(&value);
-            (is_checked && shown != value).then(|| shown.into_owned())
+            let names_only_users =
+                id == "at" && !value.contains('?') && !values.iter().any(|address| has_password(address));
+            (is_checked && shown != value && !names_only_users).then(|| shown.into_owned())
         })
     })
 }

@@ -152,6 +152,12 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
             "warning: replica moves are paused, so nodes that join get no data until you run `quartet plan --resume`"
         ));
     }
+    if !manifest.users.contains_key(proto::acl::DEFAULT_USER) {
+        progress.eprint(format_args!(
+            "{}the backup has no password for the user `default`; add --requirepass-file, or any client can connect",
+            if manifest.users.is_empty() { "" } else { "warning: " }
+        ));
+    }
     output::print(format_args!("quartet start --data {}", data.display()))?;
     output::eprint(format_args!(
         "this command starts the new cluster; add nodes with --join and empty data directories"

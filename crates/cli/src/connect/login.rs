@@ -29,11 +29,7 @@ fn urls(access: &Access) -> Result<Vec<String>, Failure> {
         Some(named) => named.split(',').map(|address| address.trim().to_owned()).collect(),
         None => vec![DEFAULT_ADDRESS.to_owned()],
     };
-    let has_password = |address: &String| {
-        let login = address.rsplit_once('@').map(|(login, _)| login);
-        login.is_some_and(|login| login.split_once("://").is_none_or(|(_, login)| login.contains(':')))
-    };
-    if named.iter().any(has_password) {
+    if named.iter().any(|address| has_password(address)) {
         // A password may contain a comma, so the list is redacted as a whole.
         return Err(Failure::bad_input(format!(
             "invalid address {:?}; use HOST:PORT or rediss://USER@HOST:PORT, and pass a password with --requirepass-file or {}",
@@ -42,6 +38,12 @@ fn urls(access: &Access) -> Result<Vec<String>, Failure> {
         )));
     }
     Ok(named)
+}
+
+/// Whether an address has any credentials besides the user of a URL.
+pub(crate) fn has_password(address: &str) -> bool {
+    let login = address.rsplit_once('@').map(|(login, _)| login);
+    login.is_some_and(|login| login.split_once("://").is_none_or(|(_, login)| login.contains(':')))
 }
 
 /// The user, the password and the TLS settings. Options and URLs override the environment.

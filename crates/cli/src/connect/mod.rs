@@ -20,7 +20,7 @@ pub(crate) mod reply;
 pub(crate) mod secret;
 pub mod view;
 
-pub(crate) use login::{addresses, client_tls, connector};
+pub(crate) use login::{addresses, client_tls, connector, has_password};
 pub(crate) use member::{Member, in_parallel};
 
 use crate::connect::access::Access;
@@ -148,7 +148,7 @@ fn explain(error: &Error) -> String {
     let has_code = |word: &str| error.message.split([' ', ':']).any(|part| part == word);
     if has_code("NOAUTH") {
         return format!(
-            "the cluster requires a password; pass it with --requirepass-file FILE or {}",
+            "the cluster requires a password; pass it with --requirepass-file FILE or {}, and a user with --user, or use --cert",
             secret::REQUIREPASS
         );
     }
@@ -163,7 +163,13 @@ fn explain(error: &Error) -> String {
             .to_owned();
     }
     if error.message.contains("specify the CA") {
-        return format!("{error} with --cacert FILE");
+        return format!("{} with --cacert FILE", error.message);
+    }
+    if error.message.contains("TLS handshake failed") {
+        return error.message.clone();
+    }
+    if has_code("NOPERM") {
+        return error.message.clone();
     }
     if has_code("WRONGTYPE") {
         return format!("{error}; check the key's type with the Redis command TYPE");

@@ -157,6 +157,6 @@ mod tests {
             let error = parse(bad).expect_err(bad);
             assert!(error.contains("redis://HOST:PORT") && !error.contains("sesame"), "{bad}");
         }
-        assert!(parse("rediss://h:1").unwrap_err().contains("TLS"));
+        assert!(parse("rediss://h:1").is_ok_and(|address| address.tls.is_some()));
     }
 }

@@ -127,6 +127,14 @@ impl Proposal {
                 let others = users.by_name.keys().filter(|name| *name != DEFAULT_USER);
                 wanted.extend(others.map(|name| (name.clone(), None)));
                 wanted.extend(all.iter().map(|(name, user)| (name.clone(), Some(Rules(user.rules())))));
+                // A listing of the users must not store an open default user, which would override
+                // a password in the nodes' options.
+                if stored(DEFAULT_USER).is_none()
+                    && self.default.is_open()
+                    && all.get(DEFAULT_USER).is_some_and(|user| user.rules() == self.default.rules())
+                {
+                    wanted.remove(DEFAULT_USER);
+                }
             }
         }
         wanted.retain(|name, rules| stored(name) != rules.as_ref());

@@ -7,7 +7,7 @@
 use super::selector::{Access, Selector};
 use crate::commands::number::parse_i64;
 use crate::commands::{Categories, Family, Row, inner_command, resolve, sort_patterns};
-use crate::database::Database;
+use crate::database::{Database, plain};
 use crate::reply::Reply;
 use crate::subscribers::Subscription;
 use bytes::Bytes;
@@ -152,6 +152,7 @@ fn databases_of(row: &Row, argv: &[Bytes], selected: Database) -> impl Iterator<
     let one = match row.name {
         "flushall" => None,
         "select" => parse_i64(&argv[1]).and_then(Database::selected),
+        "quartet|where" => argv.get(2).map(|key| Database::of(key)),
         "cluster|countkeysinslot" | "cluster|getkeysinslot" => Some(Database::MAIN),
         _ if accesses_data || row.key_usage.iter().any(|usage| *usage != "not_key") => Some(selected),
         _ => None,
@@ -178,6 +179,10 @@ fn check_unnamed_keys(selector: &Selector, row: &Row, argv: &[Bytes]) -> Result<
             let lookup = sort_patterns(argv).find(|(_, pattern)| pattern.contains(&b'*'));
             lookup.map_or(Ok(()), |(option, _)| Err(Denial::SortOption(option)))
         }
+        "quartet|where" => match argv.get(2).map(|key| plain(key)) {
+            Some(key) if !selector.allows_key(key, Access::READ) => Err(Denial::Key(shown(key))),
+            _ => Ok(()),
+        },
         "client|tracking" => {
             broadcast_prefixes(argv).into_iter().try_for_each(|prefix| check_prefix(selector, prefix))
         }
@@ -231,7 +236,8 @@ impl Denial {
     /// The denial in an error that ended a script.
     pub fn in_script_error(error: &str) -> Option<Denial> {
         let (_, rest) = error.strip_prefix(IN_SCRIPT)?.split_once(" the '")?;
-        let kinds: [(&str, fn(String) -> Option<Denial>); 4] = [
+        type Make = fn(String) -> Option<Denial>;
+        let kinds: [(&str, Make); 4] = [
             ("' command", |name| Some(Denial::Command(name))),
             ("' key", |name| Some(Denial::Key(name))),
             ("' channel", |name| Some(Denial::Channel(name))),

@@ -1,7 +1,7 @@
 //! The ACL file of Redis: a line `user NAME rule…` for each user. Empty lines and lines that start
 //! with `#` are skipped.
 
-use super::{User, check_name};
+use super::{User, check_name, redact};
 use crate::limits::{MAX_ACL_FILE_BYTES, MAX_USERS};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,9 +43,9 @@ pub fn parse(text: &[u8]) -> Result<BTreeMap<String, User>, FileError> {
             [b"user", name, rules @ ..] => (check_name(name).map_err(invalid)?, rules),
             _ => return Err(invalid("expected `user NAME` and the user's rules".to_owned())),
         };
-        let user = User::new(name)
-            .with_rules(rules)
-            .map_err(|error| invalid(format!("invalid rule '{}': {}", error.rule, error.why)))?;
+        let user = User::new(name).with_rules(rules).map_err(|error| {
+            invalid(format!("invalid rule '{}': {}", redact(error.rule.as_bytes()), error.why))
+        })?;
         if users.insert(name.to_owned(), user).is_some() {
             return Err(invalid(format!("user {name} is defined twice")));
         }

@@ -66,7 +66,7 @@ pub fn redact(rule: &[u8]) -> String {
 fn hide_words(rule: &[u8], is_safe: impl Fn(&str) -> bool) -> String {
     let text = String::from_utf8_lossy(rule);
     let mut shown: Vec<&str> = Vec::new();
-    for word in text.split(' ') {
+    for word in text.split(|letter: char| letter.is_whitespace() || letter.is_control()) {
         if !is_safe(word.trim_start_matches('(')) {
             shown.push(REDACTED);
             break;

@@ -298,12 +298,14 @@ impl Target {
         }
         // ACL files that were written for Redis name commands that Quartet lacks.
         let is_known = |name: &str| {
-            !name.contains('@') && (lookup(name.as_bytes()).is_some() || UNSUPPORTED.contains(&name))
+            let is_lacking = UNSUPPORTED.contains(&name) || name == "script|debug";
+            !name.contains('@') && (lookup(name.as_bytes()).is_some() || is_lacking)
         };
         let has_subcommands =
             |name: &str| lookup(name.as_bytes()).is_some_and(|row| !row.subcommands().is_empty());
         match name.rsplit_once('|') {
             _ if is_known(name) => Ok(Target::Command(name.to_owned())),
+            Some(("module", _)) => Ok(Target::Command(name.to_owned())),
             Some((command, _)) if allows && is_known(command) && command.contains('|') => {
                 Err("Allowing first-arg of a subcommand is not supported".to_owned())
             }

@@ -42,6 +42,9 @@ pub fn check_name(name: &[u8]) -> Result<&str, String> {
     if name.contains(|letter: char| letter.is_whitespace() || is_control(letter)) {
         return Err("Usernames can't contain spaces or null characters".to_owned());
     }
+    if name.starts_with(['>', '<']) {
+        return Err("Usernames can't start with > or <".to_owned());
+    }
     if name.is_empty() || name.len() > MAX_USER_NAME_BYTES {
         return Err(format!("Usernames must have 1 to {MAX_USER_NAME_BYTES} bytes"));
     }

@@ -1,7 +1,8 @@
 //! Merges the rows of all modules into one table, sorted by name at compile time.
 //!
 //! Sorting puts subcommands directly after their container, and fixes the order of the replies to
-//! `COMMAND`. A duplicate name, or a row without a summary, key usage or ACL categories, fails the build.
+//! `COMMAND`. A duplicate name, or a row without a summary, key usage or ACL categories, fails the
+//! build.
 
 use super::{
     Row, acl, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, keys, lists,

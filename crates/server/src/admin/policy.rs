@@ -1,8 +1,8 @@
 //! Decides which commands one node may run for a client of another.
 //!
 //! Every relayed command passes [`authorize`] twice: on the node that the client is connected to,
-//! and on the node that runs it. The client's frontend has already checked its user's permission for
-//! the relayed command, and writes the audit record.
+//! and on the node that runs it. The client's frontend has already checked its user's permission
+//! for the relayed command, and writes the audit record.
 
 use bytes::Bytes;
 use proto::commands::{Row, resolve};

@@ -404,6 +404,31 @@ fn a_rolling_upgrade_shows_nothing_but_mixed_versions() {
 }
 
 #[test]
+fn a_node_without_a_password_is_reported_if_other_machines_can_connect() {
+    let cluster = Cluster::of(3).at(2, |status| status["exposed"] = json!(true));
+    assert_contains(&cluster.finds(&["open_to_network"]), "connect to node 2 without a password");
+    cluster.all(|status| status["has_password"] = json!(true)).finds(&[]);
+}
+
+#[test]
+fn certificates_are_reported_when_their_renewal_is_overdue() {
+    let with = |left_days: i64, lifetime_days: i64| {
+        let certificate = json!({ "option": "tls-cert", "expires_in_s": left_days * 86_400, "lifetime_s": lifetime_days * 86_400 });
+        Cluster::of(3).at(2, |status| status["certificates"] = json!([certificate]))
+    };
+    with(15, 365).finds(&[]);
+    with(3, 7).finds(&[]);
+    assert_contains(
+        &with(13, 365).finds(&["certificate_expiring"]),
+        "--tls-cert on node 2 expires in 13 days",
+    );
+    with(-1, 365).finds(&["certificate_expired"]);
+    let rejected =
+        Cluster::of(3).at(1, |status| status["certificate_errors"] = json!(["a.key: it is empty"]));
+    assert_contains(&rejected.finds(&["certificate_rejected"]), "a.key: it is empty");
+}
+
+#[test]
 fn the_documentation_lists_every_kind_with_its_severity() {
     let page = include_str!("../../../../docs/operations/doctor.md");
     for kind in Kind::ALL {

@@ -27,6 +27,7 @@ use crate::error::ServerError;
 use crate::faults::{FaultClient, FaultCommand, PendingFaults};
 use crate::frontends::resp::{FaultRequest, is_foreign};
 use crate::links::LinkEvent;
+use crate::security::users::UsersPhase;
 use crate::workers::{Worker, WorkerThreads};
 use discovery::Discovery;
 use metadata::bootstrap::{BootstrapRound, Input as BootstrapInput, Output as BootstrapOutput, Stage};
@@ -149,7 +150,8 @@ impl Driver {
         self.worker.watched.attach();
         // Apply the committed changes in the log first, so that no client sees earlier users.
         self.drain()?;
-        self.runtime.security.follow_users(&self.worker.core.metadata().users);
+        self.runtime.security.users.await_metadata();
+        self.settle_users(self.runtime.clock.mono());
         loop {
             self.runtime.wait(self.poll_timeout())?;
             self.worker.watched.begin_turn();
@@ -163,6 +165,7 @@ impl Driver {
             }
             self.read(now)?;
             self.drain()?;
+            self.settle_users(now.mono);
             self.run_node_commands()?;
             if self.worker.mailbox.is_any_full() {
                 // A thread lends its worker only after emptying its queue, so this waits for that.
@@ -226,9 +229,25 @@ impl Driver {
         first.into_iter().fold(now + MAX_SLEEP, Mono::min) - now
     }
 
-    /// Whether clients are held back until the cluster has upgraded its protocol version.
+    /// Whether clients are held back until the node has the current users, or the cluster has
+    /// upgraded its protocol version.
     fn is_settling(&self, now: Mono) -> bool {
-        self.settles_until.is_some_and(|until| now < until) && self.worker.core.may_raise_version()
+        self.runtime.security.users.phase() == UsersPhase::Awaited
+            || self.settles_until.is_some_and(|until| now < until) && self.worker.core.may_raise_version()
+    }
+
+    /// Lets clients in once the users are known to be current. They may have changed while this
+    /// node was down. A node that reaches no majority uses its stored ones after a short time.
+    fn settle_users(&self, now: Mono) {
+        let (security, core) = (&self.runtime.security, &self.worker.core);
+        let uses_stored = match security.users.phase() {
+            UsersPhase::Loaded => return,
+            UsersPhase::Locked => false,
+            _ => core.metadata().members.len() == 1 || self.settles_until.is_none_or(|until| now >= until),
+        };
+        if uses_stored || core.is_metadata_current() {
+            security.load_users(&core.metadata().users);
+        }
     }
 
     /// Dispatches the poll events. Returns the number of stop signals received.

@@ -4,6 +4,7 @@
 //! that is in use fails the start without side effects.
 
 use crate::config::Config;
+use crate::disk::DataDirDisk;
 use crate::driver::watchdog::Watchdog;
 use crate::error::ServerError;
 use crate::faults::Faults;
@@ -27,6 +28,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
+use storage::metadata_copy;
 
 pub(crate) const WAKER: usize = 0;
 pub(crate) const SIGNALS: usize = 1;
@@ -85,6 +87,9 @@ impl Runtime {
         let metrics = Arc::new(Metrics::new());
         let is_exposed = address(&resp_std).is_ok_and(|address| !is_loopback(&address));
         let security = Security::start(config, is_exposed, &metrics)?;
+        if metadata_copy::is_damaged(&mut DataDirDisk::new(&config.data)).unwrap_or(true) {
+            security.users.lock();
+        }
         let make = || -> io::Result<Runtime> {
             let poll = Poll::new()?;
             let waker = Arc::new(Waker::new(poll.registry(), Token(WAKER))?);

@@ -40,7 +40,7 @@ impl Security {
     }
 
     /// Once the cluster stores the default user, the options of the nodes no longer matter.
-    fn better_protected_peers(&self) -> Vec<NodeId> {
+    pub(crate) fn better_protected_peers(&self) -> Vec<NodeId> {
         let table = self.users.table();
         if table.is_open() && !table.stores_default() {
             locked(&self.protected_peers).clone()

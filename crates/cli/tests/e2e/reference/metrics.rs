@@ -16,6 +16,7 @@ fn scrape() -> String {
     tally.answered(Level::Linearizable);
     metrics.add("resp", &tally);
     metrics.group(0, 1, 0);
+    metrics.security.certificate_expiry("tls-cert", 0);
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });
     metrics.observe(&Event::ClockChecked { node, is_own: true, is_wrong: false, ahead_ms: 0 });

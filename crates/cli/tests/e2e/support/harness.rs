@@ -52,9 +52,8 @@ impl TestCluster {
 
     /// The same, with another deadline.
     pub(crate) fn client_with(&self, deadline: Duration) -> Client {
-        let password = self.plan().password.clone();
-        let options = Options { password, deadline, ..Options::default() };
-        Client::connect(&self.addresses(), options).expect("a client")
+        let options = Options { deadline, ..Options::default() };
+        Client::connect_with(&self.addresses(), self.plan().connector(), options).expect("a client")
     }
 
     /// The node that leads the most shards, according to node `observer`.

@@ -24,6 +24,14 @@ impl Socket {
         Socket { stream, input: BytesMut::new(), decoder: ReplyDecoder::default() }
     }
 
+    /// Connects and logs in.
+    #[track_caller]
+    pub(crate) fn log_in(address: &str, user: &str, password: &str) -> Socket {
+        let mut socket = Socket::connect(address);
+        socket.ok(&format!("AUTH {user} {password}"));
+        socket
+    }
+
     /// Sends inline commands, one per line, in a single write.
     pub(crate) fn send(&mut self, lines: &str) {
         self.stream.write_all(format!("{lines}\n").as_bytes()).expect("the node reads the commands");
@@ -60,6 +68,21 @@ impl Socket {
     pub(crate) fn call(&mut self, line: &str) -> Reply {
         self.send(line);
         self.reply()
+    }
+
+    /// Sends a command that must return `OK`.
+    #[track_caller]
+    pub(crate) fn ok(&mut self, line: &str) {
+        assert_eq!(self.call(line), Reply::OK, "{line}");
+    }
+
+    /// Sends a command that must fail, and returns its error.
+    #[track_caller]
+    pub(crate) fn error(&mut self, line: &str) -> String {
+        match self.call(line) {
+            Reply::Error(text) => text,
+            reply => panic!("{line}: {reply:?}"),
+        }
     }
 
     /// A numeric field of the node's `INFO`.

@@ -49,6 +49,18 @@ pub(crate) fn get(at: &str, path: &str) -> Response {
     request(at, "GET", path, &[], b"")
 }
 
+/// The `Authorization` header for `USER:PASSWORD`.
+pub(crate) fn basic(login: &str) -> String {
+    format!("Basic {}", base64::Engine::encode(&base64::engine::general_purpose::STANDARD, login))
+}
+
+/// The value of a metric, given with its labels.
+pub(crate) fn metric(at: &str, name: &str) -> f64 {
+    let text = get(at, "/metrics").text();
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("no metric {name} in {text}")).parse().expect("a number")
+}
+
 fn parse(all: &[u8]) -> Response {
     let end = all.windows(4).position(|four| four == b"\r\n\r\n").expect("a head");
     let head = std::str::from_utf8(&all[..end]).expect("a head is text");

@@ -1,5 +1,5 @@
-//! This node's copy of the cluster metadata: members, shard map, settings and users. It is also stored in
-//! a file.
+//! This node's copy of the cluster metadata: members, shard map, settings and users. It is also
+//! stored in a file.
 //!
 //! A node with a replica of the metadata group copies that replica's state. Any other node fetches
 //! it from a peer that announces a newer copy. So does a node whose replica has no leader, because
@@ -36,6 +36,20 @@ impl Core {
             count += 1;
             announce.metadata >= self.metadata_index
         }) && count > self.metadata.active_members() / 2
+    }
+
+    /// Whether the copy is known to be the newest: the replica here serves as the leader, or a
+    /// majority is reachable and no node has a newer one.
+    pub fn is_metadata_current(&self) -> bool {
+        let heard = self.metadata.members.keys().filter_map(|node| self.peers.get(*node, self.now.mono));
+        let heard: Vec<LogIndex> =
+            heard.filter(|(_, is_silent, _)| !is_silent).map(|(_, _, announce)| announce.metadata).collect();
+        self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves)
+            || heard.len() >= (self.metadata.active_members() / 2).max(1)
+                && heard
+                    .iter()
+                    .max()
+                    .is_some_and(|newest| (LogIndex(1)..=self.metadata_index).contains(newest))
     }
 
     /// Copies the state of the replica here.

@@ -10,7 +10,7 @@ use super::problem::Problem;
 use crate::frontends::cluster_changes::{Accepted, Rejected};
 use crate::security::audit::{Event, Record};
 use crate::security::users::log::Context;
-use crate::security::users::{Account, LoginError};
+use crate::security::users::{Account, LOCKED, LoginError, UsersPhase};
 use crate::security::{Security, locked};
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -24,10 +24,10 @@ use proto::commands::{Row, resolve};
 use proto::database::{Database, plain};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// How long a login may wait for its turn after earlier failures.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a request checks whether the starting node has the cluster's users.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// One connection.
 #[derive(Debug)]
@@ -68,16 +68,23 @@ pub(super) async fn authorize(
     mut request: Request,
     next: Next,
 ) -> Response {
-    app.handoff.is_provisional = !app.security.users.is_loaded();
+    while app.security.users.phase() == UsersPhase::Awaited {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    app.handoff.is_provisional = app.security.users.phase() == UsersPhase::Starting;
     let command = command_of(request.method(), request.uri());
     let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
     let account = match log_in(&app.security, &client, credentials(request.headers())).await {
         Ok(Some(account)) => account,
+        Ok(None) | Err(LoginError::Locked) if app.security.users.is_locked() => {
+            let why = LOCKED.trim_start_matches("LOADING ");
+            return Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", why).into_response();
+        }
         Ok(None) => {
             app.security.denied_anonymous(client.remote, row.map_or("", |row| row.name));
             return unauthorized();
         }
-        Err(LoginError::Rejected) => return unauthorized(),
+        Err(LoginError::Rejected | LoginError::Locked) => return unauthorized(),
         Err(LoginError::TooEarly) => {
             let why = "too many failed logins; the password was not checked, retry later";
             return Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_logins", why).into_response();
@@ -113,16 +120,21 @@ async fn log_in(
     let users = security.users.table();
     // A cluster without a password and without users ignores credentials, as a proxy may add them.
     let is_ignored = |name: &[u8]| users.is_open() && !users.stores_any() && users.get(name).is_none();
-    let (account, method) = match credentials.filter(|(name, _)| !is_ignored(name)) {
+    // As with AUTH, the user that the certificate names needs no password.
+    let is_certified = |name: &[u8]| {
+        users.named_by(&client.certificate_names).is_some_and(|found| found.user.name().as_bytes() == name)
+    };
+    let is_needed = |(name, password): &(Vec<u8>, Vec<u8>)| {
+        !(is_ignored(name) || password.is_empty() && is_certified(name))
+    };
+    let (account, method) = match credentials.filter(is_needed) {
         Some((name, password)) => {
-            let waiting = async {
-                while let delay = security.users.login_delay(&name, client.remote)
-                    && !delay.is_zero()
-                {
-                    tokio::time::sleep(delay).await;
-                }
-            };
-            tokio::time::timeout(LOGIN_TIMEOUT, waiting).await.map_err(|_| LoginError::TooEarly)?;
+            let started = Instant::now();
+            while let delay = security.users.login_delay(&name, &password, client.remote, started.elapsed())
+                && !delay.is_zero()
+            {
+                tokio::time::sleep(delay).await;
+            }
             (security.log_in(&name, &password, client.remote, || describe(client.remote))?, "password")
         }
         None => match users.named_by(&client.certificate_names) {

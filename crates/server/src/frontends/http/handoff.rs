@@ -8,6 +8,7 @@ use crate::faults::{
 use crate::frontends::cluster_changes::{self, Accepted, Rejected};
 use crate::frontends::resp::{class_of, foreign_connection, members};
 use crate::security::Security;
+use crate::security::users::UsersPhase;
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;
@@ -182,7 +183,8 @@ impl Calls {
     pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
         self.has_been_ready = self.has_been_ready || core.is_ready();
         while let Ok((call, is_provisional)) = self.calls.try_recv() {
-            if is_provisional && self.security.users.table().stores_any() {
+            let users = &self.security.users;
+            if is_provisional && (users.phase() != UsersPhase::Loaded || users.table().stores_any()) {
                 self.reject(call, "the node was starting; retry");
                 continue;
             }

@@ -173,14 +173,15 @@ impl Writer {
     }
 
     fn add(&mut self, time_us: u64, record: Record) {
-        if let Some(repetitions) = self.repeated.get_mut(&record) {
+        let merged = record.merged();
+        if let Some(repetitions) = self.repeated.get_mut(&merged) {
             *repetitions = (repetitions.0 + 1, time_us);
             return;
         }
         if !self.write(time_us, &record, None) {
             self.shared.metrics.security.audit_dropped.inc();
         } else if record.may_be_merged() && self.repeated.len() < MAX_AUDIT_REPEATED {
-            self.repeated.insert(record, (0, time_us));
+            self.repeated.insert(merged, (0, time_us));
         }
     }
 

@@ -3,7 +3,7 @@
 //! Invariant: no record contains a password or its hash.
 
 use bytes::Bytes;
-use proto::acl::redact;
+use proto::acl::{check_name, redact};
 use proto::commands::{AclCommand, Categories, Family, Row, ServerCommand};
 use proto::limits::{MAX_AUDIT_ARGUMENT_BYTES, MAX_AUDIT_ARGUMENTS};
 use proto::outcome::Outcome;
@@ -75,17 +75,21 @@ impl Record {
         let shown = |(at, word): (usize, &Bytes)| {
             let word = &word[..word.len().min(MAX_AUDIT_ARGUMENT_BYTES)];
             match row.family {
-                // A name that looks like a password rule is one: the name was left out.
-                Family::Acl(AclCommand::SetUser) if at > 0 || word.starts_with(b">") => redact(word),
+                Family::Acl(AclCommand::SetUser) if at > 0 => redact(word),
+                // An invalid name may be or contain a password rule.
+                Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::GetUser)
+                    if check_name(word).is_err() =>
+                {
+                    REDACTED.to_owned()
+                }
                 Family::Acl(AclCommand::DryRun) if at > 1 => REDACTED.to_owned(),
                 Family::Acl(AclCommand::Apply) if at == 0 => REDACTED.to_owned(),
                 Family::Server(ServerCommand::ConfigSet) if at % 2 == 1 && is_secret(&words[at - 1]) => {
                     REDACTED.to_owned()
                 }
                 Family::Server(ServerCommand::QuartetRelay)
-                    if at > 2
-                        && (!words[1].eq_ignore_ascii_case(b"quartet")
-                            || words[2].eq_ignore_ascii_case(b"users")) =>
+                    if at > 1 && !words[1].eq_ignore_ascii_case(b"quartet")
+                        || at > 2 && words[2].eq_ignore_ascii_case(b"users") =>
                 {
                     REDACTED.to_owned()
                 }
@@ -125,6 +129,14 @@ impl Record {
             }
             Outcome::Failed(_) => self.ended("failed"),
         }
+    }
+
+    /// The record under which repetitions are counted. A failing client may reconnect each time, so
+    /// its port is 0 there.
+    pub(super) fn merged(&self) -> Record {
+        let mut merged = self.clone();
+        merged.address.iter_mut().filter(|_| self.outcome != "ok").for_each(|address| address.set_port(0));
+        merged
     }
 
     /// Whether repetitions may be counted instead of written. Changes keep their order.

@@ -14,17 +14,18 @@ use super::audit::{Event, Record};
 use super::{Security, locked};
 use crate::links::Throttle;
 use crate::os::clock::Clock;
-use backoff::Backoff;
+use backoff::{Attempt, Backoff};
 use log::{AclLog, Context};
 use metadata::users::Users;
 use proto::acl::{DEFAULT_USER, Denial, User, scope_request_id};
 use proto::command::{Command, Request};
 use proto::database::Database;
+use proto::limits::MAX_LOGIN_WAIT_MS;
 use proto::printable::escape;
 use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -126,12 +127,13 @@ impl UserTable {
         !self.stored.by_name.is_empty()
     }
 
-    /// The first enabled user among the names in a client certificate.
+    /// The first enabled user among the names in a client certificate. The `admin` of the options
+    /// always needs its password, because no command can revoke it.
     pub(crate) fn named_by(&self, certificate: &[String]) -> Option<Arc<Account>> {
         certificate
             .iter()
             .filter_map(|name| self.accounts.get(name))
-            .find(|found| found.user.is_enabled)
+            .find(|found| found.user.is_enabled && (found.created > 0 || found.user.name() == DEFAULT_USER))
             .cloned()
     }
 }
@@ -144,11 +146,24 @@ pub(crate) struct NodeUsers {
     admin: Option<User>,
     generation: AtomicU64,
     table: Mutex<Arc<UserTable>>,
-    is_loaded: AtomicBool,
+    phase: AtomicU8,
     backoff: Mutex<Backoff>,
     throttle: Mutex<Throttle>,
     pub log: Mutex<AclLog>,
     clock: Clock,
+}
+
+/// How far a starting node is in learning the cluster's users. Until then the table has only the
+/// users of the options.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UsersPhase {
+    /// The node has no cluster yet, or is reading its data directory.
+    Starting,
+    /// It is asking the other nodes for changes. Clients wait.
+    Awaited,
+    /// The same, but its own copy is damaged. Only `admin` may log in.
+    Locked,
+    Loaded,
 }
 
 /// Why a login failed.
@@ -158,7 +173,12 @@ pub(crate) enum LoginError {
     Rejected,
     /// The password was not checked, because of earlier failures.
     TooEarly,
+    /// The node does not know the users; see [`UsersPhase::Locked`].
+    Locked,
 }
+
+/// The error for clients of a node whose users are locked.
+pub(crate) const LOCKED: &str = "LOADING this node is waiting for the cluster's users from the other nodes";
 
 impl NodeUsers {
     pub(super) fn new(password: Option<&[u8]>, admin_password: Option<&[u8]>) -> NodeUsers {
@@ -168,13 +188,13 @@ impl NodeUsers {
             admin: admin_password.map(|password| User::unrestricted(ADMIN_USER, Some(password))),
             generation: AtomicU64::new(0),
             table: Mutex::new(Arc::new(empty)),
-            is_loaded: AtomicBool::new(false),
+            phase: AtomicU8::new(UsersPhase::Starting as u8),
             backoff: Mutex::default(),
             throttle: Mutex::default(),
             log: Mutex::default(),
             clock: Clock::start(),
         };
-        users.replace(&Arc::default());
+        users.replace(Some(&Arc::default()));
         users
     }
 
@@ -188,9 +208,31 @@ impl NodeUsers {
         locked(&self.table).clone()
     }
 
-    /// Whether the table has the cluster's users. Until then it has only those of the options.
-    pub(crate) fn is_loaded(&self) -> bool {
-        self.is_loaded.load(Ordering::Acquire)
+    #[inline]
+    pub(crate) fn phase(&self) -> UsersPhase {
+        let all = [UsersPhase::Starting, UsersPhase::Awaited, UsersPhase::Locked, UsersPhase::Loaded];
+        all[usize::from(self.phase.load(Ordering::Acquire))]
+    }
+
+    pub(crate) fn is_locked(&self) -> bool {
+        self.phase() == UsersPhase::Locked
+    }
+
+    /// Begins [`UsersPhase::Awaited`], unless the users are locked.
+    pub(crate) fn await_metadata(&self) {
+        if !self.is_locked() {
+            self.phase.store(UsersPhase::Awaited as u8, Ordering::Release);
+        }
+    }
+
+    /// Begins [`UsersPhase::Locked`]. The node would otherwise fall back to its options, which may
+    /// have no password.
+    pub(crate) fn lock(&self) {
+        tracing::warn!(
+            "the file `directory` is damaged; clients are rejected until another node has supplied the cluster metadata"
+        );
+        self.phase.store(UsersPhase::Locked as u8, Ordering::Release);
+        self.replace(None);
     }
 
     /// Whether this is a user from the node's options that no command can change.
@@ -198,9 +240,10 @@ impl NodeUsers {
         self.admin.is_some() && name == ADMIN_USER
     }
 
-    /// Builds the next table. Unchanged users keep their accounts.
-    fn replace(&self, stored: &Arc<Users>) {
-        let before = self.table();
+    /// Builds the next table, which has only `admin` if the users are unknown. Unchanged users keep
+    /// their accounts.
+    fn replace(&self, known: Option<&Arc<Users>>) {
+        let (before, stored) = (self.table(), known.cloned().unwrap_or_default());
         let mut accounts = BTreeMap::from([(DEFAULT_USER.to_owned(), Account::new(self.default.clone(), 0))]);
         for (name, user) in &stored.by_name {
             let kept = before.accounts.get(name).filter(|_| before.stored.by_name.get(name) == Some(user));
@@ -210,38 +253,50 @@ impl NodeUsers {
                 kept.cloned().unwrap_or_else(|| Account::new(User::stored(name, &user.rules.0), created));
             accounts.insert(name.clone(), account);
         }
+        accounts.retain(|_, _| known.is_some());
         accounts.extend(self.admin.clone().map(|admin| (ADMIN_USER.to_owned(), Account::new(admin, 0))));
         let generation = before.generation + 1;
-        *locked(&self.table) = Arc::new(UserTable { generation, accounts, stored: stored.clone() });
+        *locked(&self.table) = Arc::new(UserTable { generation, accounts, stored });
         self.generation.store(generation, Ordering::Release);
     }
 
-    /// How long the next login of this user from this address must wait.
-    pub(crate) fn login_delay(&self, name: &[u8], remote: SocketAddr) -> Duration {
+    /// How much longer a login must wait that has already waited for `waited`.
+    pub(crate) fn login_delay(
+        &self,
+        name: &[u8],
+        password: &[u8],
+        remote: SocketAddr,
+        waited: Duration,
+    ) -> Duration {
         let known = self.table().get(name).cloned();
-        locked(&self.backoff).delay(
-            remote.ip(),
-            known.as_ref().map(|found| found.user.name()),
-            self.clock.mono(),
-        )
+        let attempt =
+            Attempt { address: remote.ip(), user: known.as_ref().map(|found| found.user.name()), password };
+        let delay = locked(&self.backoff).delay(&attempt, waited, self.clock.mono());
+        delay.min(Duration::from_millis(MAX_LOGIN_WAIT_MS).saturating_sub(waited))
     }
 }
 
 impl Security {
-    /// Adopts the users of the cluster metadata.
-    pub(crate) fn follow_users(&self, stored: &Arc<Users>) {
-        let before = self.users.table();
-        if before.stored != *stored {
-            self.users.replace(stored);
-        }
-        let was_loaded = self.users.is_loaded.swap(true, Ordering::Release);
-        if !was_loaded || !before.is_open() {
-            self.warn_if_open();
-        }
-        if !was_loaded && self.users.table().stores_default() && !self.users.default.is_open() {
+    /// Adopts the cluster's users for the first time, and lets clients in.
+    pub(crate) fn load_users(&self, stored: &Arc<Users>) {
+        self.users.replace(Some(stored));
+        self.users.phase.store(UsersPhase::Loaded as u8, Ordering::Release);
+        self.warn_if_open();
+        if self.users.table().stores_default() && !self.users.default.is_open() {
             tracing::info!(
                 "ignoring --requirepass-file: the cluster stores the user `default`; change it with ACL SETUSER"
             );
+        }
+    }
+
+    /// Adopts later changes.
+    pub(crate) fn follow_users(&self, stored: &Arc<Users>) {
+        let before = self.users.table();
+        if self.users.phase() == UsersPhase::Loaded && before.stored != *stored {
+            self.users.replace(Some(stored));
+            if !before.is_open() {
+                self.warn_if_open();
+            }
         }
     }
 
@@ -255,16 +310,21 @@ impl Security {
         describe: impl FnOnce() -> String,
     ) -> Result<Arc<Account>, LoginError> {
         let (found, now) = (self.users.table().get(name).cloned(), self.users.clock.mono());
+        if found.is_none() && self.users.is_locked() {
+            return Err(LoginError::Locked);
+        }
         let known = found.as_ref().map(|found| found.user.name());
-        let mut backoff = locked(&self.users.backoff);
-        if !backoff.delay(remote.ip(), known, now).is_zero() {
+        let (mut backoff, attempt) =
+            (locked(&self.users.backoff), Attempt { address: remote.ip(), user: known, password });
+        if !backoff.delay(&attempt, Duration::MAX, now).is_zero() {
             return Err(LoginError::TooEarly);
         }
         let account = found.clone().filter(|found| found.accepts(password));
-        backoff.record(remote.ip(), known, account.is_some(), now);
+        backoff.record(&attempt, account.is_some(), now);
         drop(backoff);
         account.ok_or_else(|| {
-            self.login_failed(name, "password", remote, describe());
+            // A name that is no user may be a misplaced password.
+            self.login_failed(known.unwrap_or("(unknown)").as_bytes(), "password", remote, describe());
             LoginError::Rejected
         })
     }

@@ -7,7 +7,7 @@ use crate::frontends::resp::connection::{Connection, ParsedCommand};
 use crate::frontends::resp::state::context::Context;
 use crate::frontends::resp::{RespFrontend, index_of};
 use crate::security::Security;
-use crate::security::users::{Account, LoginError};
+use crate::security::users::{Account, LOCKED, LoginError};
 use bytes::Bytes;
 use node::core::Core;
 use proto::acl::DEFAULT_USER;
@@ -67,6 +67,7 @@ pub(crate) fn authenticate(
                 account
             }
             Err(LoginError::Rejected) => return Err(Reply::error(WRONG_PASSWORD)),
+            Err(LoginError::Locked) => return Err(Reply::error(LOCKED)),
             Err(LoginError::TooEarly) => return Err(Reply::error(TOO_EARLY)),
         },
     };
@@ -76,11 +77,14 @@ pub(crate) fn authenticate(
     Ok(())
 }
 
-/// The user that AUTH or HELLO logs in as.
-fn user_of(argv: &[Bytes]) -> Option<&[u8]> {
+/// The user and the password in AUTH or HELLO.
+fn credentials(argv: &[Bytes]) -> Option<(&[u8], &[u8])> {
     match argv {
-        [name, _] if name.eq_ignore_ascii_case(b"auth") => Some(DEFAULT_USER.as_bytes()),
-        _ => argv.windows(3).find(|words| words[0].eq_ignore_ascii_case(b"auth")).map(|words| &words[1][..]),
+        [name, password] if name.eq_ignore_ascii_case(b"auth") => Some((DEFAULT_USER.as_bytes(), password)),
+        _ => argv
+            .windows(3)
+            .find(|words| words[0].eq_ignore_ascii_case(b"auth"))
+            .map(|words| (&words[1][..], &words[2][..])),
     }
 }
 
@@ -92,13 +96,14 @@ impl RespFrontend {
         head: ParsedCommand,
         now: Now,
     ) -> Option<ParsedCommand> {
-        let delay =
-            user_of(&head.argv).map(|user| self.shared.security.users.login_delay(user, connection.remote));
+        let (users, since) = (&self.shared.security.users, connection.login_since.take().unwrap_or(now.mono));
+        let delay = credentials(&head.argv)
+            .map(|(user, password)| users.login_delay(user, password, connection.remote, now.mono - since));
         // A client that has disconnected gets its error at once, and frees its connection.
         let Some(delay) = delay.filter(|delay| !delay.is_zero() && !connection.is_disconnected()) else {
             return Some(head);
         };
-        (connection.head, connection.is_parked) = (Some(head), true);
+        (connection.head, connection.is_parked, connection.login_since) = (Some(head), true, Some(since));
         self.delayed_logins.insert((now.mono + delay, (index_of(connection.id), connection.id)));
         None
     }

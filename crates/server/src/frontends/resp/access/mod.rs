@@ -12,8 +12,9 @@ pub(super) mod login;
 use super::RespFrontend;
 use super::connection::Connection;
 use super::connection::pipeline::{HiddenKeys, ReplyTransform};
+use crate::security::locked;
 use crate::security::users::log::Context;
-use crate::security::{locked, users::Account};
+use crate::security::users::{Account, LOCKED};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -77,6 +78,7 @@ impl RespFrontend {
             Some(account) if account.is_unrestricted => None,
             Some(_) => self.authorize_restricted(connection, row, argv, now),
             None if row.flags.contains(&"no_auth") => None,
+            None if self.shared.security.users.is_locked() => Some(Reply::error(LOCKED)),
             None => {
                 self.shared.security.denied_anonymous(connection.remote, row.name);
                 Some(Reply::error("NOAUTH Authentication required."))
@@ -106,7 +108,10 @@ impl RespFrontend {
                 connection.session.transaction = Default::default();
                 return Some(exec_aborted(error));
             }
-            Family::Connection(ConnectionCommand::Select) if !is_in_multi => {
+            Family::Connection(ConnectionCommand::Select)
+                if !is_in_multi && argv[1] != database.number().to_string() =>
+            {
+                // The following commands were meant for another database.
                 connection.session.rejections.database(true)
             }
             _ => {}
@@ -172,7 +177,12 @@ impl RespFrontend {
         let (rights, monitor) = (&account.user.rights, [Bytes::from_static(b"MONITOR")]);
         let may_monitor =
             || resolve(&monitor).is_ok_and(|row| rights.check(row, &monitor, Database::MAIN).is_ok());
-        let prefixes = self.shared.client_caches.mode(connection.id).and_then(|mode| mode.prefixes.as_ref());
+        let tracking = self.shared.client_caches.mode(connection.id);
+        let prefixes = tracking.and_then(|mode| mode.prefixes.as_ref());
+        // Its cache may hold keys that it may no longer read. A client empties it on disconnection.
+        let is_unchanged =
+            connection.session.account.as_ref().is_some_and(|before| before.user.rights == *rights);
+        let may_cache = is_unchanged || tracking.is_none() || prefixes.is_some();
         account.is_unrestricted
             || connection
                 .session
@@ -180,6 +190,7 @@ impl RespFrontend {
                 .iter()
                 .all(|subscription| rights.allows_subscription(subscription))
                 && prefixes.into_iter().flatten().all(|prefix| rights.allows_tracking(prefix))
+                && may_cache
                 && (!connection.session.is_monitor || may_monitor())
     }
 

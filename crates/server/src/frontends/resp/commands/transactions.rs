@@ -13,8 +13,9 @@ use crate::security::users::log::Context;
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
+use proto::commands::resolve;
 use proto::commands::{ConnectionCommand, Family, ParsedRequest, Row, TransactionCommand};
-use proto::database::Database;
+use proto::database::{Database, plain};
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
 use proto::ops::Watch;
@@ -268,6 +269,13 @@ impl RespFrontend {
                 return Dispatch::Reply(exec_aborted(denied));
             }
         }
+        for watch in connection.restrictions().map_or(&[][..], |_| &watches) {
+            let argv = [Bytes::from_static(b"WATCH"), watch.key.slice_ref(plain(&watch.key))];
+            let command = (resolve(&argv).expect("WATCH has one key"), &argv[..], Database::of(&watch.key));
+            if let Err(denied) = self.check(connection, command, Context::Transaction, now) {
+                return Dispatch::Reply(exec_aborted(denied));
+            }
+        }
         // A queued AUTH takes effect below. The other commands were checked for this user.
         let (account, restrictions) =
             (connection.session.account.clone(), connection.restrictions().cloned());
@@ -312,7 +320,7 @@ impl RespFrontend {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::commands::{parse, resolve};
+    use proto::commands::parse;
     use proto::outcome::Certificate;
 
     fn argv(line: &str) -> Vec<Bytes> {

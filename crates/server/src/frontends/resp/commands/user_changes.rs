@@ -12,7 +12,7 @@ use bytes::Bytes;
 use metadata::users::{Edit, Progress, Proposal};
 use node::core::Core;
 use node::io::Input;
-use proto::acl::{check_name, file};
+use proto::acl::{DEFAULT_USER, check_name, file};
 use proto::commands::AclCommand;
 use proto::ids::{ConnectionId, RequestId};
 use proto::limits::MAX_PENDING_USER_CHANGES;
@@ -103,7 +103,18 @@ impl RespFrontend {
             true => Err(format!("The '{name}' user is set by --admin-password-file and cannot be changed")),
             false => Ok(name.to_owned()),
         };
+        let sets_login = |rule: &Bytes| {
+            matches!(rule.first(), Some(b'>' | b'#'))
+                || ["nopass", "resetpass", "reset", "off"]
+                    .iter()
+                    .any(|word| rule.eq_ignore_ascii_case(word.as_bytes()))
+        };
         match (command, &argv[2..]) {
+            (AclCommand::SetUser, [name, rules @ ..])
+                if name == DEFAULT_USER && !rules.iter().any(sets_login) && !self.shared.security.better_protected_peers().is_empty() =>
+            {
+                Err("this node has no password, so the change would remove that of the other nodes; add >PASSWORD, or send it to one of them".to_owned())
+            }
             (AclCommand::SetUser, [name, rules @ ..]) => {
                 Ok(Edit::Set(changeable(check_name(name)?)?, rules.to_vec()))
             }

@@ -152,6 +152,8 @@ pub(crate) struct Connection {
     pub certificate_names: Vec<String>,
     /// The generation of the users that `session.account` is from.
     pub users_generation: u64,
+    /// When the login at the head of its input began to wait for its turn.
+    pub login_since: Option<Mono>,
     /// The arguments of its blocking command, to check it again when users change.
     pub blocking_command: Option<Vec<Bytes>>,
     /// The error with which that command ends, because it is no longer allowed.
@@ -243,6 +245,7 @@ impl Connection {
             remote,
             certificate_names,
             users_generation: 0,
+            login_since: None,
             blocking_command: None,
             denial: None,
             session: Session { consistency: port.consistency, ..Session::default() },
@@ -460,6 +463,7 @@ impl Connection {
     /// the client has not read.
     pub(crate) fn begin_linger(&mut self, now: Mono) -> bool {
         if self.has_ended || self.is_gone {
+            self.socket.send_close_notify();
             return false;
         }
         if self.lingering_since.is_none() {

@@ -1,0 +1,227 @@
+//! TLS for clients: both Rust clients, the commands, certificate reloads, and slow or idle peers.
+
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::manual::ManualCluster;
+use crate::support::socket::{Socket, until};
+use crate::support::workload::Load;
+use crate::support::{TIMEOUT, web};
+use quartet_client::blocking::{Client, Connection};
+use quartet_client::{ClientTls, Connector, ErrorKind, Options, Reply, SetOptions, nonblocking};
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use tls::blocking::Stream;
+
+pub(crate) fn certs(dir: &Path, more: &[&str]) {
+    expect_exit(&run(Command::new(QUARTET).arg("certs").arg(dir).args(more), b""), 0);
+}
+
+fn start(nodes: usize, more: &[&str]) -> TestCluster {
+    TestCluster::start_with(nodes, |plan| {
+        plan.enable_tls().expect("certificates");
+        plan.flags.extend(more.iter().map(Into::into));
+    })
+}
+
+/// Trusts the CA in one directory, and uses the certificate of `ann` from another.
+fn as_ann(ca: &Path, own: &Path) -> Connector {
+    let (certificate, key) = (own.join("ann.crt"), own.join("ann.key"));
+    Connector::new().tls(ClientTls::from_files(Some(&ca.join("ca.crt")), Some((&certificate, &key))).unwrap())
+}
+
+fn whoami(address: &str, connector: &Connector) -> Result<Reply, quartet_client::Error> {
+    Connection::open_with(address, connector, TIMEOUT)?.call(&[b"ACL", b"WHOAMI"], TIMEOUT)
+}
+
+fn connect(cluster: &TestCluster, address: &str) -> Stream {
+    let tcp = TcpStream::connect(address).expect("a connection");
+    tcp.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    Stream::new(tcp, address, cluster.plan().tls.as_ref()).expect("a host name")
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn clients_and_commands_use_tls_and_plain_ones_are_told_so() {
+    let cluster = start(3, &["--shards", "4"]);
+    let (at, http, dir) = (&cluster.node(1).resp, &cluster.node(1).http, cluster.plan().certificates());
+    cluster.client().execute(&["ACL", "SETUSER", "ann", "on", "~*", "+get", "+set", "+acl|whoami"]).unwrap();
+    certs(&dir, &["--user", "ann"]);
+    let ann = as_ann(&dir, &dir);
+    assert_eq!(whoami(at, &ann), Ok(Reply::bulk("ann")));
+    let options = || Options { deadline: TIMEOUT, ..Options::default() };
+    let client = Client::connect_with(&[format!("rediss://ann@{at}")], ann.clone(), options()).unwrap();
+    client.set("k", "v", &SetOptions::new()).unwrap();
+    assert!(client.incr("n", 1).unwrap_err().message.contains("NOPERM"));
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        let client = nonblocking::Client::connect_with(&[at], ann, options()).await.unwrap();
+        client.set("large", vec![7; 1 << 20], &SetOptions::new()).await.unwrap();
+        assert_eq!(client.get("large").await.unwrap().map(|value| value.len()), Some(1 << 20));
+        let error = nonblocking::Client::connect(&[format!("rediss://{at}")], options()).await.unwrap_err();
+        assert!(error.kind == ErrorKind::Invalid && error.message.contains("specify the CA"), "{error}");
+    });
+
+    assert!(Socket::connect(at).error("PING").contains("requires TLS"));
+    assert_eq!(web::get(http, "/kvs/k").json()["code"], "tls_required");
+    assert_eq!([web::get(http, "/healthz").status, web::get(http, "/readyz?scope=node").status], [200; 2]);
+    let plain = cluster.quartet(&["get", "k"]);
+    expect_exit(&plain, 2);
+    assert!(stderr(&plain).contains("rediss://"), "{}", stderr(&plain));
+    let (ca, backups) = (dir.join("ca.crt"), cluster.dir.path().join("backups"));
+    let quartet = |words: &[&str]| cluster.quartet(&[words, &["--cacert", ca.to_str().unwrap()]].concat());
+    assert_eq!(stdout(&quartet(&["get", "k"])).trim_end(), "v");
+    let bench = ["bench", "-c", "2", "--for", "200ms", "--keys", "10"];
+    for words in
+        [&["status"][..], &["wait"], &["keys"], &["export"], &["backup", backups.to_str().unwrap()], &bench]
+    {
+        expect_exit(&quartet(words), 0);
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn optional_tls_serves_both_kinds_and_counts_plain_clients() {
+    let cluster = start(1, &["--tls", "optional"]);
+    let (at, http) = (&cluster.node(1).resp, &cluster.node(1).http);
+    let mut plain = Socket::connect(at);
+    plain.ok("SET k v");
+    let client = cluster.client();
+    assert_eq!(client.get("k").unwrap().as_deref(), Some(&b"v"[..]));
+    // The request for the metrics is one of them.
+    until("two are counted", || web::metric(http, "quartet_plaintext_clients") == 2.0);
+    drop(plain);
+    until("one is counted", || web::metric(http, "quartet_plaintext_clients") == 1.0);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn certificates_and_cas_are_replaced_under_load() {
+    let cluster = start(3, &["--shards", "4", "--tls", "optional"]);
+    let (dir, old, new) =
+        (cluster.plan().certificates(), cluster.dir.path().join("old"), cluster.dir.path().join("new"));
+    certs(&dir, &["--user", "ann"]);
+    certs(&new, &["--host", "127.0.0.1", "--user", "ann"]);
+    std::fs::create_dir(&old).unwrap();
+    let copy = |from: &Path, to: &Path, names: &[&str]| {
+        for name in names {
+            std::fs::copy(from.join(name), to.join(name)).unwrap();
+        }
+    };
+    copy(&dir, &old, &["ca.crt", "ann.crt", "ann.key"]);
+    let both = cluster.dir.path().join("both.crt");
+    std::fs::write(&both, [&old, &new].map(|dir| std::fs::read(dir.join("ca.crt")).unwrap()).concat())
+        .unwrap();
+    let connector = Connector::new().tls(ClientTls::from_files(Some(&both), None).unwrap());
+    let options = Options { deadline: TIMEOUT, ..Options::default() };
+    let client = Client::connect_with(&cluster.addresses(), connector.clone(), options).unwrap();
+    client.execute(&["ACL", "SETUSER", "ann", "on", "+acl|whoami"]).unwrap();
+    let (at, http) = (&cluster.node(2).resp, &cluster.node(2).http);
+    let mut open = Connection::open_with(at, &as_ann(&old, &old), TIMEOUT).unwrap();
+    let load = Load::start(&client, "renewal");
+
+    copy(&new, &dir, &["node.crt"]);
+    until("the mismatch is reported", || web::metric(http, "quartet_tls_reload_failures_total") >= 1.0);
+    assert_eq!(whoami(at, &as_ann(&old, &old)), Ok(Reply::bulk("ann")));
+    assert!(stdout(&cluster.quartet(&["doctor"])).contains("node.key"));
+    copy(&new, &dir, &["node.key", "ca.crt"]);
+    for node in cluster.addresses() {
+        until("the new files are used", || whoami(&node, &as_ann(&new, &new)) == Ok(Reply::bulk("ann")));
+    }
+    assert!(whoami(at, &as_ann(&new, &old)).is_err());
+    assert_eq!(open.call(&[b"ACL", b"WHOAMI"], TIMEOUT), Ok(Reply::bulk("ann")));
+    load.wait_for_ops(300);
+    let history = load.finish();
+    assert_eq!(history.errors, []);
+    history.assert_linearizable();
+    history.assert_durable(&client);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn large_values_and_pipelines_reach_a_slow_reader_that_has_closed_its_side() {
+    let cluster = start(1, &["--shards", "2"]);
+    let value: Vec<u8> = (0..8 << 20).map(|at: u32| (at % 251) as u8).collect();
+    cluster.client().set("large", value.clone(), &SetOptions::new()).unwrap();
+    let mut stream = connect(&cluster, &cluster.node(1).resp);
+    stream.write_all(format!("GET large\r\n{}", "PING\r\n".repeat(20_000)).as_bytes()).unwrap();
+    stream.flush().unwrap();
+    stream.tcp().shutdown(Shutdown::Write).unwrap();
+    let (mut received, mut piece) = (Vec::new(), [0; 3000]);
+    while let count @ 1.. = stream.read(&mut piece).expect("the replies") {
+        received.extend_from_slice(&piece[..count]);
+        if received.len() % 64 == 0 {
+            std::thread::sleep(std::time::Duration::from_millis(5));
+        }
+    }
+    let expected = [b"$8388608\r\n", &value[..], b"\r\n", "+PONG\r\n".repeat(20_000).as_bytes()].concat();
+    assert!(received == expected, "{} of {} bytes", received.len(), expected.len());
+}
+
+#[test]
+#[ignore = "soak: needs free CPUs"]
+fn two_thousand_handshakes_at_once_cause_no_election() {
+    let mut cluster = start(3, &[]);
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
+    rustix::process::setrlimit(
+        rustix::process::Resource::Nofile,
+        rustix::process::Rlimit { current: limit.maximum, ..limit },
+    )
+    .unwrap();
+    cluster.leads_evenly();
+    let (client, at) = (cluster.client(), cluster.node(1).resp.clone());
+    let terms = || {
+        let Ok(Reply::Bulk(status)) = client.execute(&["QUARTET", "STATUS"]) else { panic!("no status") };
+        let status: serde_json::Value = serde_json::from_slice(&status).unwrap();
+        status["shards"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|shard| shard["local"]["term"].as_u64().unwrap())
+            .collect::<Vec<_>>()
+    };
+    let before = terms();
+    let tls = cluster.plan().tls.clone().expect("it uses TLS");
+    let prepared: Vec<_> = (0..2_000).map(|_| tls.connection(&at).expect("a host name")).collect();
+    let begin = |mut connection: rustls::ClientConnection| {
+        let mut tcp = TcpStream::connect(&at).expect("a connection");
+        connection.write_tls(&mut tcp).expect("the ClientHello is sent");
+        rustls::StreamOwned::new(connection, tcp)
+    };
+    let mut streams: Vec<_> = prepared.into_iter().map(begin).collect();
+    for stream in &mut streams {
+        stream.write_all(b"PING\r\n").and_then(|()| stream.flush()).expect("a handshake");
+    }
+    for stream in &mut streams {
+        let mut reply = [0; 7];
+        stream.read_exact(&mut reply).expect("a reply");
+        assert_eq!(&reply, b"+PONG\r\n");
+    }
+    assert_eq!(terms(), before);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn an_invalid_file_is_named_and_no_data_is_written() {
+    let cluster = ManualCluster::new();
+    let dir = cluster.dir.path().join("tls");
+    certs(&dir, &["--host", "localhost", "--user", "ann"]);
+    std::fs::write(dir.join("text.crt"), "no certificate").unwrap();
+    for (certificate, key, named) in [
+        ("node.crt", "ann.key", "ann.key"),
+        ("text.crt", "node.key", "text.crt"),
+        ("node.crt", "missing.key", "missing.key"),
+        ("node.key", "node.crt", "node.key"),
+    ] {
+        let mut command = cluster.command(0, &[]);
+        let output = run(
+            command.arg("--tls-cert").arg(dir.join(certificate)).arg("--tls-key").arg(dir.join(key)),
+            b"",
+        );
+        expect_exit(&output, 2);
+        assert!(stderr(&output).contains(named), "{}", stderr(&output));
+        assert!(!cluster.data(0).join("identity").exists());
+    }
+    let output = run(cluster.command(0, &[]).env("QUARTET_TLS_CERT", dir.join("node.crt")), b"");
+    expect_exit(&output, 2);
+    assert!(stderr(&output).contains("QUARTET_TLS_CERT: --tls-cert needs --tls-key"), "{}", stderr(&output));
+}

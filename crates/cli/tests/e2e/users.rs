@@ -1,0 +1,259 @@
+//! Users belong to the cluster: replication, revocation, backups, request IDs and the audit log.
+
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::manual::ManualCluster;
+use crate::support::single::Node;
+use crate::support::socket::{Socket, until};
+use crate::support::{split, web};
+use proto::reply::Reply;
+use serde_json::Value;
+use std::net::TcpStream;
+use std::process::Command;
+
+fn can_log_in(address: &str, user: &str, password: &str) -> bool {
+    let connector = quartet_client::Connector::new().user(user).password(password);
+    quartet_client::blocking::Connection::open_with(address, &connector, crate::support::TIMEOUT).is_ok()
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_change_is_enforced_on_every_node_when_it_returns() {
+    let mut cluster =
+        TestCluster::start_with(3, |plan| plan.environment.push(("QUARTET_CORES".into(), "2".into())));
+    let (mut admin, third) = (Socket::connect(&cluster.node(1).resp), cluster.node(3).resp.clone());
+    admin.ok("ACL SETUSER ann on >sesame ~* &* +@all level=sequential");
+    let [mut reader, mut queued, mut blocked, mut subscriber, mut watcher, mut cache] =
+        [(); 6].map(|()| Socket::log_in(&third, "ann", "sesame"));
+    assert!(format!("{:?}", reader.call("CONSISTENCY")).contains("sequential"));
+    queued.ok("MULTI");
+    queued.call("SET k v");
+    blocked.send("BLPOP list 0");
+    subscriber.call("SUBSCRIBE news");
+    watcher.ok("WATCH k");
+    cache.ok("CLIENT TRACKING ON");
+    until("the pop blocks", || Socket::connect(&third).info("blocked_clients") == 1);
+
+    admin.ok("ACL SETUSER ann resetkeys resetchannels");
+    assert!(reader.error("GET k").starts_with("NOPERM"));
+    assert!(queued.error("EXEC").contains("NOPERM"));
+    assert!(matches!(blocked.reply(), Reply::Error(text) if text.starts_with("NOPERM")));
+    assert_eq!((subscriber.try_reply(), cache.try_reply()), (None, None));
+    watcher.ok("MULTI");
+    assert!(watcher.error("EXEC").contains("NOPERM"));
+    assert_eq!(admin.call("ACL DELUSER ann"), Reply::Int(1));
+    assert_eq!(reader.try_reply(), None);
+    assert!(!can_log_in(&third, "ann", "sesame"));
+
+    // A node that is cut off keeps its users, and cannot change them.
+    admin.ok("ACL SETUSER bob on >sesame");
+    split::isolate(&mut cluster, 3);
+    let error = Socket::connect(&third).error("ACL SETUSER cy on");
+    assert!(error.starts_with("CLUSTERDOWN") || error.starts_with("UNKNOWN"), "{error}");
+    assert_eq!(admin.call("ACL DELUSER bob"), Reply::Int(1));
+    assert!(can_log_in(&third, "bob", "sesame"));
+    split::heal(&mut cluster);
+    until("node 3 has the deletion", || !can_log_in(&third, "bob", "sesame"));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn users_reach_a_node_that_joins_and_a_restored_cluster() {
+    let cluster = ManualCluster::new();
+    let _first = cluster.spawn(0, &["--shards", "2"]);
+    cluster.until(0, "service", |status| status["ready"] == true);
+    let path = |name: &str| cluster.dir.path().join(name).to_str().expect("UTF-8").to_owned();
+    let users = |words: &[&str]| cluster.quartet(0, &[&["users"], words].concat());
+    std::fs::write(
+        path("users.acl"),
+        "user ann on >sesame ~* &* +@all\nuser default off >hunter2 +nonsense\n",
+    )
+    .unwrap();
+    let rejected = users(&["apply", &path("users.acl")]);
+    expect_exit(&rejected, 2);
+    assert!(stderr(&rejected).contains("users.acl: line 2") && !stderr(&rejected).contains("hunter2"));
+    std::fs::write(path("users.acl"), "user ann on >sesame ~* &* +@all\nuser default off\n").unwrap();
+    assert!(stdout(&users(&["apply", &path("users.acl"), "--dry-run"])).contains("create ann"));
+    assert_eq!(stdout(&users(&["list"])), "user default on nopass ~* &* +@all\n");
+    expect_exit(&users(&["apply", &path("users.acl")]), 0);
+    expect_exit(&users(&["list"]), 2);
+
+    let assert_protected = |address: &str| {
+        until("ann can log in", || {
+            assert!(!can_log_in(address, "default", "any"), "the node is open");
+            can_log_in(address, "ann", "sesame")
+        });
+    };
+    let _second = cluster.join(1, 0);
+    assert_protected(&cluster.address(1, 0));
+
+    let mut backup = Command::new(QUARTET);
+    backup.args(["backup", &path("backups"), "--at", &format!("redis://ann@{}", cluster.address(0, 0))]);
+    expect_exit(&run(backup.env("QUARTET_REQUIREPASS", "sesame"), b""), 0);
+    let restored = ManualCluster::new();
+    expect_exit(
+        &run(Command::new(QUARTET).args(["restore", &path("backups"), "--data"]).arg(restored.data(0)), b""),
+        0,
+    );
+    std::fs::write(path("admin"), "root\n").unwrap();
+    let _restored = restored.spawn(0, &["--admin-password-file", &path("admin")]);
+    assert_protected(&restored.address(0, 0));
+    let mut admin = Socket::log_in(&restored.address(0, 0), "admin", "root");
+    assert!(admin.error("ACL SETUSER admin off").contains("cannot be changed"));
+}
+
+#[test]
+#[ignore = "soak: needs free CPUs"]
+fn a_restarted_node_lets_no_client_in_with_its_earlier_users() {
+    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    cluster.stop(3).expect("it stops");
+    Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER default >sesame");
+    cluster.restart(3).expect("it starts");
+    let (resp, http) = (&cluster.node(3).resp, &cluster.node(3).http);
+    until("it listens", || TcpStream::connect(resp).is_ok() && TcpStream::connect(http).is_ok());
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            until("HTTP requires a login", || match web::get(http, "/admin/settings").status {
+                503 => false,
+                status => status == 401 || panic!("{status}"),
+            });
+        });
+        until("RESP requires a login", || Socket::connect(resp).error("PING").starts_with("NOAUTH"));
+    });
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_node_without_the_password_says_so_and_cannot_open_the_others() {
+    let cluster = ManualCluster::new();
+    let protected = cluster.command(0, &["--shards", "1"]).env("QUARTET_REQUIREPASS", "sesame").spawn();
+    let _nodes = [Node(protected.expect("it starts")), cluster.join(1, 0)];
+    cluster.until(1, "a link to the other node", |status| status["protected_peers"][0] == 1);
+    assert_eq!(web::metric(&cluster.address(1, 100), "quartet_finding{kind=\"password_missing\"}"), 1.0);
+    assert!(
+        Socket::connect(&cluster.address(1, 0))
+            .error("ACL SETUSER default -flushall")
+            .contains("no password")
+    );
+    assert!(Socket::connect(&cluster.address(0, 0)).error("PING").starts_with("NOAUTH"));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_node_with_damaged_metadata_is_not_open() {
+    // Node 4 has no replica of the metadata group, so the file is its only copy.
+    let mut cluster = TestCluster::start_with(4, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let has_no_replica =
+        |id: &u64| web::get(&cluster.node(*id).http, "/admin/status").json()["directory"].is_null();
+    let lone = cluster.ids().into_iter().find(has_no_replica).unwrap_or(4);
+    Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER default >sesame");
+    cluster.stop_all().expect("the nodes stop");
+    std::fs::write(cluster.node(lone).data.join("directory"), b"damaged").unwrap();
+    cluster.restart(lone).expect("it starts");
+    let (resp, http) = (cluster.node(lone).resp.clone(), cluster.node(lone).http.clone());
+    until("it rejects clients", || {
+        TcpStream::connect(&resp).is_ok() && Socket::connect(&resp).error("PING").contains("users")
+    });
+    assert_eq!(web::get(&http, "/admin/status").status, 503);
+    for id in cluster.ids().into_iter().filter(|id| *id != lone) {
+        cluster.restart(id).expect("it starts");
+    }
+    until("it has the users", || can_log_in(&resp, "default", "sesame"));
+    assert!(Socket::connect(&resp).error("PING").starts_with("NOAUTH"));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_request_id_belongs_to_its_user() {
+    let cluster = TestCluster::start(1);
+    let at = &cluster.node(1).resp;
+    let mut default = Socket::connect(at);
+    default.ok("ACL SETUSER ann on >sesame ~* +@all");
+    default.ok("ACL SETUSER bob on >sesame ~* +@all");
+    let line = "WITH k linearizable ID app:1 DO INCR k";
+    assert_eq!(default.call(line), Reply::Int(1));
+    for (user, count) in [("ann", 2), ("bob", 3), ("ann", 2)] {
+        assert_eq!(Socket::log_in(at, user, "sesame").call(line), Reply::Int(count), "{user}");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn the_audit_log_records_events_and_nothing_shows_a_password() {
+    let cluster = TestCluster::start_with(1, |plan| {
+        plan.flags.extend(["--audit-log".into(), plan.data.with_file_name("audit.log").into()]);
+    });
+    let (at, log) = (&cluster.node(1).resp, cluster.dir.path().join("audit.log"));
+    let (mut admin, mut monitor) = (Socket::connect(at), Socket::connect(at));
+    monitor.ok("MONITOR");
+    admin.ok("CONFIG SET slowlog-log-slower-than 0");
+    admin.ok("ACL SETUSER ann on >hunter2 +get ~a*");
+    let mut shown = admin.error("ACL SETUSER ann <hunter3");
+    assert!(Socket::connect(at).error("HELLO 3 AUTH ann hunter4").starts_with("WRONGPASS"));
+    for mistake in [
+        "AUTH hunter5 ann",
+        "ACL SETUSER 'x on >hunter6'",
+        "ACL SETUSER x \"~k\\t>hunter7\"",
+        "QUARTET RELAY 1 AUTH hunter8",
+        "ACL SETUSER >hunter9 on",
+    ] {
+        shown += &format!("{:?}", Socket::connect(at).call(mistake));
+    }
+    assert!(Socket::log_in(at, "ann", "hunter2").error("GET b\\x1b").starts_with("NOPERM"));
+    admin.ok("FLUSHALL");
+    let records = || -> Vec<Value> {
+        let text = std::fs::read_to_string(&log).unwrap_or_default();
+        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    };
+    let has = |event: &str, user: &str, command: &str, outcome: &str| {
+        records().iter().any(|record| {
+            [("event", event), ("user", user), ("command", command), ("outcome", outcome)]
+                .iter()
+                .all(|(field, value)| record[field] == *value)
+                && record["node"] == 1
+                && record["address"].is_string()
+                && record["time"].is_string()
+        })
+    };
+    until("the flush is recorded", || has("flush", "default", "flushall", "ok"));
+    for (event, user, command, outcome) in [
+        ("admin", "default", "config|set", "ok"),
+        ("users", "default", "acl|setuser", "ok"),
+        ("users", "default", "acl|setuser", "failed"),
+        ("login", "ann", "auth", "failed"),
+        ("login", "ann", "auth", "ok"),
+        ("denial", "ann", "get", "denied"),
+    ] {
+        assert!(has(event, user, command, outcome), "{event} {command}: {:#?}", records());
+    }
+    while !shown.contains("FLUSHALL") {
+        shown += &format!("{:?}", monitor.reply());
+    }
+    shown += &format!("{:?} {:?} {:?}", admin.call("SLOWLOG GET 100"), admin.call("ACL LOG"), records());
+    shown += &std::fs::read_to_string(&cluster.node(1).log).unwrap();
+    assert!(shown.contains("failed to log in as 'ann'") && !shown.contains("hunter"), "{shown}");
+
+    // Log rotation.
+    std::fs::rename(&log, log.with_extension("1")).unwrap();
+    let pid = rustix::process::Pid::from_raw(cluster.pid(1).expect("it runs") as i32).expect("a pid");
+    rustix::process::kill_process(pid, rustix::process::Signal::HUP).expect("a signal");
+    until("the file is reopened", || log.exists());
+    admin.ok("FLUSHDB");
+    until("the new file is used", || has("flush", "default", "flushdb", "ok"));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn repeated_failed_logins_are_delayed_and_others_are_not_locked_out() {
+    let cluster = TestCluster::start(1);
+    let at = &cluster.node(1).resp;
+    Socket::connect(at).ok("ACL SETUSER ann on >sesame");
+    let (mut guesser, started) = (Socket::connect(at), std::time::Instant::now());
+    guesser.send(&["AUTH ann wrong"; 10].join("\n"));
+    for _ in 0..10 {
+        assert!(matches!(guesser.reply(), Reply::Error(text) if text.starts_with("WRONGPASS")));
+    }
+    // This is a lower bound, so a slow machine cannot fail it.
+    assert!(started.elapsed().as_millis() >= 700, "{:?}", started.elapsed());
+    assert_eq!(web::metric(&cluster.node(1).http, "quartet_login_failures_total"), 10.0);
+    guesser.ok("AUTH ann sesame");
+}
