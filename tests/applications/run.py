@@ -73,7 +73,7 @@ def redis_py(cluster):
     options = ["-q", "--tb=short", "--disable-warnings", "-p", "redis_py_plugin", "-m", "not (onlycluster or redismod or replica)"]
     for database, names in [(0, "not test_sort_"), (1, "test_sort_")]:
         url = f"redis://{cluster.nodes[0]['resp']}/{database}"
-        command = [sys.executable, "-B", "-m", "pytest", *options, "-k", names, "--redis-url", url, *files]
+        command = [sys.executable, "-B", "-m", "pytest", *options, "-k", names, "--redis-url", url, "--redis-mod-url", url, *files]
         ran = subprocess.run(command, cwd=PACKAGES / "redis-py", env=environment, capture_output=True, text=True, timeout=LIMIT_S)
         print(ran.stdout, ran.stderr, flush=True)
         yield sum(map(int, re.findall(r"(\d+) passed", ran.stdout))), int(ran.returncode != 0)

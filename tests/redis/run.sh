@@ -6,16 +6,21 @@
 # so the list cannot outlive its reasons.
 #
 # Needs QUARTET_BIN (the binary) and REDIS_SOURCE (Redis's source tree). Names of units as arguments run only those.
+# `--tls` before them runs the units over TLS, which needs Tcl's package `tls`. TEST_PORTS=FIRST-LAST limits the ports that are used.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
 binary=$(realpath "${QUARTET_BIN:?the path of the quartet binary}")
-cd "${REDIS_SOURCE:?the folder of the source of Redis 7.0}"
+suite=$(realpath "${REDIS_SOURCE:?the folder of the source of Redis 7.0}")/tests
+# The default lies below the ports of outgoing connections.
+IFS=- read -r first_port last_port <<<"${TEST_PORTS:-12000-29999}"
+tls=()
+if [ "${1:-}" = --tls ]; then tls=(--tls) && shift; fi
 
-wanted=1025
-units=(type/string type/incr type/set type/hash type/list type/zset keyspace expire scan protocol slowlog dump tracking)
+wanted=1122
+units=(type/string type/incr type/set type/hash type/list type/zset keyspace expire scan protocol slowlog dump tracking acl-v2)
 # These run in database 9, where every transaction and every script may use any keys.
-numbered=(multi pubsub scripting type/stream type/stream-cgroups bitops)
+numbered=(multi pubsub scripting type/stream type/stream-cgroups bitops acl)
 units+=("${numbered[@]}")
 # They take minutes and belong to the soak: run.sh type/list-2 type/list-3 geo hyperloglog sort
 numbered+=(geo hyperloglog sort)
@@ -30,14 +35,28 @@ leave() {
 trap leave EXIT
 trap 'exit 130' INT TERM
 
-# Starts a cluster and leaves its first port in `port`, its process in `cluster`. Ports lie below the range of outgoing connections.
+# The suite runs from a copy, because it reads certificates and writes temporary files in its own directory.
+cp -R "$suite" "$work/tests" && cd "$work" || exit 1
+mkdir -p tests/tls tests/tmp
+# The ACL units are tagged so that they skip external servers. Only their first blocks can run: the others start Redis with an ACL file.
+# The lines about MIGRATE, which is not supported, are dropped: later tests need the user that their test creates.
+for unit in acl acl-v2; do
+  sed -e '1s/ external:skip//' -e '/ACL DRYRUN .* MIGRATE /d' -e '/^}/q' "$suite/unit/$unit.tcl" >"tests/unit/$unit.tcl"
+done
+# The suite's own search also binds a port 10,000 higher. `run_unit` retries if this one is taken.
+echo 'proc find_available_port {start count} { expr {$start + $count} }' >>tests/support/util.tcl
+
+# `quartet dev` also listens up to 388 above its first port.
+random_port() { echo $((first_port + RANDOM % (last_port - first_port - 388))); }
+
+# Starts a cluster and leaves its first port in `port`, its process in `cluster`.
 start_cluster() {
   local attempt second
   for attempt in 1 2 3 4 5; do
-    port=$((12000 + RANDOM % 18000))
+    port=$(random_port)
     # The line of the cluster before must not be taken for this one's.
     rm -rf "$work/data" "$work/ready"
-    "$binary" dev --data "$work/data" --port "$port" --json >"$work/ready" 2>"$work/talk" &
+    "$binary" dev --data "$work/data" --port "$port" "${tls[@]}" --json >"$work/ready" 2>"$work/talk" &
     cluster=$!
     for ((second = 0; second < 600; second++)); do
       if [ -s "$work/ready" ]; then return; fi
@@ -71,6 +90,13 @@ fi
 run_unit() {
   local unit=$1 attempt
   start_cluster
+  if [ ${#tls[@]} -gt 0 ]; then
+    # The suite always presents a client certificate.
+    "$binary" certs data/tls --user default >"$work/certs" 2>&1 || { cat "$work/certs"; exit 1; }
+    cp data/tls/ca.crt tests/tls/ca.crt
+    cp data/tls/default.crt tests/tls/client.crt
+    cp data/tls/default.key tests/tls/client.key
+  fi
   # These units turn Redis's encodings on and off with CONFIG SET, which here changes nothing, and compare values by DEBUG DIGEST-VALUE, which is not here: everything in
   # them is tested but the names of encodings and the digests.
   case "$unit" in
@@ -86,7 +112,7 @@ run_unit() {
   # The suite listens on a port of its own: where that one is taken nothing was tested yet, and another will do.
   for attempt in 1 2 3; do
     TERM=dumb timeout -k 10 900 tclsh tests/test_helper.tcl --host 127.0.0.1 --port $((port + turn % 3)) --single "unit/$unit" $database --durable $inside --timeout 300 \
-      --baseport $((12000 + RANDOM % 18000)) --skipfile "$work/listed" >"$work/output" 2>&1
+      --baseport "$(random_port)" "${tls[@]}" --skipfile "$work/listed" >"$work/output" 2>&1
     code=$?
     grep -q 'address already in use' "$work/output" || break
   done
