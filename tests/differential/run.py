@@ -42,6 +42,24 @@ def port_range(text: str) -> range:
     return range(first, last + 1)
 
 
+def parse_with_server_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Adds the options that `servers.start` needs, and parses the command line."""
+    parser.add_argument(
+        "--redis", default=os.environ.get("REDIS_SERVER"), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)"
+    )
+    # The default lies below the ports that the system uses for outgoing connections.
+    ports = os.environ.get("TEST_PORTS", "12000-29999")
+    parser.add_argument("--ports", type=port_range, default=ports, metavar="FIRST-LAST", help="where to look for free ports")
+    options = parser.parse_args()
+    options.redis = options.redis or (str(INSTALLED_REDIS) if INSTALLED_REDIS.exists() else "redis-server")
+    options.quartet = os.environ.get("QUARTET_BIN", "")
+    if not shutil.which(options.quartet):
+        parser.error("set QUARTET_BIN to the quartet binary")
+    if not shutil.which(options.redis):
+        parser.error(f"{options.redis} not found; run .ci/run, or pass --redis")
+    return options
+
+
 def parse_options() -> argparse.Namespace:
     epilog = f"Families: {', '.join(FAMILIES)}. Scenarios: {', '.join(SCENARIOS)}."
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0], epilog=epilog)
@@ -56,20 +74,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--nodes", type=int, default=3, help="the size of the cluster; one node is faster (default: 3)")
     parser.add_argument("--trace", action="store_true", help="print every command")
     parser.add_argument("--max-failures", type=int, default=5, help="stop after so many failed seeds (default: 5)")
-    parser.add_argument(
-        "--redis", default=os.environ.get("REDIS_SERVER"), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)"
-    )
-    # The default lies below the ports that the system uses for outgoing connections.
-    parser.add_argument(
-        "--ports", type=port_range, default="12000-29999", metavar="FIRST-LAST", help="where to look for free ports"
-    )
-    options = parser.parse_args()
-    options.redis = options.redis or (str(INSTALLED_REDIS) if INSTALLED_REDIS.exists() else "redis-server")
-    options.quartet = os.environ.get("QUARTET_BIN", "")
-    if not shutil.which(options.quartet):
-        parser.error("set QUARTET_BIN to the quartet binary")
-    if not shutil.which(options.redis):
-        parser.error(f"{options.redis} not found; run .ci/run, or pass --redis")
+    options = parse_with_server_options(parser)
     options.families, options.scenarios = (select(list(table), options.only, options.without) for table in (FAMILIES, SCENARIOS))
     if not options.families or not options.scenarios:
         parser.error("at least one family and one scenario must remain")

@@ -1,0 +1,149 @@
+"""Compares what ACL rules depend on with Redis: the categories and key flags of every shared command.
+
+    QUARTET_BIN=target/debug/quartet python3 tests/differential/command_table.py
+
+A wrong category or flag makes a rule that was written for Redis grant other rights here.
+"""
+
+import argparse
+import re
+import signal
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from random import Random
+
+import run
+import servers
+from generator import Generator, split
+from resp import Argv, Connection, Reply, show, words
+from templates import FAMILIES
+
+# Accepted differences: a pattern for the request, and the reason. An entry that matches nothing fails the test.
+EXCEPTIONS = {
+    r"COMMAND GETKEYSANDFLAGS SET \S+ .+ IF(EQ|NE) .*": "the reply reveals the old value, so Quartet also requires `access`",
+    r"COMMAND GETKEYSANDFLAGS GEORADIUS .* STORE b STORE(DIST)? c": "only the last target is written, but Redis names the first",
+    r"COMMAND GETKEYSANDFLAGS S(PUBLISH|SUBSCRIBE|UNSUBSCRIBE) .*": "Quartet lists channels as `not_key`, Redis returns an error",
+}
+# How often each template of templates.py is expanded, to reach its optional arguments.
+EXPANSIONS = 40
+# Commands with keys that have no template, and arguments that look like options.
+EXAMPLES = (
+    *(f"{name} body 2 a b c" for name in ("EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "FCALL", "FCALL_RO")),
+    "EVAL body 0 a",
+    "RESTORE a 0 payload REPLACE",
+    "SSUBSCRIBE a b",
+    "SUNSUBSCRIBE a b",
+    "WATCH a b",
+    "SET a GET",
+    "SET GET b",
+    "SORT a STORE b STORE c",
+    "SORT a BY STORE GET STORE",
+    "SORT a GET STORE STORE b",
+    "GEORADIUS a 0 0 1 km STORE b",
+    "GEORADIUS a 0 0 1 km STOREDIST b",
+    "GEORADIUS a 0 0 1 km STORE b STORE c",
+    "GEORADIUS a 0 0 1 km STORE b STOREDIST c",
+    "GEORADIUSBYMEMBER a STORE 1 km",
+    "GEORADIUSBYMEMBER a m 1 km STORE b",
+    "XREAD STREAMS STREAMS a 0 0",
+    "XREADGROUP GROUP STREAMS STREAMS STREAMS a >",
+)
+
+# The aspect, the command, what was asked, and the values of Redis and of Quartet.
+Comparison = tuple[str, str, str, object, object]
+
+
+def strings(reply: Reply) -> list[str]:
+    return sorted(leaf.decode() for leaf in reply.leaves())
+
+
+def table(connection: Connection) -> dict[str, Reply]:
+    """The COMMAND INFO of every command and subcommand, by names such as `xinfo|stream`."""
+    commands = connection.require("COMMAND").items
+    return {entry.items[0].data.decode(): entry for command in commands for entry in (command, *command.items[9].items)}
+
+
+def key_specs(entry: Reply) -> list[tuple[object, ...]]:
+    specs = [{name.data: value for name, value in spec.pairs()} for spec in entry.items[8].items]
+    return [(strings(spec[b"flags"]), str(spec[b"begin_search"]), str(spec[b"find_keys"])) for spec in specs]
+
+
+def categories_by_command(connection: Connection) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for category in strings(connection.require("ACL", "CAT")):
+        for name in strings(connection.require("ACL", "CAT", category)):
+            found.setdefault(name, []).append(category)
+    return found
+
+
+def keys_and_flags(reply: Reply) -> object:
+    return "no keys" if reply.is_error else [(key.items[0].data, strings(key.items[1])) for key in reply.items] or "no keys"
+
+
+def samples() -> list[Argv]:
+    found = [words(*example.split()) for example in EXAMPLES]
+    for name, family in FAMILIES.items():
+        generator = Generator(Random(1), [name])
+        found += [generator.expand(split(template)[2]).argv for template in family.templates for _ in range(EXPANSIONS)]
+    return list(dict.fromkeys(found))
+
+
+def compare(redis: Connection, quartet: Connection) -> Iterator[Comparison]:
+    theirs, ours = table(redis), table(quartet)
+    shared = sorted(theirs.keys() & ours.keys())
+    listed = [categories_by_command(each) for each in (redis, quartet)]
+    for name in shared:
+        asked = f"COMMAND INFO {name}"
+        yield "categories", name, asked, strings(theirs[name].items[6]), strings(ours[name].items[6])
+        yield "categories", name, f"ACL CAT, for {name}", listed[0].get(name), listed[1].get(name)
+        yield "key specs", name, asked, key_specs(theirs[name]), key_specs(ours[name])
+
+    sampled = set()
+    for argv in samples():
+        first_two = b"|".join(argv[:2]).decode("latin-1").lower()
+        name = first_two if first_two in ours else argv[0].decode().lower()
+        if name in shared:
+            sampled.add(name)
+            request = words("COMMAND", "GETKEYSANDFLAGS", *argv)
+            yield "keys", name, show(request), keys_and_flags(redis.call(*request)), keys_and_flags(quartet.call(*request))
+    for name in shared:
+        if theirs[name].items[8].items:
+            yield "sample", name, f"whether EXAMPLES or templates.py has {name}", True, name in sampled
+
+
+def check(running: servers.Servers) -> tuple[int, int]:
+    """Returns how many checks passed and failed: one for each aspect of each command."""
+    checked, different, used = set(), set(), set()
+    with closing(Connection(running.redis)) as redis, closing(Connection(running.nodes[0])) as quartet:
+        for aspect, name, asked, expected, found in compare(redis, quartet):
+            subject = (aspect, name)
+            checked.add(subject)
+            if expected == found:
+                continue
+            accepted = next((pattern for pattern in EXCEPTIONS if re.fullmatch(pattern, asked)), None)
+            if accepted:
+                used.add(accepted)
+            elif subject not in different:
+                different.add(subject)
+                print(f"FAILED {aspect}: {asked}\n  Redis:   {expected}\n  Quartet: {found}")
+    unused = sorted(EXCEPTIONS.keys() - used)
+    for pattern in unused:
+        print(f"FAILED: no difference matches {pattern!r}; delete the exception")
+    print(f"compared {len({name for _, name in checked})} commands with Redis {running.redis_version}")
+    return len(checked - different), len(different) + len(unused)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
+    options = run.parse_with_server_options(parser)
+    # Unwind on SIGTERM too, so that the servers are stopped.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with servers.start(options.redis, options.quartet, 1, options.ports) as running:
+        passed, failed = check(running)
+    print(f"{passed} passed, {failed} failed")
+    return int(failed > 0 or passed == 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
