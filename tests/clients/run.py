@@ -40,6 +40,13 @@ class Tally:
             self.failures.append(name)
             print(f"FAILED  {name}{span}\n{why}")
 
+    def finish(self):
+        """Prints the totals, and returns the exit code."""
+        for name in self.failures:
+            print(f"FAILED  {name}")
+        print(f"{self.passed} passed, {len(self.failures)} failed, 0 skipped")
+        return 1 if self.failures else 0
+
 
 def run_module(tally, module_name, cluster):
     module = importlib.import_module(module_name)
@@ -79,8 +86,7 @@ def run_script(tally, script, cluster):
         tally.report(f"{script} comes to its end", f"exit code {process.returncode}\n{process.stderr[-4000:]}")
 
 
-def with_cluster(tally, environment, tests):
-    cluster = Cluster(environment)
+def with_cluster(tally, cluster, tests):
     try:
         tests(cluster)
     finally:
@@ -108,12 +114,9 @@ def main():
             run_script(tally, script, cluster)
         run_module(tally, "lost_majority", cluster)
 
-    with_cluster(tally, {}, open_cluster)
-    with_cluster(tally, {"QUARTET_REQUIREPASS": "open sesame"}, lambda cluster: run_module(tally, "password", cluster))
-    for name in tally.failures:
-        print(f"FAILED  {name}")
-    print(f"{tally.passed} passed, {len(tally.failures)} failed, 0 skipped")
-    return 1 if tally.failures else 0
+    with_cluster(tally, Cluster(), open_cluster)
+    with_cluster(tally, Cluster({"QUARTET_REQUIREPASS": "open sesame"}), lambda cluster: run_module(tally, "password", cluster))
+    return tally.finish()
 
 
 if __name__ == "__main__":
