@@ -1,6 +1,7 @@
 """Node processes that can be restarted with another binary, and the build of an earlier release."""
 
 import json
+import os
 import shutil
 import subprocess
 import tempfile
@@ -11,6 +12,7 @@ from wire import Error, Wire
 
 ROOT = Path(__file__).resolve().parents[2]
 STOP_LIMIT_S = 60
+CLUSTER_SECRET = "the secret of the upgrade test"
 
 
 def build_release(commit: str) -> Path:
@@ -31,14 +33,19 @@ def build_release(commit: str) -> Path:
 
 
 class Node:
-    """One of `count` nodes, which use three ports each from `first_port` upward."""
+    """One of `count` nodes, which use four ports each from `first_port` upward.
+
+    Other nodes reach it at `proxy_address`, which the caller must forward to `peer_address`.
+    """
 
     def __init__(self, index: int, count: int, first_port: int, directory: Path, binary: Path):
-        port = first_port + 3 * index
-        peers = ",".join(f"127.0.0.1:{first_port + 3 * other + 2}" for other in range(count))
+        port = first_port + 4 * index
+        peers = ",".join(f"127.0.0.1:{first_port + 4 * other + 3}" for other in range(count))
         self.address, self.log = ("127.0.0.1", port), directory / f"{port}.log"
+        self.peer_address, self.proxy_address = ("127.0.0.1", port + 2), ("127.0.0.1", port + 3)
         self.arguments = ["start", "--data", str(directory / str(port))]
         self.arguments += f"--resp-port {port} --http-port {port + 1} --peer-port {port + 2}".split()
+        self.arguments += ["--advertise-peer", f"127.0.0.1:{port + 3}"]
         self.arguments += ["--bootstrap-expect", str(count), "--join", peers]
         # The processes that have received SIGTERM.
         self.stopped: list[subprocess.Popen[bytes]] = []
@@ -48,8 +55,9 @@ class Node:
         return f"port {self.address[1]}"
 
     def spawn(self, binary: Path) -> subprocess.Popen[bytes]:
+        environment = {**os.environ, "QUARTET_CLUSTER_SECRET": CLUSTER_SECRET}
         with self.log.open("ab") as log:
-            return subprocess.Popen([binary, *self.arguments], stdout=log, stderr=log)
+            return subprocess.Popen([binary, *self.arguments], stdout=log, stderr=log, env=environment)
 
     def restart(self, binary: Path) -> None:
         self.stopped.append(self.process)

@@ -4,6 +4,9 @@
 The nodes are restarted in random order while clients at every node run cross-shard transactions.
 The load continues until after the cluster has switched to the new peer protocol. No operation may
 fail, except at a node that is stopping, and the invariants in load.py must hold throughout.
+
+The nodes share a cluster secret, and their links pass through recording proxies. Data must be
+readable there before the upgrade, and not after it.
 """
 
 import argparse
@@ -19,7 +22,9 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients"))
 
 import load
+import security
 from nodes import Node, build_release
+from proxy import Recorder
 from wire import Wire
 
 PREVIOUS_RELEASE = "da7898c"
@@ -59,30 +64,41 @@ def run_phase(phase: str, nodes: list[Node], clients: list[load.Client]) -> None
     print(f"{phase}: {sum(counts())} operations so far, {failures} failed", flush=True)
 
 
-def upgrade(nodes: list[Node], clients: list[load.Client], binary: Path) -> None:
+def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, binary: Path) -> None:
     wait_until_ready(nodes)
     with Wire(nodes[0].address) as wire:
         load.populate(wire)
+    load.expect(security.is_value_visible(nodes, recorder), "the old links do not show a value")
     for client in clients:
         client.start()
     run_phase("before the upgrade", nodes, clients)
+    known_key = load.ACCOUNTS[0].encode()
+    load.expect(recorder.has_seen(known_key), "the old links do not show the clients' keys")
 
     old = nodes[0].status()["protocol"]
-    for node in random.sample(nodes, len(nodes)):
+    order = random.sample(nodes, len(nodes))
+    for position, node in enumerate(order):
         protocols = [it.status()["protocol"] for it in nodes]
         load.expect(set(protocols) == {old}, f"the protocol has changed too early: {protocols}")
+        for upgraded in order[:position]:
+            security.check_users_are_rejected(upgraded)
         node.restart(binary)
         wait_until_ready(nodes)
         run_phase(f"after the restart of {node}", nodes, clients)
 
     wait_until("the new protocol", lambda: all(it.status()["protocol"] > old for it in nodes))
+    recorder.clear()
     for client in clients:
         client.is_mset_atomic = True
+    security.check_users_work(nodes)
     run_phase(f"with protocol {nodes[0].status()['protocol']}", nodes, clients)
 
     for client in clients:
         client.stopping.set()
     wait_until("the last replies", lambda: not any(client.is_alive() for client in clients))
+    load.expect(not security.is_value_visible(nodes, recorder), "the new links show a value")
+    load.expect(not recorder.has_seen(known_key), "the new links show the clients' keys")
+    print(f"the proxies found no known data in {recorder.size()} bytes after the upgrade")
     for node in nodes:
         with Wire(node.address) as wire:
             load.check_balances(wire)
@@ -98,7 +114,7 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, default=3)
     # Below protocol 13, contended transactions miss their deadlines on a busy machine.
     parser.add_argument("--clients", type=int, default=1, help="clients per node")
-    parser.add_argument("--port", type=int, default=11_400, help="the first of three ports per node")
+    parser.add_argument("--port", type=int, default=11_400, help="the first of four ports per node")
     options = parser.parse_args()
     binary = Path(os.environ.get("QUARTET_BIN", "")).resolve()
     if not binary.is_file():
@@ -107,14 +123,15 @@ def main() -> int:
 
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quartet-upgrade-")))
-        nodes = []
+        nodes, recorder = [], Recorder()
         for index in range(options.nodes):
             nodes.append(Node(index, options.nodes, options.port, directory, old))
             stack.callback(nodes[-1].kill)
+            recorder.forward(nodes[-1].proxy_address, nodes[-1].peer_address)
         clients = [load.Client(*pair) for pair in enumerate(nodes * options.clients)]
         failures = []
         try:
-            upgrade(nodes, clients, binary)
+            upgrade(nodes, clients, recorder, binary)
         except Exception as error:  # noqa: BLE001 - it is reported with the clients' failures
             failures.append(repr(error))
         failures += [failure for client in clients for failure in client.failures]
