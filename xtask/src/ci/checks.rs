@@ -7,7 +7,7 @@
 //! crates with planted bugs are built a second time.
 
 use super::step::Step;
-use super::tools::{CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, Tool};
+use super::tools::{CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool};
 
 /// Every step of CI.
 pub(super) fn steps() -> Vec<Step> {
@@ -90,9 +90,15 @@ fn external_tests() -> Vec<Step> {
     vec![
         Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..Step::TEST },
         Step {
+            name: "tls-clients",
+            tools: TLS_CLIENTS,
+            commands: &["python3 tests/clients/run_tls.py"],
+            ..Step::TEST
+        },
+        Step {
             name: "redis-units",
             tools: REDIS_UNITS,
-            commands: &["bash tests/redis/run.sh type/incr type/hash keyspace multi dump"],
+            commands: &["bash tests/redis/run.sh type/incr type/hash keyspace multi dump acl acl-v2"],
             ..Step::TEST
         },
         Step {
@@ -100,6 +106,7 @@ fn external_tests() -> Vec<Step> {
             tools: DIFFERENTIAL,
             commands: &[
                 "python3 tests/differential/self_test.py",
+                "python3 tests/differential/command_table.py",
                 // A busy machine can make a node miss a message from another node.
                 "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
             ],

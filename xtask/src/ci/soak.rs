@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::step::{Build, Step};
-use super::tools::{APPLICATIONS, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, Tool};
+use super::tools::{APPLICATIONS, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool};
 
 const LONG: Step = Step { timeout: Duration::from_secs(2 * 60 * 60), ..Step::DEFAULT };
 const RELEASE: Step = Step { build: Some(Build::Release), ..LONG };
@@ -36,6 +36,18 @@ fn release_binary() -> Vec<Step> {
         },
         Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..RELEASE },
         Step {
+            name: "tls-clients",
+            tools: TLS_CLIENTS,
+            commands: &["python3 tests/clients/run_tls.py"],
+            ..RELEASE
+        },
+        Step {
+            name: "tls-versions",
+            tools: &[PYTHON, Tool::Program("sslscan")],
+            commands: &["python3 tests/clients/run_tls.py --scan"],
+            ..RELEASE
+        },
+        Step {
             name: "applications",
             tools: APPLICATIONS,
             commands: &["python3 tests/applications/run.py"],
@@ -54,6 +66,16 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step { name: "redis-units", tools: REDIS_UNITS, commands: &["bash tests/redis/run.sh"], ..RELEASE },
+        Step {
+            name: "tls-redis-units",
+            tools: &[Tool::TclPackage("tls"), Tool::Directory("redis")],
+            // SOAK adds the tests of blocking commands.
+            environment: &[("SOAK", "1")],
+            commands: &[
+                "bash tests/redis/run.sh --tls type/string type/list protocol pubsub multi tracking acl acl-v2",
+            ],
+            ..RELEASE
+        },
         Step {
             name: "slow-redis-units",
             tools: REDIS_UNITS,

@@ -14,6 +14,8 @@ pub(super) enum Tool {
     PythonModule(&'static str),
     /// A package that `node` can require.
     NodeModule(&'static str),
+    /// A package that `tclsh` can require.
+    TclPackage(&'static str),
     /// A directory in `target/gate`.
     Directory(&'static str),
     /// The rights to mount file systems and create network namespaces.
@@ -36,6 +38,15 @@ pub(super) const CLIENTS: &[Tool] = &[
     Tool::Program("redis-benchmark"),
     Tool::Program("curl"),
 ];
+pub(super) const TLS_CLIENTS: &[Tool] = &[
+    PYTHON,
+    Tool::PythonModule("redis"),
+    Tool::Program("node"),
+    Tool::NodeModule("ioredis"),
+    Tool::Program("redis-cli"),
+    Tool::Program("curl"),
+    Tool::Directory("redis-server"),
+];
 
 impl Tool {
     pub(super) fn is_installed(self, context: &Context) -> bool {
@@ -55,6 +66,9 @@ impl Tool {
             }),
             Tool::PythonModule(name) => succeeds("python3", ["-c", &format!("import {name}")]),
             Tool::NodeModule(name) => succeeds("node", ["-e", &format!("require('{name}')")]),
+            Tool::TclPackage(name) => {
+                succeeds("sh", ["-c", &format!("echo 'exit [catch {{package require {name}}}]' | tclsh")])
+            }
             Tool::Directory(name) => context.tools().join(name).is_dir(),
             Tool::Root => succeeds("sh", ["-c", "test $(id -u) = 0"]),
         }
@@ -67,6 +81,7 @@ impl fmt::Display for Tool {
             Tool::Program(name) => write!(formatter, "the program {name}"),
             Tool::PythonModule(name) => write!(formatter, "the Python package {name}"),
             Tool::NodeModule(name) => write!(formatter, "the npm package {name}"),
+            Tool::TclPackage(name) => write!(formatter, "the Tcl package {name}"),
             Tool::Directory(name) => write!(formatter, "the directory target/gate/{name}"),
             Tool::Root => write!(formatter, "root"),
         }
