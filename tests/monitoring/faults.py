@@ -1,0 +1,143 @@
+"""Real faults. Each causes its fault, yields the alerts that must fire, and then repairs it."""
+
+import os
+import re
+import secrets
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from nodes import MEMORY_LIMIT_BYTES, OPEN_FILES, Cluster, Node
+from package import ROOT
+from prometheus import Alert, Prometheus
+from waiting import repeating, wait_until
+
+CLUSTER_UNAVAILABLE = ("QuartetClusterUnavailable", "")
+UNDER_REPLICATED = ("QuartetShardsUnderReplicated", "")
+
+
+class Expected(NamedTuple):
+    firing: set[Alert]
+    # These must not be firing once the others are.
+    silent: tuple[Alert, ...] = ()
+
+
+def two_nodes_die(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+    survivor, second, first = cluster.nodes
+    first.kill()
+    yield Expected({("QuartetNodeUnavailable", first.instance), UNDER_REPLICATED}, (CLUSTER_UNAVAILABLE,))
+    second.kill()
+    yield Expected({CLUSTER_UNAVAILABLE, ("QuartetRequestsFailing", survivor.instance)})
+    first.start()
+    second.start()
+
+
+def a_node_is_isolated(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+    node = cluster.nodes[2]
+    cluster.change("QUARTET", "FAULT", "ISOLATE", node.status()["node"])
+    names = ["QuartetNodeUnavailable", "QuartetRequestsFailing", "QuartetWritesUnresolved"]
+    yield Expected({(name, node.instance) for name in names} | {UNDER_REPLICATED}, (CLUSTER_UNAVAILABLE,))
+    cluster.change("QUARTET", "FAULT", "HEAL")
+
+
+def resources_run_out_and_a_link_fails(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+    first, second, third = cluster.nodes
+    ballast = [f"ballast:{index}" for index in range(95)]
+    for key in ballast:
+        cluster.change("SET", key, bytes(MEMORY_LIMIT_BYTES // 100))
+    cluster.change("QUARTET", "FAULT", "CUT", first.status()["node"], second.status()["node"])
+    filler = second.disk / "filler"
+    with filler.open("wb") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(second.disk).free - (200 << 20))
+    with ExitStack() as leaked:
+        with suppress(OSError):
+            for _attempt in range(OPEN_FILES):
+                leaked.callback(third.connect().close)
+        with repeating([lambda: leaked.callback(third.connect().close)], pause_s=0.2):
+            firing = {
+                ("QuartetMemoryHigh", first.instance),
+                ("QuartetDiskSpaceLow", second.instance),
+                ("QuartetConnectionLimitReached", third.instance),
+                ("QuartetHealthCheckFailing", "link_down"),
+            }
+            yield Expected(firing, (("QuartetDiskSpaceLow", first.instance),))
+    filler.unlink()
+    cluster.change("QUARTET", "FAULT", "HEAL")
+    cluster.change("DEL", *ballast)
+
+
+def disks_are_slow(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+    library = cluster.directory / "slow_sync.so"
+    source = ROOT / "crates/cli/tests/e2e/support/slow_sync.c"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+    # Every quorum then includes a slow disk.
+    slow = cluster.nodes[1:]
+    for node in slow:
+        node.stop()
+        node.start(LD_PRELOAD=str(library), SLOW_SYNC_MS="250")
+        cluster.wait_until_ready()
+    firing = {("QuartetDiskSlow", node.instance) for node in slow}
+    yield Expected(firing | {("QuartetRequestsSlow", cluster.nodes[0].instance)})
+    for node in slow:
+        node.stop()
+        node.start()
+        cluster.wait_until_ready()
+
+
+def memory_is_corrupt_and_a_node_crashes(cluster: Cluster, prometheus: Prometheus) -> Iterator[Expected]:
+    _, corrupt, crashing = cluster.nodes
+    value = secrets.token_hex(32).encode()
+    cluster.change("SET", "original", value)
+    with closing(corrupt.connect()) as connection:
+        wait_until("the value", lambda: connection.call("GET@eventual", "original").data == value)
+    flip_bit(corrupt, value)
+    # Only a write brings the corrupt value into the replica's hash.
+    cluster.change("EVAL", "redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]))", 1, "original")
+    cluster.change("SETBIT", "original", 100, 1)
+    yield Expected({("QuartetReplicasDiverged", corrupt.instance)})
+    cluster.wait_until_ready()
+
+    restarting = ("QuartetNodeRestarting", crashing.instance)
+
+    def crash_once_more() -> bool:
+        crash(crashing, prometheus)
+        return restarting in prometheus.active()
+
+    wait_until("enough crashes", crash_once_more)
+    yield Expected({restarting})
+
+
+def crash(node: Node, prometheus: Prometheus) -> None:
+    """Kills and starts the node, and waits for a scrape of the new process."""
+    series = f'quartet_start_time_seconds{{instance="{node.instance}"}}'
+    node.kill()
+    wait_until("a failed scrape", lambda: not prometheus.query(series))
+    node.start()
+    wait_until("a scrape", lambda: prometheus.query(series))
+
+
+def flip_bit(node: Node, value: bytes) -> None:
+    """Changes each copy of `value` in the heap of this test's own node, as faulty RAM would."""
+    process = Path(f"/proc/{node.process.pid}")
+    anonymous = r"^(\w+)-(\w+) rw-p \w+ 00:00 0 "
+    with (process / "mem").open("r+b", buffering=0) as memory:
+        for region in re.findall(anonymous, (process / "maps").read_text(), re.MULTILINE):
+            start, end = (int(address, 16) for address in region)
+            for offset in range(start, end, 1 << 24):
+                # The node can unmap a region at any time.
+                with suppress(OSError):
+                    chunk = os.pread(memory.fileno(), min((1 << 24) + len(value), end - offset), offset)
+                    for match in re.finditer(value, chunk):
+                        os.pwrite(memory.fileno(), bytes([value[0] ^ 1]), offset + match.start())
+
+
+FAULTS = [
+    two_nodes_die,
+    a_node_is_isolated,
+    resources_run_out_and_a_link_fails,
+    memory_is_corrupt_and_a_node_crashes,
+    disks_are_slow,
+]
