@@ -1,0 +1,57 @@
+// The Activity panel. Nodes store no time series, so the page keeps the samples that it has taken.
+
+import { byOutcome } from './api.js';
+import { lineChart } from './chart.js';
+import { h } from './dom.js';
+import { duration, integer, rate } from './format.js';
+import { measure } from './samples.js';
+import { badge, missingNodes } from './widgets.js';
+
+const HISTORY_MS = 5 * 60_000;
+/** @type {Chart[]} */
+const CHARTS = [
+  { title: 'Throughput', measure: 'requests', format: rate, floor: 10 },
+  { title: 'Latency, p50', measure: 'p50', format: duration, floor: 1e-4 },
+  { title: 'Latency, p99', measure: 'p99', format: duration, floor: 1e-4 },
+  { title: 'Errors', measure: 'failures', format: rate, floor: 1 },
+];
+
+/** @type {Sample[]} */
+let samples = [];
+/** @type {Counters[]} */
+let previous = [];
+/** @type {number | null} */
+let pointer = null;
+
+function errorTotals() {
+  /** @type {Map<string, number>} */
+  const totals = new Map();
+  for (const [code, added] of samples.flatMap((sample) => sample.values?.errors ?? [])) {
+    if (added > 0) totals.set(code, (totals.get(code) ?? 0) + added);
+  }
+  return totals.size > 0 && h('p.note', 'Errors in this period: ',
+    [...totals].map(([code, total]) => badge('bad', `${code.toUpperCase()} ${integer(total)}`)));
+}
+
+/** @param {import('./widgets.js').Panel} panel @param {Activity} activity @param {number} intervalMs */
+export function showActivity(panel, activity, intervalMs) {
+  const [counters, missing] = byOutcome(activity.nodes);
+  const at = Date.now();
+  // A pause in polling is drawn as a gap, not as a long average.
+  const isGap = at - (samples.at(-1)?.at ?? 0) > 2 * intervalMs + 5000;
+  samples = samples.filter((sample) => at - sample.at <= HISTORY_MS);
+  samples.push({ at, values: isGap ? null : measure(previous, counters, activity.bounds_s) });
+  previous = counters;
+
+  /** @param {number | null} position */
+  function draw(position) {
+    pointer = position;
+    const isIdle = samples.length > 1 && !samples.some((sample) => sample.values?.requests.some(Boolean));
+    panel.show(
+      h('div.charts', CHARTS.map((chart) => lineChart(chart, samples, pointer, draw))),
+      isIdle && h('p.note', 'No requests in this period. ', h('code', 'quartet bench'), ' generates some.'),
+      errorTotals(),
+      missingNodes(missing));
+  }
+  draw(pointer);
+}

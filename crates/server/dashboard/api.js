@@ -1,0 +1,64 @@
+// Sends requests to the node that served the page, and tracks whether that node responds.
+
+/** After this time without any response, the node counts as unreachable. */
+const SILENCE_MS = 8000;
+/** Long, because a request also waits for the browser's login prompt. */
+const TIMEOUT_MS = 90_000;
+
+/** Emits `change` when `state` changes. */
+export const connection = Object.assign(new EventTarget(), {
+  /** @type {'online' | 'offline' | 'unauthorized'} */
+  state: 'online',
+});
+let responses = 0;
+
+/** @param {typeof connection.state} state */
+function report(state) {
+  if (state === connection.state) return;
+  connection.state = state;
+  connection.dispatchEvent(new Event('change'));
+}
+
+/** @param {number} status @param {string} message @returns {Failure} */
+const failure = (status, message) => Object.assign(new Error(message), { status });
+
+/** @param {unknown} error @returns {Failure} */
+export const asFailure = (error) =>
+  Object.assign(error instanceof Error ? error : new Error(String(error)), {
+    status: Object(error).status ?? -1,
+  });
+
+/**
+ * Resolves to the JSON body, or rejects with a `Failure`.
+ * @param {string} path relative to the page @param {string} [method] @param {object} [body]
+ * @returns {Promise<any>}
+ */
+export async function request(path, method = 'GET', body) {
+  const before = responses;
+  const silence = setTimeout(() => responses === before && report('offline'), SILENCE_MS);
+  // `fetch` rejects a URL with a password, which the page's own URL can have.
+  const response = await fetch(new URL(path, location.origin + location.pathname), {
+    method,
+    headers: body && { 'Content-Type': 'application/json' },
+    body: body && JSON.stringify(body),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  }).catch(() => null);
+  const json = await response?.json().catch(() => null);
+  clearTimeout(silence);
+  // Without JSON, a success was cut off, and a server error comes from a proxy.
+  if (!response || (!json && (response.ok || response.status >= 500))) {
+    report('offline');
+    throw failure(0, 'the node does not respond');
+  }
+  responses += 1;
+  report(response.status === 401 ? 'unauthorized' : 'online');
+  if (response.ok) return json;
+  throw failure(response.status, json?.detail ?? `HTTP ${response.status} ${response.statusText}`);
+}
+
+/** Splits per-node results into answers and errors.
+ * @template {object} T @param {(T | NodeError)[]} nodes @returns {[T[], NodeError[]]} */
+export const byOutcome = (nodes) => [
+  /** @type {T[]} */ (nodes.filter((node) => !('error' in node))),
+  /** @type {NodeError[]} */ (nodes.filter((node) => 'error' in node)),
+];

@@ -1,0 +1,72 @@
+// The playground's network: injects and heals faults, and shows the key's replicas as they change.
+
+import { asFailure, byOutcome, request } from './api.js';
+import { diagram } from './diagram.js';
+import { byId, field, h, render } from './dom.js';
+import { Poll } from './poll.js';
+import { newestOf, replicaComparison, standing } from './replicas.js';
+import { members, slowdown, status, statusPoll } from './status.js';
+import { encodeKey, text } from './text.js';
+import { Panel, failureState } from './widgets.js';
+
+const CAPTION_CHARACTERS = 14;
+
+const panel = new Panel('play-replicas');
+export const keyField = field('play-key');
+/** @type {KeyReplicas | null} */
+let latest = null;
+
+/** @returns {Promise<KeyReplicas>} */
+export const loadReplicas = () =>
+  request(`admin/replicas/?key=${encodeKey({ text: keyField.value })}&across_faults=true`);
+
+export const replicasPoll = new Poll(loadReplicas, (found) => {
+  latest = found;
+  panel.show(replicaComparison(found));
+  showNetwork();
+}, panel, () => 1000 * slowdown());
+
+/** @param {string} key */
+export function watchKey(key) {
+  keyField.value = key;
+  latest = null;
+  replicasPoll.refresh();
+}
+
+/** @param {'cut' | 'isolate' | 'heal'} fault @param {number[]} nodes */
+export async function inject(fault, ...nodes) {
+  await request('admin/faults', 'POST', { fault, nodes }).finally(() => statusPoll.refresh());
+}
+
+/** @param {() => Promise<void>} change */
+async function reporting(change) {
+  const failure = await change().then(() => null, asFailure);
+  render(byId('fault-error'), failure && failureState(failure));
+}
+
+/** @type {DiagramControls} */
+const controls = {
+  link: (a, b, isCut) => reporting(() => inject(isCut ? 'heal' : 'cut', a, b)),
+  node: (id, isIsolated) => reporting(async () => {
+    if (!isIsolated) return inject('isolate', id);
+    for (const other of members()) if (other.id !== id) await inject('heal', id, other.id);
+  }),
+  caption(id) {
+    const [answers] = byOutcome(latest?.replicas ?? []);
+    const replica = answers.find(({ node }) => node === id);
+    if (!replica) return null;
+    const values = replica.visible?.items.map(([first]) => text(first).textContent);
+    const label = [...(values?.join(', ') ?? 'no value')];
+    if (label.length > CAPTION_CHARACTERS) label.splice(CAPTION_CHARACTERS - 1, Infinity, '…');
+    return { label: label.join(''), tone: standing(replica, newestOf(answers))[0] };
+  },
+};
+
+export function showNetwork() {
+  if (!status) return;
+  render(byId('network'), diagram(status, controls),
+    h('p.note.centered', 'Click a link to cut it, or a node to isolate it. Click again to heal.'));
+}
+
+byId('heal').addEventListener('click', () => reporting(() => inject('heal')));
+keyField.addEventListener('input', () => replicasPoll.refresh());

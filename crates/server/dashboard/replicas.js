@@ -1,0 +1,119 @@
+// Shows one key as each replica holds it.
+//
+// The reference is the committed value of the replica that has applied the most entries. Whatever
+// differs from it is highlighted.
+
+import { byOutcome } from './api.js';
+import { h } from './dom.js';
+import { bytes, count, integer, time } from './format.js';
+import { text } from './text.js';
+import { badge, facts, scroller, table } from './widgets.js';
+
+/** @type {Record<string, string>} */
+const REASONS = {
+  'strong write': 'A strong write that it had not seen',
+  'newer write': 'A newer tentative write',
+  floor: 'A deletion that the shard no longer records',
+  value: 'The value, on which the command failed',
+};
+
+/** @param {Value | null} value */
+const rowIds = (value) =>
+  value?.items.map((row, index) => JSON.stringify([value.type, value.type === 'list' && index, row])) ?? [];
+
+/** Equal for equal values. @param {Value | null} value */
+const fingerprint = (value) => JSON.stringify(value && [value.length, value.expires_at_ms, rowIds(value).sort()]);
+
+/** @param {Replica[]} answers */
+export const newestOf = (answers) => answers.toSorted((a, b) => b.applied - a.applied)[0];
+
+/** @param {Replica} replica @param {Replica} newest @returns {[Tone, string]} */
+export function standing({ unresolved, committed }, newest) {
+  if (unresolved.length > 0) return ['warn', 'tentative'];
+  const isCurrent = committed?.version === newest.committed?.version &&
+    fingerprint(committed) === fingerprint(newest.committed);
+  return isCurrent ? ['good', 'current'] : ['bad', 'behind'];
+}
+
+/** Whether all replicas answered with the same committed value. @param {KeyReplicas} found */
+export function hasConverged({ replicas }) {
+  const [answers, missing] = byOutcome(replicas);
+  return missing.length === 0 && answers.every((replica) => standing(replica, newestOf(answers))[0] === 'good');
+}
+
+/** @param {string} label @param {Value | null} value @param {Value | null} reference */
+function valueBox(label, value, reference) {
+  if (!value) return h('div.value', h(reference ? 'mark' : 'span', h('i', 'no such key')));
+  const [own, expected] = [rowIds(value), new Set(rowIds(reference))];
+  const isString = value.type === 'string';
+  const shown = value.items.length;
+  const rows = value.items.map((row, index) => {
+    const cells = row.map((cell) => h(expected.has(own[index]) ? 'span' : 'mark', text(cell)));
+    if (isString) return cells;
+    const [first, ...rest] = value.type === 'list' ? [h('small', index), ...cells] : cells;
+    return h('tr', h('td', first), rest.length > 0 && h('td', rest.map((cell) => [cell, ' '])));
+  });
+  const lacking = !isString && reference?.type === value.type ? reference.length - value.length : 0;
+  return h('div.value',
+    scroller(label, isString ? rows : h('table', h('tbody', rows))),
+    !isString && shown < value.length && h('p.note', `The first ${shown} of ${integer(value.length)}`),
+    lacking > 0 && h('p.note', h('mark', `${integer(lacking)} fewer than the newest replica`)));
+}
+
+/** @param {Replica} replica @param {Replica} newest @param {number | null} leader */
+function replicaCard(replica, newest, leader) {
+  const { node, visible, committed, unresolved, applied } = replica;
+  const [tone, label] = standing(replica, newest);
+  const size = visible && (visible.type === 'string' ? bytes(visible.length) : count(visible.length, 'element'));
+  return h(`li.replica.${tone}`,
+    h('header', h('h3', `Node ${node}`), node === leader && h('small', 'leader'), badge(tone, label)),
+    valueBox(`Value on node ${node}`, visible, newest.committed),
+    unresolved.length > 0 && [
+      h('h4', count(replica.unresolved_count, 'unresolved write')),
+      scroller(`Unresolved writes on node ${node}`, h('ul', unresolved.map((write) =>
+        h('li', text(write.write), h('small', ` ${write.operation}, ${time(write.taken_ms)}`))))),
+      h('h4', 'Committed value'),
+      valueBox(`Committed value on node ${node}`, committed, newest.committed),
+    ],
+    facts([
+      ['Type', visible ? `${visible.type}, ${size}` : '–'],
+      ['Version', committed ? h('code', committed.version) : '–'],
+      ['Expires', visible?.expires_at_ms ? time(visible.expires_at_ms) : visible ? 'never' : '–'],
+      ['Applied', `${integer(applied)}${replica.applied_at_ms ? ` at ${time(replica.applied_at_ms)}` : ''}`],
+    ]));
+}
+
+/** @param {Replica[]} answers */
+function conflictLog(answers) {
+  const all = new Map(answers.flatMap((replica) => replica.conflicts).map((entry) => [entry.operation, entry]));
+  const rows = [...all.values()].sort((a, b) => b.decided_ms - a.decided_ms).map((entry) => [
+    text(entry.write),
+    [REASONS[entry.superseded_by.what] ?? entry.superseded_by.what, ' ', h('code', entry.superseded_by.operation)],
+    h('code', entry.operation),
+    time(entry.taken_ms),
+    time(entry.decided_ms),
+  ]);
+  return rows.length > 0 && h('div.conflicts', h('h3', 'Conflict log'),
+    table('Conflict log', ['Superseded write', 'Lost to', 'Dot', 'Accepted', 'Resolved'], rows));
+}
+
+/** @param {KeyReplicas} found */
+export function replicaComparison(found) {
+  const [answers, missing] = byOutcome(found.replicas);
+  const newest = newestOf(answers);
+  const agree = hasConverged({ ...found, replicas: answers });
+  return [
+    h('p.verdict',
+      h('span', { role: 'status' },
+        answers.length > 0 && (agree
+          ? badge('good', answers.length === 1 ? 'One replica answered' : `${answers.length} replicas agree`)
+          : badge('warn', 'The replicas differ')),
+        missing.length > 0 && badge('bad', `${missing.length} did not answer`)),
+      `Slot ${found.slot} in shard ${found.shard}`),
+    h('ul.replicas', found.replicas.map((replica) => 'error' in replica
+      ? h('li.replica.plain', h('header', h('h3', `Node ${replica.node}`), badge('bad', 'no answer')),
+        h('p.note', replica.error))
+      : replicaCard(replica, newest, found.leader))),
+    conflictLog(answers),
+  ];
+}

@@ -1,0 +1,218 @@
+// The types that the dashboard's JSDoc comments refer to. They are here because a node serves every
+// file in the dashboard's own directory.
+
+// Responses of the HTTP API. Only the fields that the dashboard reads are listed.
+
+interface ApiText {
+  text: string;
+  base64?: string;
+  truncated?: boolean;
+  bytes?: number;
+}
+
+interface NodeError {
+  node: number;
+  error: string;
+}
+
+interface Status {
+  node: number;
+  version: string;
+  nodes: Member[];
+  shards: Shard[];
+  keys: number;
+  data_bytes: number;
+  memory_limit_bytes: number | null;
+  moves_paused: boolean;
+  faults: {
+    allowed: boolean;
+    cuts: { from: number; to: number }[];
+    delays: { nodes: number[]; ms: number }[];
+  };
+}
+
+interface Member {
+  id: number;
+  resp: string;
+  http: string;
+  state: string;
+  heard_ms_ago: number | null;
+  hears: [node: number, msAgo: number][];
+  via: number | null;
+  leads: number;
+  replicas: number;
+  leaving: string;
+  zone: string | null;
+  clock_ahead_ms: number | null;
+}
+
+interface Shard {
+  shard: number;
+  first_slot: number;
+  last_slot: number;
+  replicas: number[];
+  /** The learners. */
+  followers: number[];
+  next: number[] | null;
+  leader: number | null;
+  rebuilding: boolean;
+  local: { term: number; lag: number; keys: number; data_bytes: number } | null;
+}
+
+interface Finding {
+  kind: string;
+  severity: string;
+  message: string;
+  action: string;
+}
+
+interface Plan {
+  now: string[];
+  next: string[];
+  blocked: string[];
+  paused: boolean;
+}
+
+interface Activity {
+  bounds_s: number[];
+  nodes: (Counters | NodeError)[];
+}
+
+interface Counters {
+  node: number;
+  time_ms: number;
+  levels: Record<string, { requests: number; failures: number; buckets: number[] }>;
+  errors: Record<string, number>;
+}
+
+interface SlowLog {
+  node: number;
+  entries: { time_s: number; duration_us: number; command: string[]; client: string }[];
+}
+
+interface KeyPage {
+  keys: { key: ApiText }[];
+  cursor: string | null;
+}
+
+interface KeyReplicas {
+  slot: number;
+  shard: number;
+  leader: number | null;
+  replicas: (Replica | NodeError)[];
+}
+
+interface Replica {
+  node: number;
+  applied: number;
+  applied_at_ms: number;
+  committed: Value | null;
+  visible: Value | null;
+  unresolved: { write: string; operation: string; taken_ms: number }[];
+  unresolved_count: number;
+  conflicts: Conflict[];
+}
+
+interface Value {
+  type: string;
+  version: string;
+  expires_at_ms: number | null;
+  length: number;
+  items: ApiText[][];
+}
+
+interface Conflict {
+  write: string;
+  operation: string;
+  taken_ms: number;
+  decided_ms: number;
+  superseded_by: { what: string; operation: string | null };
+}
+
+interface Outcome {
+  node: number;
+  reply?: unknown;
+  error: string | null;
+  tentative?: boolean;
+  session?: string | null;
+  duration_us: number;
+}
+
+// Types that the dashboard's modules share.
+
+type Child = Node | string | number | false | null | undefined | Child[];
+type Attributes = Record<string, string | number | false | null | undefined | ((event: any) => unknown)>;
+type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain';
+
+/** `status` is that of HTTP, 0 without a response, or -1 for an error in the page itself. */
+type Failure = Error & { status: number };
+
+interface StatusListener {
+  show(status: Status): void;
+  fail(failure: Failure): void;
+}
+
+interface View {
+  id: string;
+  /** Stopped when another view opens. */
+  polls: { stop(): void }[];
+  /** Called on every change of the URL's fragment, with the part after `?`. */
+  open(query: string): void;
+  status?: StatusListener;
+}
+
+interface DiagramControls {
+  link(a: number, b: number, isCut: boolean): void;
+  node(id: number, isIsolated: boolean): void;
+  caption(id: number): { label: string; tone: Tone } | null;
+}
+
+/** One value per consistency level. A latency is null without requests. */
+type Measures = Record<Chart['measure'], (number | null)[]> & { errors: [code: string, added: number][] };
+
+interface Sample {
+  at: number;
+  /** Null for a gap. */
+  values: Measures | null;
+}
+
+interface Chart {
+  title: string;
+  measure: 'requests' | 'failures' | 'p50' | 'p99';
+  format(value: number): string;
+  /** The lowest top of the axis. */
+  floor: number;
+}
+
+interface Exchange {
+  client: string;
+  level: string;
+  command: string[];
+  outcome: Outcome;
+}
+
+interface Sides {
+  near: number;
+  far: number;
+}
+
+/** What a lesson of the tour can do. */
+interface Stage extends Sides {
+  /** Sends `line` with the tour's key, and fails unless the reply or error code is `expected`. */
+  ask(
+    client: import('../../crates/server/dashboard/clients.js').Client,
+    node: number,
+    level: string,
+    line: string,
+    expected: string,
+  ): Promise<void>;
+  inject(fault: 'isolate' | 'heal', ...nodes: number[]): Promise<void>;
+  converge(): Promise<void>;
+}
+
+interface Lesson {
+  level?: string;
+  title: string;
+  text(sides: Sides): string;
+  run(stage: Stage): Promise<void>;
+}
