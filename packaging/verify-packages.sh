@@ -55,6 +55,7 @@ runs "$folder/tar/bin/quartet"
 dpkg-deb --extract "$packages"/quartet_*.deb "$folder/deb"
 dpkg-deb --control "$packages"/quartet_*.deb "$folder/deb/DEBIAN"
 has "$folder/deb/usr"
+grep -q '^Depends:.* ca-certificates' "$folder/deb/DEBIAN/control" || fail "the package does not depend on ca-certificates"
 for script in postinst prerm postrm; do
   [ -x "$folder/deb/DEBIAN/$script" ] || fail "$script cannot be run"
   sh -n "$folder/deb/DEBIAN/$script"

@@ -1,0 +1,196 @@
+{{- $name := include "quartet.name" . }}
+{{- $domain := printf "%s-nodes.$(POD_NAMESPACE).svc.%s" $name .Values.clusterDomain }}
+{{- /*
+--join lists exactly the initial members, so a second cluster can form only if all of them have
+empty volumes. The list does not grow beyond three, so scaling does not restart the other pods.
+*/}}
+{{- $initialMembers := list }}
+{{- range until (min .Values.replicaCount 3 | int) }}
+{{- $initialMembers = append $initialMembers (printf "%s-%d.%s:%d" $name . $domain (int $.Values.ports.peer)) }}
+{{- end }}
+{{- if lt (sub .Values.terminationGracePeriodSeconds .Values.stopDelaySeconds) 30 }}
+{{- fail "a node needs time to transfer its leaderships; set terminationGracePeriodSeconds at least 30 above stopDelaySeconds" }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "quartet.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.restore.enabled | ternary 0 .Values.replicaCount }}
+  serviceName: {{ $name }}-nodes
+  # No pod is ready before a quorum runs, so pods cannot start one by one.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      {{- include "quartet.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "quartet.nodeLabels" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- include "quartet.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      {{- with .Values.affinity }}
+      affinity:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      topologySpreadConstraints:
+        {{- range $key, $rule := dict "kubernetes.io/hostname" .Values.spread.machines "topology.kubernetes.io/zone" .Values.spread.zones }}
+        - topologyKey: {{ $key }}
+          maxSkew: 1
+          whenUnsatisfiable: {{ $rule }}
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              {{- include "quartet.nodeLabels" $ | nindent 14 }}
+        {{- end }}
+      containers:
+        # There is no stop hook, because a pod cannot distinguish a restart from a scale-down.
+        - name: quartet
+          {{- include "quartet.container" . | nindent 10 }}
+          args:
+            - start
+            - --data=/var/lib/quartet
+            - {{ printf "--listen=%s" .Values.listen | quote }}
+            - --advertise=$(POD_NAME).{{ $domain }}
+            - --join={{ join "," $initialMembers }}
+            - --bootstrap-expect={{ len $initialMembers }}
+            - --resp-port={{ .Values.ports.resp }}
+            - --standalone-port={{ .Values.ports.standalone }}
+            - --http-port={{ .Values.ports.http }}
+            - --peer-port={{ .Values.ports.peer }}
+            - --shards={{ .Values.shards }}
+            - --replicas={{ .Values.replicasPerShard }}
+            - --cores={{ .Values.cores }}
+            - --memory-limit={{ include "quartet.memoryLimit" . }}
+            - --stop-delay={{ .Values.stopDelaySeconds }}s
+            - --wait-if-left
+            - --cluster-secret-file=/etc/quartet/auth/cluster-secret
+            - --admin-password-file=/etc/quartet/auth/admin-password
+            {{- if .Values.tls.enabled }}
+            - --tls-cert=/etc/quartet/tls/tls.crt
+            - --tls-key=/etc/quartet/tls/tls.key
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            {{- with .Values.zoneFieldPath }}
+            - name: QUARTET_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: {{ quote . }}
+            {{- end }}
+            # This key exists only while the cluster secret is being rotated.
+            - name: QUARTET_OLD_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: {{ include "quartet.authSecret" . }}
+                  key: old-cluster-secret
+                  optional: true
+            # The node reads the password from here, and so do commands run with `kubectl exec`.
+            - name: QUARTET_REQUIREPASS
+              valueFrom:
+                secretKeyRef:
+                  name: {{ include "quartet.authSecret" . }}
+                  key: password
+            - name: QUARTET_AT
+              value: $(POD_NAME).{{ $domain }}:{{ .Values.ports.resp }}
+            {{- if .Values.tls.enabled }}
+            - name: QUARTET_CACERT
+              value: /etc/quartet/tls/ca.crt
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            {{- range $port, $number := .Values.ports }}
+            - name: {{ $port }}
+              containerPort: {{ $number }}
+            {{- end }}
+          # The probes need neither TLS nor a login. A large data directory can take minutes to load.
+          startupProbe:
+            httpGet:
+              path: /healthz
+              port: http
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 900
+          livenessProbe:
+            httpGet:
+              path: /healthz
+              port: http
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 3
+          # Without scope=node, one shard without a leader would remove every pod from the Service.
+          readinessProbe:
+            httpGet:
+              path: /readyz?scope=node
+              port: http
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/quartet
+            - name: tmp
+              mountPath: /tmp
+            - name: auth
+              mountPath: /etc/quartet/auth
+              readOnly: true
+            {{- if .Values.tls.enabled }}
+            - name: tls
+              mountPath: /etc/quartet/tls
+              readOnly: true
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: tmp
+          emptyDir: {}
+        - name: auth
+          secret:
+            secretName: {{ include "quartet.authSecret" . }}
+            defaultMode: 0440
+        {{- if .Values.tls.enabled }}
+        - name: tls
+          secret:
+            secretName: {{ include "quartet.tlsSecret" . }}
+            defaultMode: 0440
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        {{- include "quartet.claimSpec" .Values.persistence | nindent 8 }}

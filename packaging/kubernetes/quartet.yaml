@@ -1,0 +1,380 @@
+# Generated from packaging/helm/quartet by `python3 tests/kubernetes/run.py --update`.
+# It needs the Secrets quartet-auth and quartet-tls: see docs/operations/kubernetes.md.
+---
+# Source: quartet/templates/disruption-budget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: quartet
+  labels:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quartet
+      app.kubernetes.io/instance: "quartet"
+      app.kubernetes.io/component: node
+---
+# Source: quartet/templates/backup.yaml
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: quartet-backups
+  labels:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/version: "0.1.0"
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests:
+      storage: "50Gi"
+---
+# Source: quartet/templates/services.yaml
+# Gives each pod its host name. Nodes must find each other before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quartet-nodes
+  labels:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: nodes
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/component: node
+  ports:
+    - name: http
+      port: 7101
+      targetPort: http
+    - name: peer
+      port: 7201
+      targetPort: peer
+    - name: resp
+      port: 7001
+      targetPort: resp
+    - name: standalone
+      port: 7379
+      targetPort: standalone
+---
+# Source: quartet/templates/services.yaml
+# For clients. It has only ready pods, and no peer port.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quartet
+  labels:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/component: node
+  ports:
+    - name: http
+      port: 7101
+      targetPort: http
+    - name: resp
+      port: 7001
+      targetPort: resp
+    - name: standalone
+      port: 7379
+      targetPort: standalone
+---
+# Source: quartet/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: quartet
+  labels:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  replicas: 3
+  serviceName: quartet-nodes
+  # No pod is ready before a quorum runs, so pods cannot start one by one.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quartet
+      app.kubernetes.io/instance: "quartet"
+      app.kubernetes.io/component: node
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: quartet
+        app.kubernetes.io/instance: "quartet"
+        app.kubernetes.io/component: node
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: quartet
+              app.kubernetes.io/instance: "quartet"
+              app.kubernetes.io/component: node
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: quartet
+              app.kubernetes.io/instance: "quartet"
+              app.kubernetes.io/component: node
+      containers:
+        # There is no stop hook, because a pod cannot distinguish a restart from a scale-down.
+        - name: quartet
+          image: "localhost/quartet:0.1.0"
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          args:
+            - start
+            - --data=/var/lib/quartet
+            - "--listen=0.0.0.0"
+            - --advertise=$(POD_NAME).quartet-nodes.$(POD_NAMESPACE).svc.cluster.local
+            - --join=quartet-0.quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7201,quartet-1.quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7201,quartet-2.quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7201
+            - --bootstrap-expect=3
+            - --resp-port=7001
+            - --standalone-port=7379
+            - --http-port=7101
+            - --peer-port=7201
+            - --shards=32
+            - --replicas=3
+            - --cores=2
+            - --memory-limit=1024Mi
+            - --stop-delay=5s
+            - --wait-if-left
+            - --cluster-secret-file=/etc/quartet/auth/cluster-secret
+            - --admin-password-file=/etc/quartet/auth/admin-password
+            - --tls-cert=/etc/quartet/tls/tls.crt
+            - --tls-key=/etc/quartet/tls/tls.key
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: QUARTET_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: "spec.nodeName"
+            # This key exists only while the cluster secret is being rotated.
+            - name: QUARTET_OLD_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: quartet-auth
+                  key: old-cluster-secret
+                  optional: true
+            # The node reads the password from here, and so do commands run with `kubectl exec`.
+            - name: QUARTET_REQUIREPASS
+              valueFrom:
+                secretKeyRef:
+                  name: quartet-auth
+                  key: password
+            - name: QUARTET_AT
+              value: $(POD_NAME).quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7001
+            - name: QUARTET_CACERT
+              value: /etc/quartet/tls/ca.crt
+          ports:
+            - name: http
+              containerPort: 7101
+            - name: peer
+              containerPort: 7201
+            - name: resp
+              containerPort: 7001
+            - name: standalone
+              containerPort: 7379
+          # The probes need neither TLS nor a login. A large data directory can take minutes to load.
+          startupProbe:
+            httpGet:
+              path: /healthz
+              port: http
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 900
+          livenessProbe:
+            httpGet:
+              path: /healthz
+              port: http
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 3
+          # Without scope=node, one shard without a leader would remove every pod from the Service.
+          readinessProbe:
+            httpGet:
+              path: /readyz?scope=node
+              port: http
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          resources:
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 2Gi
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/quartet
+            - name: tmp
+              mountPath: /tmp
+            - name: auth
+              mountPath: /etc/quartet/auth
+              readOnly: true
+            - name: tls
+              mountPath: /etc/quartet/tls
+              readOnly: true
+      volumes:
+        - name: tmp
+          emptyDir: {}
+        - name: auth
+          secret:
+            secretName: quartet-auth
+            defaultMode: 0440
+        - name: tls
+          secret:
+            secretName: quartet-tls
+            defaultMode: 0440
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: "10Gi"
+---
+# Source: quartet/templates/backup.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: quartet-backup
+  labels:
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/instance: "quartet"
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  schedule: "17 3 * * *"
+  suspend: false
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      activeDeadlineSeconds: 21600
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: quartet
+            app.kubernetes.io/instance: "quartet"
+            app.kubernetes.io/component: backup
+        spec:
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          securityContext:
+            fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          restartPolicy: Never
+          containers:
+            - name: backup
+              args:
+                - backup
+                - "/backups"
+                - --keep=7
+                - --at=quartet.$(POD_NAMESPACE).svc.cluster.local:7001
+                - --deadline=60s
+                # No change of the cluster's users can lock this one out.
+                - --user=admin
+                - --requirepass-file=/etc/quartet/auth/admin-password
+                - --cacert=/etc/quartet/tls/ca.crt
+              env:
+                - name: POD_NAMESPACE
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.namespace
+              image: "localhost/quartet:0.1.0"
+              imagePullPolicy: IfNotPresent
+              terminationMessagePolicy: FallbackToLogsOnError
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                  - ALL
+                readOnlyRootFilesystem: true
+              resources:
+                requests:
+                  cpu: 100m
+                  memory: 256Mi
+              volumeMounts:
+                - name: backups
+                  mountPath: /backups
+                - name: auth
+                  mountPath: /etc/quartet/auth
+                  readOnly: true
+                - name: tls
+                  mountPath: /etc/quartet/tls
+                  readOnly: true
+          volumes:
+            - name: backups
+              persistentVolumeClaim:
+                claimName: quartet-backups
+            - name: auth
+              secret:
+                secretName: quartet-auth
+                defaultMode: 0440
+                items:
+                  - key: admin-password
+                    path: admin-password
+            - name: tls
+              secret:
+                secretName: quartet-tls
+                defaultMode: 0440
+                items:
+                  - key: ca.crt
+                    path: ca.crt
