@@ -1,0 +1,131 @@
+"""Checks of the chart's objects, for which no pod runs."""
+
+import json
+import re
+from pathlib import Path
+
+from control_plane import ControlPlane, Namespace
+from support import CHART, ROOT, TOOLS, Json, attempt, expect, expect_rejection, output, wait_until
+
+MANIFEST = ROOT / "packaging/kubernetes/quartet.yaml"
+MANIFEST_VALUES = "auth.existingSecret=quartet-auth,tls.existingSecret=quartet-tls,backup.enabled=true"
+MANIFEST_HEADER = """\
+# Generated from packaging/helm/quartet by `python3 tests/kubernetes/run.py --update`.
+# It needs the Secrets quartet-auth and quartet-tls: see docs/operations/kubernetes.md.
+"""
+S3 = "backup.enabled=true,backup.s3.url=s3://bucket/prefix,backup.s3.existingSecret=s3"
+VARIANTS = [
+    "replicaCount=3",
+    MANIFEST_VALUES,
+    S3,
+    f"{S3},restore.enabled=true,restore.name=older",
+    "restore.enabled=true,backup.volume.existingClaim=backups,persistence.storageClass=fast",
+    "replicaCount=1,tls.enabled=false,backup.enabled=true,serviceMonitor.enabled=true,listen=::",
+    "tls.certManager.issuerRef.name=ca,serviceMonitor.enabled=true,serviceMonitor.existingSecret=login",
+    f"fullnameOverride={'long' * 20},backup.enabled=true,service.type=LoadBalancer,zoneFieldPath=",
+    "imagePullSecrets[0].name=a,nodeSelector.disk=ssd,tolerations[0].operator=Exists,podLabels.a=b,"
+    "podAnnotations.a=b,priorityClassName=high,extraArgs[0]=--tls=optional,extraEnv[0].name=A,"
+    "extraVolumes[0].name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a,backup.enabled=true",
+]
+BAD_VALUES = {
+    "replicas=5": "'replicas' not allowed",
+    "replicaCount=0": "replicaCount",
+    "memoryLimitPercent=100": "memoryLimitPercent",
+    "resources.limits=null": "limits",
+    "stopDelaySeconds=50": "terminationGracePeriodSeconds",
+    "backup.enabled=true,backup.s3.url=s3://bucket": "backup.s3.existingSecret",
+    "backup.s3.url=https://bucket": "url",
+    "tls.existingSecret=a,tls.certManager.issuerRef.name=b": "only one source",
+}
+
+
+def render(values: str) -> str:
+    return output(attempt(TOOLS / "helm", "template", "quartet", CHART, "--set", values))
+
+
+def manifest() -> str:
+    return MANIFEST_HEADER + re.sub(r"\n+(?=---\n)", "\n", render(MANIFEST_VALUES))
+
+
+def test_lint() -> None:
+    for values in VARIANTS:
+        output(attempt(TOOLS / "helm", "lint", "--strict", CHART, "--set", values))
+
+
+def test_bad_values_are_rejected() -> None:
+    for values, reason in BAD_VALUES.items():
+        expect_rejection(attempt(TOOLS / "helm", "template", "quartet", CHART, "--set", values), reason)
+
+
+def test_the_memory_limit_follows_that_of_the_pod() -> None:
+    for quantity, limit in {"2Gi": "1024Mi", "1.5Gi": "768Mi", "1G": "476Mi", "4Ti": "2097152Mi"}.items():
+        text = render(f"{MANIFEST_VALUES},resources.limits.memory={quantity}")
+        expect(f"--memory-limit={limit}\n" in text, f"a pod with {quantity} does not get {limit}")
+
+
+def test_the_manifest_is_current() -> None:
+    expect(MANIFEST.read_text() == manifest(), f"{MANIFEST} is stale; run tests/kubernetes/run.py --update")
+    expect("kind: Secret" not in manifest(), "the manifest contains a Secret")
+    version = re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[0]
+    expect(f"appVersion: {version}\n" in (CHART / "Chart.yaml").read_text(), f"appVersion is not {version}")
+
+
+def define_resource(namespace: Namespace, group: str, kind: str) -> None:
+    """Defines an operator's resource without its schema, so only the metadata is validated."""
+    plural = f"{kind.lower()}s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    definition = {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}"},
+        "spec": {
+            "group": group,
+            "scope": "Namespaced",
+            "names": {"kind": kind, "plural": plural},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+        },
+    }
+    namespace.kubectl("create", "--filename=-", stdin=json.dumps(definition))
+    path = f"/apis/{group}/v1"
+    wait_until(f"the resource {kind}", lambda: kind.encode() in namespace.plane.request("GET", path)[1])
+
+
+def test_the_api_server_accepts_all_variants(plane: ControlPlane, _: Path) -> None:
+    namespace = Namespace(plane, "dry-run")
+    define_resource(namespace, "cert-manager.io", "Certificate")
+    define_resource(namespace, "monitoring.coreos.com", "ServiceMonitor")
+    # For a pod template, Pod Security only warns.
+    dry_run = ["apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=-"]
+    for text in [MANIFEST.read_text(), *map(render, VARIANTS)]:
+        namespace.kubectl(*dry_run, stdin=text)
+    as_root = render("podSecurityContext.runAsUser=0")
+    expect_rejection(namespace.try_kubectl(*dry_run, stdin=as_root), "would violate PodSecurity")
+
+
+def test_upgrades_keep_the_secrets(plane: ControlPlane, _: Path) -> None:
+    namespace = Namespace(plane, "secrets")
+
+    def secrets_after(*command: object) -> Json:
+        namespace.helm(*command)
+        return {name: namespace.secret(f"shop-quartet-{name}") for name in ("auth", "ca", "tls")}
+
+    def changed(before: Json, after: Json) -> list[str]:
+        return [f"{name}/{key}" for name in before for key in before[name] if before[name][key] != after[name][key]]
+
+    first = secrets_after("install", "shop", CHART)
+    expect(len(set(first["auth"].values())) == 3, "the generated secrets are not distinct")
+    expect(first == secrets_after("upgrade", "shop", CHART, "--set=image.tag=next"), "an upgrade changed a secret")
+    expect(first == secrets_after("rollback", "shop", "1"), "a rollback changed a secret")
+    namespace.helm("uninstall", "shop")
+    expect(first == secrets_after("install", "shop", CHART), "a reinstallation changed a secret")
+
+    certificate = ["tls/tls.crt", "tls/tls.key"]
+    upgrade = ["upgrade", "shop", CHART, "--set=tls.extraNames[0]=db.example"]
+    renamed = secrets_after(*upgrade)
+    expect(changed(first, renamed) == certificate, f"a new name changed {changed(first, renamed)}")
+    names = attempt("openssl", "x509", "-noout", "-ext", "subjectAltName", stdin=renamed["tls"]["tls.crt"].decode())
+    expect("DNS:db.example" in output(names), f"the certificate lacks the new name: {names.stdout}")
+    namespace.kubectl("delete", "secret", "shop-quartet-tls")
+    renewed = secrets_after(*upgrade)
+    expect(changed(renamed, renewed) == certificate, f"a renewal changed {changed(renamed, renewed)}")
+    expect_rejection(namespace.try_helm(*upgrade, "--set=restore.enabled=true"), "only for `helm install`")

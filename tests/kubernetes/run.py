@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""Tests the Helm chart, its rendered manifest and the compose file with QUARTET_BIN.
+
+It needs root, bubblewrap, and the programs that `.ci/run --soak` installs in
+target/gate/kubernetes/bin (or KUBERNETES_TOOLS). It uses ports between 28001 and 28903 on loopback.
+"""
+
+import argparse
+import sys
+import tempfile
+import traceback
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+
+import chart
+import compose
+import lifecycle
+from control_plane import ControlPlane
+from support import BINARY
+
+Test = Callable[[Path], None]
+
+
+def with_control_plane(test: Callable[[ControlPlane, Path], None]) -> tuple[str, Test]:
+    def run(directory: Path) -> None:
+        with ExitStack() as stack:
+            test(ControlPlane(directory / "control-plane", stack), directory)
+
+    return test.__name__, run
+
+
+def without_files(test: Callable[[], None]) -> tuple[str, Test]:
+    return test.__name__, lambda _: test()
+
+
+TESTS: list[tuple[str, Test]] = [
+    without_files(chart.test_lint),
+    without_files(chart.test_bad_values_are_rejected),
+    without_files(chart.test_the_memory_limit_follows_that_of_the_pod),
+    without_files(chart.test_the_manifest_is_current),
+    ("test_compose", compose.test_compose),
+    with_control_plane(chart.test_the_api_server_accepts_all_variants),
+    with_control_plane(chart.test_upgrades_keep_the_secrets),
+    with_control_plane(lifecycle.test_no_procedure_loses_a_write),
+    with_control_plane(lifecycle.test_an_s3_backup_restores_elsewhere),
+]
+
+
+def passes(name: str, test: Test) -> bool:
+    with tempfile.TemporaryDirectory(prefix="quartet-kubernetes-") as directory:
+        try:
+            test(Path(directory))
+        except Exception:  # noqa: BLE001 - the other tests still run
+            for log in sorted([*Path(directory).glob("*.log"), *Path(directory).glob("*/*.log")]):
+                count = 5 if log.parent.name == "control-plane" else 30
+                print(f"The log of {log.stem}:", *log.read_text().splitlines()[-count:], sep="\n")
+            print(f"{traceback.format_exc()}not ok {name}", flush=True)
+            return False
+    print(f"ok {name}", flush=True)
+    return True
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("only", nargs="?", default="", help="run only tests whose names contain this")
+    parser.add_argument("--update", action="store_true", help="regenerate packaging/kubernetes and exit")
+    options = parser.parse_args()
+    if options.update:
+        chart.MANIFEST.write_text(chart.manifest())
+        return 0
+    if not BINARY.is_file():
+        parser.error("QUARTET_BIN must name the quartet binary")
+
+    results = [passes(name, test) for name, test in TESTS if options.only in name]
+    print(f"{results.count(True)} passed, {results.count(False)} failed, 0 skipped")
+    return int(not results or not all(results))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
