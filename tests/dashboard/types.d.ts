@@ -142,6 +142,7 @@ interface Outcome {
 
 type Child = Node | string | number | false | null | undefined | Child[];
 type Attributes = Record<string, string | number | false | null | undefined | ((event: any) => unknown)>;
+type ConnectionState = 'online' | 'offline' | 'unauthorized';
 type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain';
 
 /** `status` is that of HTTP, 0 without a response, or -1 for an error in the page itself. */

@@ -7,12 +7,11 @@ const TIMEOUT_MS = 90_000;
 
 /** Emits `change` when `state` changes. */
 export const connection = Object.assign(new EventTarget(), {
-  /** @type {'online' | 'offline' | 'unauthorized'} */
-  state: 'online',
+  state: /** @type {ConnectionState} */ ('online'),
 });
 let responses = 0;
 
-/** @param {typeof connection.state} state */
+/** @param {ConnectionState} state */
 function report(state) {
   if (state === connection.state) return;
   connection.state = state;

@@ -56,9 +56,6 @@ export function record(exchange) {
   replicasPoll.refresh();
 }
 
-/** @param {string} label @param {Element} control */
-const labelled = (label, control) => h('label.grow', label, control);
-
 export class Client {
   /** @type {string | null} */
   session = null;
@@ -76,13 +73,13 @@ export class Client {
     this.resume(null);
     byId('clients').append(h('fieldset',
       h('legend', name),
-      h('div.row', labelled('Node', this.node), labelled('Level', this.level), labelled('Value', this.#value)),
-      h('div.row',
+      h('div.row.controls',
+        h('label', 'Node', this.node), h('label', 'Level', this.level), h('label.grow', 'Value', this.#value),
         ['Read', 'Write'].map((action) =>
           button(action, () => this.#run(COMMANDS[kind.value][action]), { class: 'primary' })),
         button('Delete', () => this.#run('DEL'))),
       h('div.row.note', this.#token,
-        button('Pass the token on', () => other().resume(this.session)),
+        button('Pass token on', () => other().resume(this.session)),
         button('New session', () => this.resume(null)))));
   }
 
@@ -113,9 +110,9 @@ export class Client {
 }
 
 /** @type {Client} */
-export const alice = new Client('Alice', 'red', () => bob);
+export const alice = new Client('Alice', 'apple', () => bob);
 /** @type {Client} */
-export const bob = new Client('Bob', 'green', () => alice);
+export const bob = new Client('Bob', 'cherry', () => alice);
 
 export function showClients() {
   const ids = members().map(({ id }) => String(id));
@@ -130,7 +127,7 @@ export function showClients() {
 /** Switches to the example key of a type. @param {string} type */
 export function useType(type) {
   kind.value = type;
-  watchKey(`playground:${type === 'string' ? 'color' : type}`);
+  watchKey(`playground:${type === 'string' ? 'fruit' : type}`);
 }
 
 render(kind, Object.keys(COMMANDS).map((type) => h('option', type)));

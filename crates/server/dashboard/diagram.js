@@ -67,7 +67,7 @@ export function diagram(status, controls) {
     const transform = `translate(${a.x + (b.x - a.x) * share} ${a.y + (b.y - a.y) * share})`;
     return h(`g.link.${state}`,
       controls ? pressable(`${cut ? 'Heal' : 'Cut'} the ${name}`, () => controls.link(a.node.id, b.node.id, cut)) : {},
-      h('title', `The ${name} is ${state}`),
+      !controls && h('title', `The ${name} is ${state}`),
       h('line.target', ends),
       h('line', ends),
       nodes.length <= 5 && (controls || cut) &&
@@ -79,11 +79,11 @@ export function diagram(status, controls) {
     const caption = controls ? controls.caption(node.id)
       : nodes.length <= 5 && { label: node.state === 'up' ? `leads ${node.leads}` : node.state, tone: 'plain' };
     const action = `${isolated ? 'Reconnect' : 'Isolate'} node ${node.id}`;
-    return h(`g.node.${isolated || node.state !== 'up' ? 'bad' : 'info'}`,
-      { transform: `translate(${x} ${y})`, ...(controls && pressable(action, () => controls.node(node.id, isolated))) },
-      h('title', `Node ${node.id} is ${isolated ? 'isolated' : node.state}`),
-      h('circle', { r: radius }),
-      h('text', { 'font-size': Math.max(7, radius * 0.72) }, node.id),
+    return h('g', { transform: `translate(${x} ${y})` },
+      h(`g.node.${isolated || node.state !== 'up' ? 'bad' : 'info'}`,
+        controls ? pressable(action, () => controls.node(node.id, isolated)) : {},
+        h('circle', { r: radius }),
+        h('text', { 'font-size': Math.max(7, radius * 0.72) }, node.id)),
       caption && h(`text.caption.${caption.tone}`, { y: (radius + 13) * (isAbove ? -1 : 1) }, caption.label));
   });
 

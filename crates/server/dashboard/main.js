@@ -18,6 +18,7 @@ function route() {
     current?.polls.forEach((poll) => poll.stop());
     if (current?.status) listeners.delete(current.status);
     current = view;
+    scrollTo(0, 0);
     for (const { id } of VIEWS) {
       byId(id).hidden = id !== view.id;
       document.querySelector(`nav [href="#/${id}"]`)?.setAttribute('aria-current', String(id === view.id));

@@ -41,7 +41,7 @@ async function ask(client, node, level, line, expected) {
   );
   shown.push(exchange);
   record(exchange);
-  show();
+  showTour();
   if (!matches(exchange)) throw new Error(`The tour expected ${expected}. Was the key or the network changed?`);
 }
 
@@ -65,7 +65,7 @@ async function go(next) {
   if (isRunning) return;
   [position, shown, problem, isRunning] = [next, [], '', true];
   useType('string');
-  show();
+  showTour();
   try {
     if (next === 0) await prepare();
     await (next < 0 ? inject('heal') : LESSONS[next].run({ ...sides, ask, inject, converge }));
@@ -73,10 +73,10 @@ async function go(next) {
     problem = asFailure(error).message;
   }
   isRunning = false;
-  show();
+  showTour();
 }
 
-function show() {
+export function showTour() {
   const lesson = LESSONS[position];
   const isLast = position === LESSONS.length - 1;
   render(byId('tour-progress'), lesson && [
@@ -105,5 +105,3 @@ function show() {
     button(isRunning ? 'Running…' : label, () => go(next), { class: 'primary', ...busy }),
     lesson && !isLast && button('Heal and exit', () => go(-1), busy));
 }
-
-export { show as showTour };

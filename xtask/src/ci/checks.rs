@@ -7,7 +7,7 @@
 //! crates with planted bugs are built a second time.
 
 use super::step::Step;
-use super::tools::{CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool};
+use super::tools::{BROWSER, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool};
 
 /// Every step of CI.
 pub(super) fn steps() -> Vec<Step> {
@@ -29,8 +29,11 @@ fn lints() -> Vec<Step> {
         },
         Step {
             name: "lint-javascript",
-            tools: &[Tool::Program("node"), Tool::NodeModule("eslint")],
-            commands: &["{tools}/node/node_modules/.bin/eslint --config .ci/eslint.config.js {scripts:js}"],
+            tools: &[Tool::Program("node"), Tool::NodeModule("eslint"), Tool::NodeModule("typescript")],
+            commands: &[
+                "{tools}/node/node_modules/.bin/eslint --config .ci/eslint.config.js {scripts:js}",
+                "{tools}/node/node_modules/.bin/tsc --project tests/dashboard",
+            ],
             ..Step::FATAL
         },
         Step {
@@ -95,6 +98,7 @@ fn external_tests() -> Vec<Step> {
             commands: &["python3 tests/clients/run_tls.py"],
             ..Step::TEST
         },
+        Step { name: "dashboard", tools: BROWSER, commands: &["node tests/dashboard/run.js"], ..Step::TEST },
         Step {
             name: "redis-units",
             tools: REDIS_UNITS,

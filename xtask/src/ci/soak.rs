@@ -5,7 +5,9 @@
 use std::time::Duration;
 
 use super::step::{Build, Step};
-use super::tools::{APPLICATIONS, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool};
+use super::tools::{
+    APPLICATIONS, BROWSER, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool,
+};
 
 const LONG: Step = Step { timeout: Duration::from_secs(2 * 60 * 60), ..Step::DEFAULT };
 const RELEASE: Step = Step { build: Some(Build::Release), ..LONG };
@@ -47,6 +49,7 @@ fn release_binary() -> Vec<Step> {
             commands: &["python3 tests/clients/run_tls.py --scan"],
             ..RELEASE
         },
+        Step { name: "dashboard", tools: BROWSER, commands: &["node tests/dashboard/soak.js"], ..RELEASE },
         Step {
             name: "applications",
             tools: APPLICATIONS,

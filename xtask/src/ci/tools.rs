@@ -25,6 +25,13 @@ pub(super) enum Tool {
 pub(super) const NEXTEST: Tool = Tool::Program("cargo-nextest");
 pub(super) const PYTHON: Tool = Tool::Program("python3");
 pub(super) const APPLICATIONS: &[Tool] = &[PYTHON, Tool::Program("node"), Tool::Directory("applications")];
+pub(super) const BROWSER: &[Tool] = &[
+    Tool::Program("chromium"),
+    Tool::Program("node"),
+    Tool::NodeModule("playwright-core"),
+    Tool::NodeModule("axe-core"),
+    Tool::NodeModule("ioredis"),
+];
 pub(super) const DIFFERENTIAL: &[Tool] = &[PYTHON, Tool::Directory("redis-server")];
 pub(super) const REDIS_UNITS: &[Tool] =
     &[Tool::Program("tclsh"), Tool::Program("redis-cli"), Tool::Directory("redis")];

@@ -1,0 +1,71 @@
+// Headless Chromium, and the checks that apply to every page.
+'use strict';
+const assert = require('node:assert');
+const fs = require('node:fs');
+const path = require('node:path');
+const axe = require('axe-core');
+const { chromium } = require('playwright-core');
+
+/** Only a failing test waits this long. */
+const TIMEOUT_MS = 90_000;
+
+function findChromium() {
+  const candidates = process.env.PATH.split(path.delimiter).map((directory) => path.join(directory, 'chromium'));
+  const found = process.env.CHROMIUM ?? candidates.find((candidate) => fs.existsSync(candidate));
+  assert(found, 'cannot find chromium; add it to the PATH, or set CHROMIUM');
+  return found;
+}
+
+/** Runs `use` with a new browser, and then closes it. */
+async function withBrowser(use) {
+  const browser = await chromium.launch({ executablePath: findChromium(), args: ['--disable-gpu', '--disable-quic'] });
+  try {
+    return await use(browser);
+  } finally {
+    await browser.close();
+  }
+}
+
+/** Opens a page that collects its exceptions, policy violations and requests to other hosts. */
+async function openPage(browser, url, options = {}) {
+  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, locale: 'en-GB', ...options });
+  const page = await context.newPage();
+  page.setDefaultTimeout(TIMEOUT_MS);
+  page.problems = [];
+  page.on('pageerror', (error) => page.problems.push(error.stack));
+  page.on('console', (message) => {
+    // The tests provoke failed requests.
+    if (message.type() === 'error' && !message.text().startsWith('Failed to load resource')) {
+      page.problems.push(message.text());
+    }
+  });
+  page.on('request', (request) => {
+    if (new URL(request.url()).host !== new URL(url).host) page.problems.push(`a request to ${request.url()}`);
+  });
+  page.response = await page.goto(url);
+  return page;
+}
+
+/** Waits until an element that matches `selector` is visible and contains `text`. */
+const see = (page, selector, text) => page.locator(selector, { hasText: text }).first().waitFor();
+
+const press = (scope, name) => scope.getByRole('button', { name, exact: true }).click();
+
+/**
+ * Fails on a collected problem, a horizontal overflow, or a finding of axe-core. With SCREENSHOTS=DIR,
+ * it also saves the page as `name`.
+ */
+async function audit(page, name) {
+  if (process.env.SCREENSHOTS) {
+    await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${name}.png`), fullPage: true });
+  }
+  assert.deepStrictEqual(page.problems, []);
+  assert(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${name} is too wide`);
+  if (!(await page.evaluate('"axe" in window'))) await page.evaluate(axe.source);
+  // Preloading would fetch the style sheets again.
+  const { violations } = await page.evaluate('axe.run({ preload: false, resultTypes: ["violations"] })');
+  const found = violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
+  assert.deepStrictEqual(found, [], `axe-core on ${name}: ${found.join('\n')}`);
+}
+
+module.exports = { audit, openPage, press, see, withBrowser };

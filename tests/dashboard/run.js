@@ -1,0 +1,99 @@
+// The dashboard's test in CI: all three views, on a three-node cluster with a partition.
+'use strict';
+const assert = require('node:assert');
+const fs = require('node:fs');
+const path = require('node:path');
+const { audit, openPage, press, see, withBrowser } = require('./browser.js');
+const { Cluster } = require('./cluster.js');
+const { main, test } = require('./report.js');
+
+const SOURCE = path.join(__dirname, '../../crates/server/dashboard');
+const MAX_BYTES = 100_000;
+const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
+
+async function clusterView(page, redis) {
+  await test('the files are small, and come with the content security policy', async () => {
+    const bytes = fs.readdirSync(SOURCE).reduce((sum, name) => sum + fs.statSync(path.join(SOURCE, name)).size, 0);
+    assert(bytes < MAX_BYTES, `the dashboard has ${bytes} bytes`);
+    assert.match(page.response.headers()['content-security-policy'], /default-src 'none'.*require-trusted-types/);
+  });
+
+  await test('the Cluster view shows health, links, shards, activity and the slow log', async () => {
+    await see(page, '#findings h2', 'All health checks pass');
+    await see(page, '#links li', '3 up');
+    await page.locator('.grid .leader').nth(7).waitFor();
+    await see(page, '#slowlog td', MARKUP);
+    const load = setInterval(() => redis.call('GET@causal', 'user:1').catch(() => {}), 50);
+    await see(page, '.chart:has-text("p99") dl div', /causal[\d.]+ .?s/).finally(() => clearInterval(load));
+    await page.getByLabel('Inspect shard').fill('5');
+    await see(page, '#shard td', 'leader');
+    await audit(page, 'cluster');
+  });
+}
+
+async function keysView(page) {
+  await test('keys and values are text, whatever their bytes', async () => {
+    await page.getByRole('link', { name: 'Keys' }).click();
+    await page.getByLabel('Prefix').fill('odd:');
+    await page.keyboard.press('Enter');
+    await see(page, '#key-list [role=status]', /^2 keys$/);
+    await page.locator('#key-list a', { hasText: 'odd:\\xff\\x00%+&' }).click();
+    await see(page, '#key .value', 'a\\u{202e}b\\n');
+    await page.getByRole('link', { name: `odd:${MARKUP}` }).click();
+    await page.locator('#key .value', { hasText: `<b>field</b>${MARKUP}` }).nth(2).waitFor();
+    await see(page, '#key .verdict', '3 replicas agree');
+    assert.strictEqual(await page.locator('main :is(img, script, .data b)').count(), 0);
+    await audit(page, 'keys');
+  });
+}
+
+async function playgroundView(page) {
+  await test('a link is cut and healed with the keyboard', async () => {
+    await page.getByRole('link', { name: 'Playground' }).click();
+    await page.getByRole('button', { name: 'Cut the link between nodes 1 and 2' }).press('Enter');
+    await see(page, '#network li', '1 cut');
+    // The link keeps the focus when the diagram is updated.
+    await page.keyboard.press('Enter');
+    await see(page, '#network li', '3 up');
+  });
+
+  await test('the tour shows each level in a partition', async () => {
+    const outcomes = {
+      'Start the tour': ['OK', 'apple'],
+      'Next: the network splits': ['OK'],
+      'Next: linearizable': ['NOQUORUM', 'banana'],
+      'Next: sequential': ['apple', 'BEHIND'],
+      'Next: causal': ['OK', 'cherry', 'BEHIND'],
+      'Next: eventual': ['cherry', 'banana'],
+    };
+    for (const [label, expected] of Object.entries(outcomes)) {
+      await press(page, label);
+      await page.locator('#tour-buttons .primary[aria-disabled=false]').waitFor();
+      assert.deepStrictEqual(await page.locator('#tour .outcome :is(b, .bad)').allTextContents(), expected, label);
+    }
+    await see(page, '#play-replicas .replica.warn mark', 'cherry');
+    await see(page, '#play-replicas .verdict', 'The replicas differ');
+    await audit(page, 'playground');
+  });
+
+  await test('the replicas converge after healing, and the superseded write is shown', async () => {
+    await press(page, 'Next: the network heals');
+    await see(page, '#tour .outcome', 'banana');
+    await see(page, '#play-replicas .verdict', '3 replicas agree');
+    await see(page, '#play-replicas .conflicts td', 'cherry');
+    assert.deepStrictEqual(page.problems, []);
+  });
+}
+
+main(() => Cluster.with({ options: ['--shards', '8'] }, (cluster) => withBrowser(async (browser) => {
+  const redis = cluster.redis(1);
+  await redis.set(Buffer.from('odd:\xff\x00%+&', 'latin1'), 'a\u202eb\n');
+  await redis.set('user:1', 'Ada');
+  await redis.config('SET', 'slowlog-log-slower-than', '0');
+  await redis.hset(`odd:${MARKUP}`, '<b>field</b>', MARKUP);
+  await redis.config('SET', 'slowlog-log-slower-than', '-1');
+  const page = await openPage(browser, cluster.url(1));
+  await clusterView(page, redis);
+  await keysView(page);
+  await playgroundView(page);
+})));

@@ -1,0 +1,30 @@
+// Writes docs/images/dashboard.png: the Cluster view of three nodes under load at all four levels.
+'use strict';
+const assert = require('node:assert');
+const fs = require('node:fs');
+const path = require('node:path');
+const { openPage, see, withBrowser } = require('./browser.js');
+const { Cluster } = require('./cluster.js');
+
+const FILE = path.join(__dirname, '../../docs/images/dashboard.png');
+const MAX_BYTES = 200_000;
+const RATES = { linearizable: 800, sequential: 500, causal: 300, eventual: 150 };
+/** The charts begin with a span of one minute. */
+const FILL_MS = 57_000;
+
+Cluster.with({}, (cluster) => withBrowser(async (browser) => {
+  for (const [level, rate] of Object.entries(RATES)) {
+    cluster.bench('--consistency', level, '--rate', String(rate), '--connections', '6', '--keys', '2000');
+  }
+  const page = await openPage(browser, cluster.url(1), { viewport: { width: 1280, height: 1100 } });
+  await see(page, '.chart dl div', /eventual1\d\d\/s/);
+  // This drops the samples of the benchmarks' start.
+  await page.reload();
+  await page.waitForTimeout(FILL_MS);
+  await see(page, '#findings h2', 'All health checks pass');
+  const { y, height } = await page.locator('.card:has(#shards)').boundingBox();
+  const image = await page.screenshot({ clip: { x: 0, y: 0, width: 1280, height: y + height + 15 } });
+  assert(image.length < MAX_BYTES, `the image has ${image.length} bytes`);
+  fs.mkdirSync(path.dirname(FILE), { recursive: true });
+  fs.writeFileSync(FILE, image);
+}));

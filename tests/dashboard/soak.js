@@ -1,0 +1,292 @@
+// The dashboard's long tests: logins, dead nodes, a proxy, themes, a narrow window and a large cluster.
+//
+// Arguments select suites by name.
+'use strict';
+const assert = require('node:assert');
+const { once } = require('node:events');
+const http = require('node:http');
+const { audit, openPage, press, see, withBrowser } = require('./browser.js');
+const { Cluster } = require('./cluster.js');
+const { main, test } = require('./report.js');
+
+const open = (page, view) => page.getByRole('link', { name: view, exact: true }).click();
+
+async function logins(cluster, browser) {
+  const redis = cluster.redis(1);
+  await redis.mset('shop:1', 'tea', 'secret', 'hidden');
+  await redis.acl('SETUSER', 'shop', 'on', '>sesame', '~shop:*', '+@read');
+  await redis.acl('SETUSER', 'monitor', 'on', '>sesame', '+quartet|status');
+  const as = (username, password) => openPage(browser, cluster.url(1), { httpCredentials: { username, password } });
+
+  await test('the page needs a login', async () => {
+    assert.strictEqual((await fetch(cluster.url(1))).status, 401);
+    const page = await as('default', cluster.password);
+    await see(page, '#findings h2', 'All health checks pass');
+    await page.close();
+  });
+
+  await test('a user without administrative rights sees only its keys', async () => {
+    const page = await as('shop', 'sesame');
+    for (const panel of ['findings', 'links', 'nodes', 'activity', 'shards', 'slowlog']) {
+      await see(page, `#${panel}`, 'No permission');
+    }
+    await audit(page, 'forbidden');
+    await open(page, 'Keys');
+    await see(page, '#key-list [role=status]', /^1 key$/);
+    await open(page, 'shop:1');
+    await see(page, '#key .value', 'tea');
+    await page.getByLabel('Prefix').fill('secret');
+    await press(page, 'Open as exact key');
+    await see(page, '#key', 'No permission');
+    await page.close();
+  });
+
+  const page = await as('monitor', 'sesame');
+  await test('each panel has its own permission', async () => {
+    await see(page, '#links li', '3 up');
+    await see(page, '#findings', 'No permission');
+    await open(page, 'Playground');
+    await see(page, '#play-replicas', 'No permission');
+    await press(page, 'Isolate node 2');
+    await see(page, '#fault-error', 'No permission');
+    await open(page, 'Cluster');
+  });
+
+  await test('a disabled user is asked to log in, and the page recovers', async () => {
+    await redis.acl('SETUSER', 'monitor', 'off');
+    await see(page, '#connection', 'Login required');
+    await audit(page, 'unauthorized');
+    await redis.acl('SETUSER', 'monitor', 'on');
+    await page.locator('#connection .banner').waitFor({ state: 'detached' });
+    await see(page, '#links li', '3 up');
+  });
+}
+
+async function deadNodes(cluster, browser) {
+  await cluster.redis(1).set('k', 'v');
+  const [survivor, victim] = [await openPage(browser, cluster.url(1)), await openPage(browser, cluster.url(3))];
+
+  await test('a dead node is shown by the others, and on its own page', async () => {
+    await see(victim, '#links li', '3 up');
+    cluster.kill(3);
+    await see(victim, '#connection', 'This node does not respond');
+    await audit(victim, 'offline');
+    await see(survivor, '#findings li', 'node_down');
+    await see(survivor, '#nodes td', 'silent');
+    await see(survivor, '#links li', '2 down');
+    await see(survivor, '#activity', 'Incomplete');
+    await audit(survivor, 'dead-node');
+    await survivor.goto(`${cluster.url(1)}#/keys?key=k`);
+    await see(survivor, '#key .verdict', '1 did not answer');
+  });
+
+  await test('keys can be found without a quorum', async () => {
+    cluster.kill(2);
+    await see(survivor, '#key .verdict', '2 did not answer');
+    await press(survivor, 'Search');
+    await see(survivor, '#key-list [role=status]', /^1 key$/);
+    await audit(survivor, 'dead-replicas');
+    await open(survivor, 'Cluster');
+    await see(survivor, '#findings li', 'shard_quorum_lost');
+    await audit(survivor, 'no-quorum');
+  });
+
+  await test('both pages recover, and a node without --allow-faults has no playground', async () => {
+    cluster.restart(2);
+    cluster.restart(3, ['--allow-faults']);
+    for (const page of [survivor, victim]) await see(page, '#findings h2', 'All health checks pass');
+    await victim.locator('#connection .banner').waitFor({ state: 'detached' });
+    await victim.locator('#playground-link').waitFor({ state: 'hidden' });
+    await victim.goto(`${cluster.url(3)}#/playground`);
+    await see(victim, '#closed', 'The playground is off');
+    await audit(victim, 'no-playground');
+  });
+}
+
+async function behindProxy(cluster, browser) {
+  let isUnavailable = true;
+  const proxy = http.createServer((request, response) => {
+    if (!request.url.startsWith('/ops/quartet/')) return response.writeHead(404).end();
+    const path = request.url.slice('/ops/quartet/'.length);
+    if (isUnavailable && path.startsWith('admin/')) {
+      return response.writeHead(503).end(JSON.stringify({ code: 'not_ready', detail: 'the node is starting' }));
+    }
+    const forwarded = http.request(cluster.url(1) + path, { method: request.method, headers: request.headers });
+    forwarded.on('response', (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers)));
+    request.pipe(forwarded.on('error', () => response.destroy()));
+  });
+  // `quartet dev` leaves this port free.
+  const port = Number(new URL(cluster.url(1)).port) + 50;
+  await once(proxy.listen(port, '127.0.0.1').unref(), 'listening');
+  const page = await openPage(browser, `http://127.0.0.1:${port}/ops/quartet/`);
+
+  await test('the page works under a path prefix, and recovers from 503', async () => {
+    await see(page, '#nodes', 'Temporarily unavailable');
+    await audit(page, 'unavailable');
+    isUnavailable = false;
+    await see(page, '#links li', '3 up');
+    await see(page, '#findings h2', 'All health checks pass');
+  });
+
+  await test('a hidden tab sends no requests', async () => {
+    const hide = (isHidden) => page.evaluate(`
+      Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true });
+      document.dispatchEvent(new Event('visibilitychange'));`);
+    await hide(true);
+    await page.evaluate('window.sent = 0; { const send = fetch; fetch = (...all) => (sent++, send(...all)); } 0');
+    // Longer than the intervals of status and activity.
+    await page.waitForTimeout(5000);
+    assert.strictEqual(await page.evaluate('sent'), 0);
+    await hide(false);
+    await page.waitForFunction(() => globalThis.sent > 0);
+  });
+}
+
+async function keysAndClients(cluster, browser) {
+  const redis = cluster.redis(1);
+  await Promise.all(Array.from({ length: 300 }, (_, index) => redis.set(`many:${index}`, index)));
+  await redis.rpush('type:list', Array.from({ length: 150 }, (_, index) => `job ${index}`));
+  await redis.sadd('type:set', 'red', 'green');
+  await redis.zadd('type:zset', 1.5, 'ada');
+  await redis.xadd('type:stream', '1-1', 'event', 'login');
+  await redis.set('type:long', 'x'.repeat(100_000), 'EX', 3600);
+  await redis.select(3);
+  await redis.set('third', 'in database 3');
+  const page = await openPage(browser, `${cluster.url(2)}#/keys?prefix=many%3A`);
+
+  await test('paging finds every key once', async () => {
+    const total = page.locator('#key-list [role=status]');
+    while ((await total.textContent()).endsWith('so far')) {
+      await press(page, 'Load more');
+      await page.getByRole('button', { name: 'Searching…' }).waitFor({ state: 'detached' });
+    }
+    assert.strictEqual(await total.textContent(), '300 keys');
+    assert.strictEqual(new Set(await page.locator('#key-list a').allTextContents()).size, 300);
+  });
+
+  await test('every type and database can be shown', async () => {
+    await page.getByLabel('Prefix').fill('type:');
+    await press(page, 'Search');
+    const shown = { set: 'green', zset: 'ada1.5', stream: '1-1event login', long: 'KiB in all', list: 'The first 100 of 150' };
+    for (const [type, text] of Object.entries(shown)) {
+      await open(page, `type:${type}`);
+      await see(page, '#key .value', text);
+    }
+    await audit(page, 'list');
+    await page.getByLabel('Database').selectOption('3');
+    await see(page, '#key-list', 'No keys');
+    await page.getByLabel('Prefix').fill('');
+    await press(page, 'Search');
+    await open(page, 'third');
+    await page.reload();
+    await see(page, '#key .value', 'in database 3');
+  });
+
+  await test('a token carries a dependency to another client, and counters merge', async () => {
+    await open(page, 'Playground');
+    await page.getByLabel('Type').selectOption('counter');
+    await press(page, 'Isolate node 3');
+    await see(page, '#network li', '2 cut');
+    const [alice, bob] = ['Alice', 'Bob'].map((name) => page.getByRole('group', { name }));
+    const newest = '#requests li:first-child';
+    for (const client of [alice, bob]) await client.getByLabel('Level').selectOption('causal');
+    await press(alice, 'Write');
+    await see(page, newest, /Alice.*INCR.*→ 1/);
+    await press(bob, 'Write');
+    await see(page, newest, /Bob.*INCR.*→ 1tentative/);
+    await press(bob, 'Pass token on');
+    await press(alice, 'Read');
+    await see(page, newest, /Alice.*BEHIND/);
+    await press(page, 'Reconnect node 3');
+    await page.locator('#play-replicas .replica.good .value', { hasText: /^2$/ }).nth(2).waitFor();
+  });
+}
+
+async function looks(cluster, browser) {
+  const redis = cluster.redis(1);
+  await redis.hset('user:1', 'name', 'Ada Lovelace', 'plan', 'pro');
+  cluster.bench('--rate', '100', '--connections', '2', '--keys', '40');
+  for (const colorScheme of ['light', 'dark']) {
+    for (const width of [1280, 400]) {
+      await test(`all views in the ${colorScheme} theme, ${width} pixels wide`, async () => {
+        const page = await openPage(browser, cluster.url(1), { colorScheme, viewport: { width, height: 900 } });
+        await see(page, '#findings h2', 'All health checks pass');
+        await see(page, '.chart dd', /\d\/s/);
+        await audit(page, `cluster-${colorScheme}-${width}`);
+        await open(page, 'Playground');
+        await press(page, 'Isolate node 3');
+        await see(page, '#network li', '2 cut');
+        const bob = page.getByRole('group', { name: 'Bob' });
+        await bob.getByLabel('Level').selectOption('eventual');
+        await press(bob, 'Write');
+        await see(page, '#play-replicas', 'unresolved write');
+        await audit(page, `playground-${colorScheme}-${width}`);
+        await redis.call('HSET@eventual', 'user:1', 'plan', `${colorScheme} ${width}`);
+        await page.goto(`${cluster.url(1)}#/keys?key=user%3A1`);
+        await page.getByLabel('Reach behind injected cuts').check();
+        await see(page, '#key .replica.bad mark', 'plan');
+        await audit(page, `keys-${colorScheme}-${width}`);
+        await open(page, 'Playground');
+        await press(page, 'Heal all');
+        await see(page, '#play-replicas .verdict', '3 replicas agree');
+        await page.close();
+      });
+    }
+  }
+
+  await test('the chosen theme overrides that of the system, and survives a reload', async () => {
+    const page = await openPage(browser, cluster.url(1), { colorScheme: 'light' });
+    await press(page, 'Dark theme');
+    await page.reload();
+    await page.getByRole('button', { name: 'Dark theme', pressed: true }).waitFor();
+    assert.strictEqual(await page.evaluate('getComputedStyle(document.body).colorScheme'), 'dark');
+  });
+}
+
+async function large(cluster, browser) {
+  const page = await openPage(browser, cluster.url(1));
+
+  await test('ten nodes with 1,024 shards', async () => {
+    await see(page, '#links li', '45 up');
+    await page.getByRole('button', { name: /^960–1023/ }).click();
+    await see(page, '.grid th', '1020');
+    await page.getByLabel('Inspect shard').fill('700');
+    await see(page, '#shard td', 'leader');
+    await see(page, '.pages [aria-pressed=true]', '640–703');
+    await audit(page, 'large');
+  });
+
+  await test('the tour works with more nodes than replicas', async () => {
+    await open(page, 'Playground');
+    const next = page.locator('#tour-buttons .primary[aria-disabled=false]');
+    for (let label; (label = await next.textContent()) !== 'Finish'; ) {
+      assert.notStrictEqual(label, 'Start again', await page.locator('#tour').textContent());
+      if (label === 'Next: eventual') await audit(page, 'large-playground');
+      await next.click();
+    }
+  });
+
+  await test('a drain is shown as moves', async () => {
+    await cluster.redis(1).call('QUARTET', 'MEMBER', 'DRAIN', '10');
+    await open(page, 'Cluster');
+    await page.getByLabel('Inspect shard').fill('');
+    await page.getByLabel('Only moving or degraded').check();
+    await see(page, '#nodes td', 'draining');
+    await see(page, '#moves li', 'moving');
+    await audit(page, 'large-moves');
+  });
+}
+
+const SUITES = [
+  [logins, { password: 'open sesame' }],
+  [deadNodes, {}],
+  [behindProxy, {}],
+  [keysAndClients, {}],
+  [looks, {}],
+  [large, { options: ['--nodes', '10', '--shards', '1024'] }],
+];
+const names = process.argv.slice(2);
+const selected = SUITES.filter(([suite]) => names.length === 0 || names.includes(suite.name));
+assert(selected.length >= names.length, `the suites are ${SUITES.map(([suite]) => suite.name).join(', ')}`);
+main(...selected.map(([suite, settings]) => () =>
+  Cluster.with(settings, (cluster) => withBrowser((browser) => suite(cluster, browser)))));
