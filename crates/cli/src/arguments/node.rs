@@ -190,7 +190,8 @@ pub(crate) struct Dev {
     /// Maximum work of one script, in units of one Lua instruction [default: as for `start`]
     #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u64).range(proto::limits::MIN_SCRIPT_BUDGET..=proto::limits::MAX_SCRIPT_BUDGET))]
     pub(crate) script_budget: Option<u64>,
-    /// Require TLS from clients, with certificates that are created in DIR/tls
+    /// Require TLS from clients, with certificates that are created in DIR/tls; stays on while
+    /// they exist
     #[arg(long)]
     pub(crate) tls: bool,
     /// Run the cluster in the background, and return when it is ready

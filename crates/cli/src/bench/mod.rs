@@ -65,7 +65,10 @@ fn login(connector: &Connector) -> Login {
 }
 
 fn cluster_status(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(|_| {
+    View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(|why| {
+        if why.starts_with("NOPERM") {
+            return Failure::bad_input(why);
+        }
         Failure::bad_input("the server is not Quartet; for another store, use --store redis or --store etcd")
     })
 }

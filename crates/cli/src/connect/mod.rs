@@ -148,7 +148,7 @@ fn explain(error: &Error) -> String {
     let has_code = |word: &str| error.message.split([' ', ':']).any(|part| part == word);
     if has_code("NOAUTH") {
         return format!(
-            "the cluster requires a password; pass it with --requirepass-file FILE or {}, and a user with --user, or use --cert",
+            "the cluster requires a password; pass it with --requirepass-file FILE or {}, and a user with --user; a --cert replaces both only if it names an enabled user",
             secret::REQUIREPASS
         );
     }
@@ -163,7 +163,10 @@ fn explain(error: &Error) -> String {
             .to_owned();
     }
     if error.message.contains("specify the CA") {
-        return format!("{} with --cacert FILE", error.message);
+        return format!(
+            "{} with --cacert FILE, and check that the server sends its intermediate certificates",
+            error.message
+        );
     }
     if error.message.contains("TLS handshake failed") {
         return error.message.clone();

@@ -13,7 +13,6 @@ use crate::admin::wait;
 use crate::arguments::Dev;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use quartet_client::blocking::Connection;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader};
@@ -25,7 +24,6 @@ use std::time::{Duration, Instant};
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for `dev` to stop. It kills its nodes before this, if necessary.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
@@ -35,7 +33,7 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
             return Err(DevError(format!("the cluster in {} is already running", plan.data.display())).into());
         }
         let addresses: Vec<String> = plan.node_plans().into_iter().map(|node| node.resp).collect();
-        if requires_tls(&addresses) {
+        if plan.has_certificates() {
             plan.trust_certificates().map_err(DevError)?;
         }
         let absent = wait::until_serving(&addresses, &plan.connector(), READY_TIMEOUT, false)?;
@@ -51,7 +49,7 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     let description: Description = serde_json::from_str(&line).map_err(|error| {
         Failure::bad_input(format!("cannot read the description of the cluster: {error}"))
     })?;
-    if arguments.tls {
+    if plan.has_certificates() {
         plan.trust_certificates().map_err(DevError)?;
     }
     description.announce_standalone_ports(&plan);
@@ -60,13 +58,6 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
         false => announce(&plan, description.first(), arguments, true)?,
     }
     Ok(Exit::Done)
-}
-
-/// Whether the running cluster was started with `--tls`.
-fn requires_tls(addresses: &[String]) -> bool {
-    let mut errors =
-        addresses.iter().filter_map(|address| Connection::open(address, None, ATTEMPT_TIMEOUT).err());
-    errors.any(|error| error.message.contains("requires TLS"))
 }
 
 /// Starts the second `dev`, and returns its JSON description of the cluster.

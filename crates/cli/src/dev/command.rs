@@ -95,7 +95,11 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
             .map_err(|error| Failure::bad_input(format!("cannot install signal handlers: {error}")))?;
     }
     let mut plan = plan(arguments)?;
-    if arguments.tls {
+    if plan.has_certificates() && !arguments.tls {
+        let dir = plan.certificates();
+        output::eprint(format_args!("using TLS as before; to turn it off, remove {}", dir.display()));
+    }
+    if arguments.tls || plan.has_certificates() {
         plan.enable_tls().map_err(DevError)?;
     }
     output::eprint(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));

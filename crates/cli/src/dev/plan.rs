@@ -139,6 +139,11 @@ impl Plan {
         self.data.join("tls")
     }
 
+    /// Whether an earlier start has enabled TLS.
+    pub(super) fn has_certificates(&self) -> bool {
+        self.certificates().join("node.crt").exists()
+    }
+
     /// How to connect to the nodes.
     pub fn connector(&self) -> Connector {
         let mut connector = Connector::new().or_password(self.password.as_deref());

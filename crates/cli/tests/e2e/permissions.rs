@@ -16,11 +16,7 @@ const ALWAYS_ALLOWED: [&str; 5] = ["auth", "hello", "quit", "reset", "with"];
 const SCRIPT: &str = "\"return redis.pcall(unpack(ARGV))\"";
 
 fn rows() -> impl Iterator<Item = &'static Row> {
-    let leaves = |row: &'static Row| match row.subcommands() {
-        [] => std::slice::from_ref(row),
-        subcommands => subcommands,
-    };
-    table().iter().flat_map(leaves).filter(|row| !ALWAYS_ALLOWED.contains(&row.name))
+    table().iter().filter(|row| row.subcommands().is_empty() && !ALWAYS_ALLOWED.contains(&row.name))
 }
 
 /// The shortest call of a command. Its keys and channels are named `1`.

@@ -71,6 +71,8 @@ fn users_reach_a_node_that_joins_and_a_restored_cluster() {
     let rejected = users(&["apply", &path("users.acl")]);
     expect_exit(&rejected, 2);
     assert!(stderr(&rejected).contains("users.acl: line 2") && !stderr(&rejected).contains("hunter2"));
+    std::fs::write(path("users.acl"), "user ann on >sesame +get\nuser default off\n").unwrap();
+    assert!(stderr(&users(&["apply", &path("users.acl")])).contains("no enabled user could change"));
     std::fs::write(path("users.acl"), "user ann on >sesame ~* &* +@all\nuser default off\n").unwrap();
     assert!(stdout(&users(&["apply", &path("users.acl"), "--dry-run"])).contains("create ann"));
     assert_eq!(stdout(&users(&["list"])), "user default on nopass ~* &* +@all\n");
@@ -199,6 +201,7 @@ fn the_audit_log_records_events_and_nothing_shows_a_password() {
         shown += &format!("{:?}", Socket::connect(at).call(mistake));
     }
     assert!(Socket::log_in(at, "ann", "hunter2").error("GET b\\x1b").starts_with("NOPERM"));
+    admin.call("QUARTET USERS 'user bob on >hunter1 +get' DRYRUN");
     admin.ok("FLUSHALL");
     let records = || -> Vec<Value> {
         let text = std::fs::read_to_string(&log).unwrap_or_default();
@@ -230,7 +233,12 @@ fn the_audit_log_records_events_and_nothing_shows_a_password() {
     }
     shown += &format!("{:?} {:?} {:?}", admin.call("SLOWLOG GET 100"), admin.call("ACL LOG"), records());
     shown += &std::fs::read_to_string(&cluster.node(1).log).unwrap();
-    assert!(shown.contains("failed to log in as 'ann'") && !shown.contains("hunter"), "{shown}");
+    assert!(
+        shown.contains("failed to log in as 'ann'")
+            && shown.contains("bob on (redacted)")
+            && !shown.contains("hunter"),
+        "{shown}"
+    );
 
     // Log rotation.
     std::fs::rename(&log, log.with_extension("1")).unwrap();

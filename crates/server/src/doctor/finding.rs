@@ -112,6 +112,7 @@ kinds! {
     ClockWrong "clock_wrong" Warning,
     CertificateExpiring "certificate_expiring" Warning,
     CertificateRejected "certificate_rejected" Warning,
+    AuditLogFailing "audit_log_failing" Warning,
     MovesPaused "moves_paused" Warning,
     MixedVersions "mixed_versions" Info,
 }

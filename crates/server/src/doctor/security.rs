@@ -1,4 +1,4 @@
-//! Checks of passwords and certificates.
+//! Checks of passwords, certificates and the audit log.
 
 use super::finding::{Finding, Kind, node_list};
 use super::status::Certificate;
@@ -14,6 +14,14 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     passwords(survey, found);
     for status in survey.statuses.values() {
         found.extend(status.certificates.iter().filter_map(|certificate| expiry(status.node, certificate)));
+        if status.audit_log_failing {
+            let message = format!("node {} cannot write its audit log, and drops the records", status.node);
+            found.push(Kind::AuditLogFailing.finding(
+                [status.node],
+                message,
+                "free space on that disk; the node's log has the error",
+            ));
+        }
         for error in &status.certificate_errors {
             let message = format!("node {} keeps its previous TLS files: {error}", status.node);
             found.push(Kind::CertificateRejected.finding(

@@ -29,6 +29,8 @@ pub(super) struct Status {
     #[serde(default)]
     pub certificate_errors: Vec<String>,
     #[serde(default)]
+    pub audit_log_failing: bool,
+    #[serde(default)]
     pub rebuilding: usize,
     pub data_bytes: u64,
     pub memory_limit_bytes: Option<u64>,

@@ -426,6 +426,7 @@ fn certificates_are_reported_when_their_renewal_is_overdue() {
     let rejected =
         Cluster::of(3).at(1, |status| status["certificate_errors"] = json!(["a.key: it is empty"]));
     assert_contains(&rejected.finds(&["certificate_rejected"]), "a.key: it is empty");
+    Cluster::of(3).at(1, |status| status["audit_log_failing"] = json!(true)).finds(&["audit_log_failing"]);
 }
 
 #[test]

@@ -20,6 +20,8 @@ pub(crate) struct SecurityStatus {
     certificates: Vec<super::tls::CertificateStatus>,
     /// Why the files on disk differ from those in use.
     certificate_errors: Vec<String>,
+    /// Whether the latest write to the audit log failed.
+    audit_log_failing: bool,
 }
 
 impl Security {
@@ -36,6 +38,7 @@ impl Security {
             },
             certificates,
             certificate_errors,
+            audit_log_failing: self.audit.is_failing(),
         }
     }
 

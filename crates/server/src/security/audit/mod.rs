@@ -41,6 +41,8 @@ pub(crate) struct AuditLog {
 struct Shared {
     node: AtomicU64,
     must_reopen: AtomicBool,
+    /// Whether the latest write failed.
+    is_failing: AtomicBool,
     metrics: Arc<Metrics>,
 }
 
@@ -62,6 +64,7 @@ impl AuditLog {
         let shared = Arc::new(Shared {
             node: AtomicU64::new(0),
             must_reopen: AtomicBool::new(false),
+            is_failing: AtomicBool::new(false),
             metrics: metrics.clone(),
         });
         let Some(path) = path else { return Ok(AuditLog { queue: None, shared }) };
@@ -79,6 +82,11 @@ impl AuditLog {
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         self.queue.is_some()
+    }
+
+    /// Whether the latest write to the file failed.
+    pub(super) fn is_failing(&self) -> bool {
+        self.shared.is_failing.load(Ordering::Relaxed)
     }
 
     /// Sets the node that later lines name.
@@ -118,7 +126,8 @@ struct Writer {
     repeated: HashMap<Record, (u64, u64)>,
     /// The dropped records that a line has reported.
     reported_drops: u64,
-    is_failing: bool,
+    /// A failed write may have left a part of a line in this file.
+    may_end_within_line: bool,
 }
 
 #[derive(Serialize)]
@@ -139,7 +148,7 @@ impl Writer {
             shared,
             repeated: HashMap::new(),
             reported_drops: 0,
-            is_failing: false,
+            may_end_within_line: false,
         }
     }
 
@@ -149,7 +158,10 @@ impl Writer {
             let message = messages.recv_timeout(POLL_INTERVAL);
             if self.shared.must_reopen.swap(false, Ordering::Relaxed) {
                 match open(&self.path) {
-                    Ok(file) => self.file = file,
+                    Ok(file) => {
+                        self.may_end_within_line &= file.metadata().is_ok_and(|metadata| metadata.len() > 0);
+                        self.file = file;
+                    }
                     Err(error) => tracing::warn!(
                         "cannot reopen the audit log {}: {error}; keeping the previous file",
                         self.path.display()
@@ -206,8 +218,7 @@ impl Writer {
         let time = format!("{:.3}", jiff::Timestamp::from_microsecond(time_us as i64).unwrap_or_default());
         let line = Line { time, node: self.shared.node.load(Ordering::Relaxed), content, repetitions };
         let json = serde_json::to_string(&line).expect("texts and numbers are valid JSON");
-        // A failed write may have left a part of a line.
-        let mut text = String::from(if self.is_failing { "\n" } else { "" });
+        let mut text = String::from(if self.may_end_within_line { "\n" } else { "" });
         for character in json.chars() {
             match proto::printable::is_control(character) {
                 true => text.push_str(&format!("\\u{:04x}", u32::from(character))),
@@ -215,13 +226,15 @@ impl Writer {
             }
         }
         let result = self.file.write_all((text + "\n").as_bytes());
-        if let (Err(error), false) = (&result, self.is_failing) {
+        if let (Err(error), false) =
+            (&result, self.shared.is_failing.swap(result.is_err(), Ordering::Relaxed))
+        {
             tracing::warn!(
                 "cannot write the audit log {}: {error}; records are being dropped",
                 self.path.display()
             );
         }
-        self.is_failing = result.is_err();
+        self.may_end_within_line = result.is_err();
         result.is_ok()
     }
 }

@@ -3,7 +3,7 @@
 //! Invariant: no record contains a password or its hash.
 
 use bytes::Bytes;
-use proto::acl::{check_name, redact};
+use proto::acl::{User, check_name, file, redact};
 use proto::commands::{AclCommand, Categories, Family, Row, ServerCommand};
 use proto::limits::{MAX_AUDIT_ARGUMENT_BYTES, MAX_AUDIT_ARGUMENTS};
 use proto::outcome::Outcome;
@@ -68,6 +68,19 @@ impl Record {
     /// Adds the arguments of a command, without those that may be secret.
     pub(crate) fn with_arguments(self, row: &Row, argv: &[Bytes]) -> Record {
         let words = &argv[1 + usize::from(row.container().is_some())..];
+        if matches!(row.family, Family::Acl(AclCommand::Apply)) {
+            let describe = |user: &User| {
+                let rules = user.rules().into_iter().map(|rule| redact(rule.as_bytes()));
+                let line: String = rules.fold(user.name().to_owned(), |line, rule| line + " " + &rule);
+                line[..line.floor_char_boundary(MAX_AUDIT_ARGUMENT_BYTES)].to_owned()
+            };
+            let users = file::parse(&words[0]).unwrap_or_default();
+            let dry_run = words.get(1).map(|_| "DRYRUN".to_owned());
+            return Record {
+                arguments: dry_run.into_iter().chain(users.values().map(describe)).collect(),
+                ..self
+            };
+        }
         let is_secret = |name: &Bytes| {
             let name = String::from_utf8_lossy(name).to_ascii_lowercase();
             name.contains("pass") || name.contains("auth")
@@ -83,7 +96,6 @@ impl Record {
                     REDACTED.to_owned()
                 }
                 Family::Acl(AclCommand::DryRun) if at > 1 => REDACTED.to_owned(),
-                Family::Acl(AclCommand::Apply) if at == 0 => REDACTED.to_owned(),
                 Family::Server(ServerCommand::ConfigSet) if at % 2 == 1 && is_secret(&words[at - 1]) => {
                     REDACTED.to_owned()
                 }

@@ -32,6 +32,8 @@ pub(crate) struct Certificates {
     clients: Option<(TlsMode, Reloading<Arc<ServerConfig>>)>,
     peers: Peers,
     reload: SyncSender<()>,
+    /// The advertised hosts.
+    hosts: Mutex<Vec<String>>,
     metrics: Arc<Metrics>,
 }
 
@@ -105,6 +107,10 @@ impl<T> Loaded<T> {
         validities.extend(contents.ca.as_ref().map(inspect::validity_of_bundle).transpose()?);
         Ok(Loaded { contents, config, validities, error: None })
     }
+
+    fn has_expired(&self) -> bool {
+        self.validities[0].end <= (crate::os::clock::wall_us() / 1_000_000) as i64
+    }
 }
 
 impl<T: Clone> Reloading<T> {
@@ -114,7 +120,14 @@ impl<T: Clone> Reloading<T> {
         build: fn(&Contents) -> Result<T, FileError>,
     ) -> Result<Reloading<T>, ServerError> {
         let loaded = Contents::read(files).and_then(|contents| Loaded::new(contents, build));
-        let state = Mutex::new(loaded.map_err(|error| ServerError::new(error.to_string()))?);
+        let loaded = loaded.map_err(|error| ServerError::new(error.to_string()))?;
+        if loaded.has_expired() {
+            tracing::warn!(
+                "the certificate in {} has expired; replace the file",
+                files.certificate.display()
+            );
+        }
+        let state = Mutex::new(loaded);
         Ok(Reloading { files: files.clone(), options, build, state })
     }
 
@@ -128,6 +141,12 @@ impl<T: Clone> Reloading<T> {
         let loaded = Contents::read(&self.files)
             .and_then(|contents| (contents != before).then(|| Loaded::new(contents, self.build)).transpose());
         let mut state = locked(&self.state);
+        let loaded = loaded.and_then(|loaded| match &loaded {
+            Some(new) if new.has_expired() && !state.has_expired() => {
+                Err(new.contents.certificate.error("the certificate has expired"))
+            }
+            _ => Ok(loaded),
+        });
         match loaded {
             Ok(Some(loaded)) => {
                 *state = loaded;
@@ -175,7 +194,13 @@ impl Certificates {
         };
         let (reload, requests) = sync_channel(1);
         let clients = clients.transpose()?.map(|clients| (config.tls_mode, clients));
-        let certificates = Arc::new(Certificates { clients, peers, reload, metrics: metrics.clone() });
+        let certificates = Arc::new(Certificates {
+            clients,
+            peers,
+            reload,
+            hosts: Mutex::default(),
+            metrics: metrics.clone(),
+        });
         certificates.update_metrics();
         if config.tls.is_some() || config.peer_tls.is_some() {
             let weak = Arc::downgrade(&certificates);
@@ -210,11 +235,17 @@ impl Certificates {
         !matches!(self.reload.try_send(()), Err(TrySendError::Disconnected(())))
     }
 
-    /// Logs a warning for each advertised host that the client certificate does not name.
+    /// Logs a warning, now and after each reload, for each advertised host that the certificate of
+    /// the client ports does not name.
     pub(crate) fn check_hosts(&self, hosts: &[&str]) {
+        *locked(&self.hosts) = hosts.iter().map(|host| (*host).to_owned()).collect();
+        self.warn_of_missing_hosts();
+    }
+
+    fn warn_of_missing_hosts(&self) {
         let Some((_, clients)) = &self.clients else { return };
         let certificate = locked(&clients.state).contents.certificate.clone();
-        for host in hosts.iter().filter(|host| !inspect::is_valid_for(&certificate, host)) {
+        for host in locked(&self.hosts).iter().filter(|host| !inspect::is_valid_for(&certificate, host)) {
             tracing::warn!(
                 "the certificate in {} is not valid for the advertised host {host}, so cluster clients will reject this node; add that name, or change --advertise",
                 clients.files.certificate.display()
@@ -246,6 +277,9 @@ fn follow(certificates: &Weak<Certificates>, requests: &Receiver<()>) {
         let Some(all) = certificates.upgrade() else { return };
         let clients = all.clients.as_ref().is_some_and(|(_, clients)| clients.reload(&all.metrics));
         let peers = matches!(&all.peers, Peers::FromFiles(peers) if peers.reload(&all.metrics));
+        if clients {
+            all.warn_of_missing_hosts();
+        }
         if clients || peers {
             all.update_metrics();
         }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
 use proto::acl::{Denial, Rights};
-use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, resolve};
+use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, inner_command, resolve};
 use proto::database::Database;
 use proto::reply::Reply;
 use proto::time::Now;
@@ -130,7 +130,16 @@ impl RespFrontend {
         let Some(rights) = connection.restrictions() else { return Ok(()) };
         rights.check(row, argv, database).map_err(|denial| {
             let client = connection.describe(now.mono);
-            self.shared.security.denied(rights.user(), connection.remote, row.name, &denial, context, client);
+            let inner =
+                matches!(row.family, Family::Wrapper).then(|| resolve(inner_command(argv)?).ok()).flatten();
+            self.shared.security.denied(
+                rights.user(),
+                connection.remote,
+                inner.unwrap_or(row).name,
+                &denial,
+                context,
+                client,
+            );
             denial.reply()
         })
     }

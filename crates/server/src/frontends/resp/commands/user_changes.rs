@@ -12,14 +12,16 @@ use bytes::Bytes;
 use metadata::users::{Edit, Progress, Proposal};
 use node::core::Core;
 use node::io::Input;
-use proto::acl::{DEFAULT_USER, check_name, file};
-use proto::commands::AclCommand;
+use proto::acl::{DEFAULT_USER, User, check_name, file};
+use proto::commands::{AclCommand, resolve};
+use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId};
 use proto::limits::MAX_PENDING_USER_CHANGES;
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -98,6 +100,18 @@ impl RespFrontend {
         Dispatch::NoReply
     }
 
+    /// Whether some user can still apply an ACL file after this one.
+    fn keeps_an_administrator(&self, file: &BTreeMap<String, User>) -> bool {
+        let (users, argv) = (&self.shared.security.users, ["QUARTET", "USERS", ""].map(Bytes::from));
+        let table = users.table();
+        let kept = table.accounts().map(|account| &account.user).filter(|user| {
+            users.is_fixed(user.name()) || user.name() == DEFAULT_USER && !file.contains_key(DEFAULT_USER)
+        });
+        let row = resolve(&argv).expect("it is in the table");
+        kept.chain(file.values())
+            .any(|user| user.is_enabled && user.rights.check(row, &argv, Database::MAIN).is_ok())
+    }
+
     fn parse_edit(&self, command: AclCommand, argv: &[Bytes]) -> Result<Edit, String> {
         let changeable = |name: &str| match self.shared.security.users.is_fixed(name) {
             true => Err(format!("The '{name}' user is set by --admin-password-file and cannot be changed")),
@@ -127,6 +141,9 @@ impl RespFrontend {
             {
                 let users = file::parse(text).map_err(|error| format!("invalid ACL file: {error}"))?;
                 users.keys().try_for_each(|name| changeable(name).map(drop))?;
+                if !self.keeps_an_administrator(&users) {
+                    return Err("no enabled user could change the users afterwards; add one with +@admin, or start this node with --admin-password-file".to_owned());
+                }
                 Ok(Edit::Replace(users))
             }
             _ => Err("syntax error".to_owned()),
