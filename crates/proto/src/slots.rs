@@ -11,6 +11,12 @@ pub fn slot_of(key: &[u8]) -> Slot {
     Slot(crc16(tag_of(key)) % SLOT_COUNT)
 }
 
+/// The slot of all keys that match a glob pattern, if its literal beginning has a hash tag.
+pub fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
+    let literal = pattern.split(|byte| br"*?[\".contains(byte)).next()?;
+    (tag_of(literal).len() < literal.len()).then(|| slot_of(literal))
+}
+
 fn tag_of(key: &[u8]) -> &[u8] {
     // Most keys have no tag, which this finds out eight bytes at a time.
     let has_brace = |bytes: &[u8; 8]| {
@@ -62,6 +68,14 @@ fn crc16(bytes: &[u8]) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pattern_has_a_slot_only_if_every_match_has_that_slot() {
+        assert_eq!(slot_of_pattern(b"cart:{ann}:*"), Some(slot_of(b"ann")));
+        for pattern in ["", "cart:*", "*{ann}", "{a?n}*", "{ann*", "{}{ann}*", "\\{ann}", "[a]{ann}"] {
+            assert_eq!(slot_of_pattern(pattern.as_bytes()), None, "{pattern}");
+        }
+    }
 
     #[test]
     fn a_tag_is_found_at_every_position() {

@@ -16,7 +16,7 @@ use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::{KeyRead, KeyWrite, Read, Step, StringRead, StringWrite, Transaction, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::slots::{slot_of, slot_of_pattern};
 use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::Cursor;
@@ -140,14 +140,19 @@ pub fn plan(
         Command::DbSize => (Gather::Sum, everywhere(Operation::Read(Read::Key(KeyRead::Count)))),
         Command::Keys { pattern } => {
             let read = Read::Key(KeyRead::Keys { pattern: pattern.clone() });
-            (Gather::Concatenate, everywhere(Operation::Read(read)))
+            match slot_of_pattern(pattern) {
+                Some(slot) => (Gather::Concatenate, vec![(group_of(slot), Operation::Read(read))]),
+                None => (Gather::Concatenate, everywhere(Operation::Read(read))),
+            }
         }
         Command::Scan { cursor, count, pattern, type_filter } => {
             let Some(from) = Cursor::from_number(*cursor) else {
                 return Err(invalid("invalid cursor"));
             };
+            let skipped = pattern.as_deref().and_then(slot_of_pattern).map(|slot| from.skip_to(slot));
+            let from = skipped.unwrap_or(from);
             let read = KeyRead::Scan {
-                cursor: *cursor,
+                cursor: skipped.map_or(*cursor, Cursor::number),
                 count: *count,
                 pattern: pattern.clone(),
                 type_filter: type_filter.clone(),

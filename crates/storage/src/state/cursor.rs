@@ -52,6 +52,14 @@ impl Cursor {
         (slot < u64::from(SLOT_COUNT)).then_some(Cursor { slot: Slot(slot as u16), position })
     }
 
+    /// Skips the slots that come before `wanted`. After it, skips to the last slot, where the scan
+    /// ends.
+    #[must_use]
+    pub fn skip_to(self, wanted: Slot) -> Cursor {
+        let slot = if self.slot <= wanted { wanted } else { Slot(SLOT_COUNT - 1) };
+        self.max(Cursor { slot, position: 0 })
+    }
+
     /// The number for the client.
     pub fn number(self) -> u64 {
         u64::from(self.slot.0) << SLOT_SHIFT | self.position >> PLACE_SHIFT << MARK_BITS | MARK
