@@ -4,7 +4,9 @@
 //! affects a node's behaviour.
 
 pub mod event_text;
+pub mod level_metrics;
 pub mod logging;
 pub mod metrics;
+pub mod node_metrics;
 pub mod security_metrics;
 pub mod tally;

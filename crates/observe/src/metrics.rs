@@ -5,6 +5,8 @@
 //!
 //! `docs/reference/metrics.md` is generated from the registrations here.
 
+use crate::level_metrics::LevelMetrics;
+use crate::node_metrics::NodeMetrics;
 use crate::security_metrics::SecurityMetrics;
 use crate::tally::{Latencies, Tally, bounds_s};
 use node::event::Event;
@@ -120,6 +122,10 @@ pub struct Metrics {
     pub connections_refused: Counter,
     /// TLS, logins and the audit log.
     pub security: SecurityMetrics,
+    /// Durations and failures by consistency level.
+    pub levels: LevelMetrics,
+    /// The node's status and resources.
+    pub node: NodeMetrics,
 }
 
 impl Default for Metrics {
@@ -172,6 +178,8 @@ impl Metrics {
             connections_accepted: Counter::default(),
             connections_refused: Counter::default(),
             security: SecurityMetrics::default(),
+            levels: LevelMetrics::default(),
+            node: NodeMetrics::default(),
         };
         metrics.register();
         metrics
@@ -243,6 +251,8 @@ impl Metrics {
         let help = "Redis and HTTP client connections rejected at the connection limit";
         r.register("connections_refused", help, self.connections_refused.clone());
         self.security.register(r);
+        self.levels.register(r);
+        self.node.register(r);
     }
 
     /// Merges a frontend's tally. `front` is its label.
@@ -252,9 +262,10 @@ impl Metrics {
             {
                 self.requests.get_or_create(&RequestLabels { front, command, outcome }).inc_by(count);
             }
-            self.latency_seconds.get_or_create(&CommandLabels { front, command }).add(counted);
+            self.latency_seconds.get_or_create(&CommandLabels { front, command }).add(&counted.durations);
         }
-        for level in Level::ALL.into_iter().filter(|level| tally.answers[*level as usize] > 0) {
+        self.levels.add(tally);
+        for level in Level::ALL {
             self.answers
                 .get_or_create(&LevelLabels { front, level: level.name() })
                 .inc_by(tally.answers[level as usize]);

@@ -3,20 +3,22 @@
 //! These are plain integers, so threads share nothing on the request path.
 //! [`Metrics::add`](crate::metrics::Metrics::add) merges them into the metrics.
 
+use crate::level_metrics::FAILURES;
 use crate::metrics::OutcomeClass;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::{MetricType, TypedMetric};
+use proto::error::ErrorKind;
 use proto::level::Level;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 const SHORTEST_NS: u64 = 50_000;
 /// One for each bound, and one for overflow.
-const BUCKETS: usize = 20;
+pub const BUCKETS: usize = 20;
 
 /// The bucket bounds of duration histograms, in seconds: 50 µs to about 13 s, doubling.
-pub(crate) fn bounds_s() -> impl Iterator<Item = f64> {
+pub fn bounds_s() -> impl Iterator<Item = f64> {
     (0..BUCKETS - 1).map(|exponent| SHORTEST_NS as f64 / 1e9 * f64::from(1 << exponent))
 }
 
@@ -25,6 +27,7 @@ pub(crate) fn bounds_s() -> impl Iterator<Item = f64> {
 pub struct Tally {
     pub(crate) commands: Vec<(&'static str, Box<CommandTally>)>,
     pub(crate) answers: [u64; Level::ALL.len()],
+    pub(crate) levels: [LevelTally; Level::ALL.len()],
     /// Bytes from clients.
     pub input_bytes: u64,
     /// Bytes to clients.
@@ -34,8 +37,28 @@ pub struct Tally {
 #[derive(Debug, Default)]
 pub(crate) struct CommandTally {
     pub(crate) by_outcome: [u64; 4],
+    pub(crate) durations: Durations,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct LevelTally {
+    pub(crate) failures: [u64; FAILURES.len()],
+    pub(crate) durations: Durations,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Durations {
     buckets: [u64; BUCKETS],
-    sum: Duration,
+    sum_ns: u64,
+}
+
+impl Durations {
+    #[inline]
+    fn count(&mut self, took: Duration) {
+        let ns = took.as_nanos() as u64;
+        self.buckets[(ns.div_ceil(SHORTEST_NS).next_power_of_two().ilog2() as usize).min(BUCKETS - 1)] += 1;
+        self.sum_ns = self.sum_ns.saturating_add(ns);
+    }
 }
 
 impl Tally {
@@ -49,10 +72,21 @@ impl Tally {
             self.commands.len() - 1
         });
         let tally = &mut self.commands[at].1;
-        let doublings = (took.as_nanos() as u64).div_ceil(SHORTEST_NS).next_power_of_two().ilog2();
         tally.by_outcome[outcome as usize] += 1;
-        tally.buckets[(doublings as usize).min(BUCKETS - 1)] += 1;
-        tally.sum += took;
+        tally.durations.count(took);
+    }
+
+    /// Counts the duration of a request by the level that it achieved.
+    #[inline]
+    pub fn served(&mut self, level: Level, took: Duration) {
+        self.levels[level as usize].durations.count(took);
+    }
+
+    /// Counts a failed request by its strongest level, unless the client has caused the failure.
+    pub fn failed(&mut self, level: Level, kind: ErrorKind) {
+        if let Some(at) = FAILURES.iter().position(|(counted, _)| *counted == kind) {
+            self.levels[level as usize].failures[at] += 1;
+        }
     }
 
     /// Counts a reply by the level that it achieved.
@@ -70,11 +104,15 @@ pub(crate) struct Latencies {
 }
 
 impl Latencies {
-    pub(crate) fn add(&self, tally: &CommandTally) {
+    pub(crate) fn add(&self, tally: &Durations) {
         for (bucket, more) in self.buckets.iter().zip(tally.buckets) {
             bucket.inc_by(more);
         }
-        self.sum_s.inc_by(tally.sum.as_secs_f64());
+        self.sum_s.inc_by(tally.sum_ns as f64 / 1e9);
+    }
+
+    pub(crate) fn buckets(&self) -> [u64; BUCKETS] {
+        self.buckets.each_ref().map(Counter::get)
     }
 }
 
@@ -117,7 +155,7 @@ mod tests {
         {
             let mut tally = Tally::default();
             tally.count("get", OutcomeClass::Ok, took);
-            ours.add(&tally.commands[0].1);
+            ours.add(&tally.commands[0].1.durations);
             theirs.observe(took.as_secs_f64());
         }
         assert_eq!(counts(ours), counts(theirs));

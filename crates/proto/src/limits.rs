@@ -399,6 +399,16 @@ pub const MAX_AUDIT_REPEATED: usize = 1_024;
 pub const MAX_AUDIT_ARGUMENTS: usize = 32;
 /// The longest such argument. Longer ones are truncated.
 pub const MAX_AUDIT_ARGUMENT_BYTES: usize = 256;
+/// Different error codes in `INFO errorstats`. Further ones count as `ERR`.
+pub const MAX_ERROR_CODES: usize = 128;
+/// The length of one such code.
+pub const MAX_ERROR_CODE_BYTES: usize = 32;
+/// The `limit` of one page of keys over HTTP.
+pub const MAX_LISTED_KEYS: usize = 1_000;
+/// The bytes of a string that a listing or `QUARTET REPLICA` shows.
+pub const MAX_SHOWN_VALUE_BYTES: usize = 4 * 1024;
+/// The elements of a collection that `QUARTET REPLICA` shows.
+pub const MAX_SHOWN_ITEMS: usize = 100;
 /// How long a client may take for its TLS handshake, in milliseconds.
 pub const MAX_TLS_HANDSHAKE_MS: u64 = 10_000;
 

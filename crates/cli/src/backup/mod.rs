@@ -16,6 +16,8 @@ mod tests;
 
 use crate::admin::settings;
 use crate::arguments::{Backup, Restore};
+use crate::connect::access::Access;
+use crate::connect::{self, Member};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use crate::terminal::progress::{Progress, keys};
@@ -71,6 +73,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     }
     drop(source);
     let made = repository.complete(&manifest)?;
+    report_done(access, at);
     let pruned = keep.map(|keep| repository::prune(&mut *repository, &name, &manifest.cluster, keep.get()));
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     progress.eprint(format_args!(
@@ -96,6 +99,17 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
         }
     }
     Ok(Exit::Done)
+}
+
+/// Tells the nodes that a backup is stored, for their metrics. The backup is complete even if they
+/// are unreachable or too old for this.
+fn report_done(access: &Access, at: Timestamp) {
+    let members = connect::status(access).and_then(|view| Member::all_up(access, &view));
+    let at = at.0.to_string();
+    let words = ["QUARTET", "BACKUP", "DONE", &at].map(str::as_bytes);
+    connect::in_parallel(&mut members.unwrap_or_default(), |member| {
+        member.call(&words, Duration::from_secs(1)).is_ok()
+    });
 }
 
 /// Reuses a file of an earlier backup if it is intact, and warns if it is damaged.

@@ -162,6 +162,8 @@ pub struct Coordinator {
     pub(crate) answers: Vec<ClientReply>,
     /// The keys that this node's clients have looked up.
     pub(crate) lookups: Lookups,
+    /// How often a request moved to the next step of its ladder.
+    pub(crate) step_downs: u64,
     /// Reads whose buffered replies are accepted next.
     pub(crate) ready_reads: Vec<PartId>,
     /// A bug that is planted to test a checker.
@@ -206,6 +208,7 @@ impl Coordinator {
             seed,
             answers: Vec::new(),
             lookups: Lookups::default(),
+            step_downs: 0,
             ready_reads: Vec::new(),
             planted: Planted::Nothing,
         }

@@ -76,6 +76,7 @@ impl Coordinator {
             return;
         };
         reached(Mark::LadderStepsDown);
+        self.step_downs += 1;
         flight.ladder_position.next(now);
         flight.until = until;
         flight.missing = flight.parts.len();

@@ -116,6 +116,8 @@ pub struct Core {
     held_frames: HeldFrames,
     /// Keys that expired while replicas that have since been removed were leaders.
     earlier_expired_keys: u64,
+    /// The same for superseded writes.
+    earlier_superseded_writes: u64,
     /// The monotonic clock and cluster time (`cluster_time`), which may differ from the local wall
     /// clock.
     now: Now,

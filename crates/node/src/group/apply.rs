@@ -30,6 +30,9 @@ impl Group {
         if committed.is_empty() {
             return;
         }
+        let superseded =
+            |group: &Group| group.machine.as_shard().map_or(0, |shard| shard.arbitration.superseded());
+        let superseded_before = superseded(self);
         self.machine.set_key_events(ctx.key_events);
         let mut last = self.applied;
         for index in committed {
@@ -52,7 +55,10 @@ impl Group {
         }
         self.applied = last;
         let expired = self.machine.take_expired();
-        self.expired_keys += if self.led.is_some() { expired } else { 0 };
+        if self.led.is_some() {
+            self.expired_keys += expired;
+            self.superseded_writes += superseded(self).saturating_sub(superseded_before);
+        }
         self.growing.applied(Some(last.0), ctx.memory);
         self.growing.count(self.machine.bytes(), ctx.memory);
         ctx.clock.merge_committed(self.machine.last());

@@ -133,6 +133,8 @@ pub struct Group {
     pub applied_count: u64,
     /// Keys that have expired while this replica led, for `INFO`.
     pub expired_keys: u64,
+    /// Tentative writes that were superseded while this replica led.
+    pub superseded_writes: u64,
     /// Entries applied since the simulator last took them; `None` outside of it.
     pub recorded: Option<Vec<AppliedEntry>>,
     /// The point-in-time snapshots that backups have requested.
@@ -199,6 +201,7 @@ impl Group {
             restored: None,
             applied_count: 0,
             expired_keys: 0,
+            superseded_writes: 0,
             recorded: None,
             point_in_time_snapshots: Vec::new(),
             waiting_pops: WaitingPops::default(),

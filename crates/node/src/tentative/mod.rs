@@ -281,6 +281,11 @@ impl Tentative {
         self.shards.values().map(|shard| shard.holdings.len()).sum::<usize>() + self.hints.len()
     }
 
+    /// When the oldest unresolved write arrived, apart from hints.
+    pub(crate) fn oldest_since(&self) -> Option<Mono> {
+        self.shards.values().flat_map(|shard| shard.holdings.waiting()).map(|(_, since)| since).min()
+    }
+
     /// The number of hints.
     pub fn hints(&self) -> usize {
         self.hints.len()

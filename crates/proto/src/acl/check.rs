@@ -152,7 +152,7 @@ fn databases_of(row: &Row, argv: &[Bytes], selected: Database) -> impl Iterator<
     let one = match row.name {
         "flushall" => None,
         "select" => parse_i64(&argv[1]).and_then(Database::selected),
-        "quartet|where" => argv.get(2).map(|key| Database::of(key)),
+        "quartet|where" | "quartet|replica" => argv.get(2).map(|key| Database::of(key)),
         "cluster|countkeysinslot" | "cluster|getkeysinslot" => Some(Database::MAIN),
         _ if accesses_data || row.key_usage.iter().any(|usage| *usage != "not_key") => Some(selected),
         _ => None,
@@ -179,7 +179,7 @@ fn check_unnamed_keys(selector: &Selector, row: &Row, argv: &[Bytes]) -> Result<
             let lookup = sort_patterns(argv).find(|(_, pattern)| pattern.contains(&b'*'));
             lookup.map_or(Ok(()), |(option, _)| Err(Denial::SortOption(option)))
         }
-        "quartet|where" => match argv.get(2).map(|key| plain(key)) {
+        "quartet|where" | "quartet|replica" => match argv.get(2).map(|key| plain(key)) {
             Some(key) if !selector.allows_key(key, Access::READ) => Err(Denial::Key(shown(key))),
             _ => Ok(()),
         },

@@ -49,6 +49,13 @@ pub(super) const ROWS: &[Row] = &[
         "quartet",
         "Inspects and administers the cluster.",
     ),
+    Row::new("quartet|activity", 2, &["loading", "stale"], Family::Server(ServerCommand::QuartetActivity))
+        .docs(
+            "quartet",
+            "quartet",
+            "Returns this node's request counts and latencies by consistency level as JSON.",
+        )
+        .acl(&["@dangerous"]),
     Row::new(
         "quartet|backup",
         -3,
@@ -105,6 +112,10 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("quartet", "quartet", "Runs an administrative command on another node.")
     .syntax("node command subcommand [argument...]"),
+    Row::new("quartet|replica", 3, &["loading", "stale"], Family::Server(ServerCommand::QuartetReplica))
+        .docs("quartet", "quartet", "Returns a key as this node's replica holds it, as JSON.")
+        .syntax("key")
+        .acl(&["@read"]),
     Row::new(
         "quartet|settings",
         -2,

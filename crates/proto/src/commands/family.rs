@@ -125,6 +125,8 @@ pub enum ServerCommand {
     Info,
     /// `LATENCY DOCTOR`.
     LatencyDoctor,
+    /// `LATENCY HISTOGRAM`.
+    LatencyHistogram,
     /// `LATENCY HISTORY`.
     LatencyHistory,
     /// `LATENCY LATEST`.
@@ -155,6 +157,10 @@ pub enum ServerCommand {
     QuartetTrace,
     /// `QUARTET WHERE`.
     QuartetWhere,
+    /// `QUARTET ACTIVITY`.
+    QuartetActivity,
+    /// `QUARTET REPLICA`.
+    QuartetReplica,
     /// `ROLE`.
     Role,
     /// `SLOWLOG GET`.

@@ -88,6 +88,14 @@ pub(super) const ROWS: &[Row] = &[
         .docs("server", "2.8.13", "Lists the subcommands.")
         .acl(&[]),
     Row::new(
+        "latency|histogram",
+        -2,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::LatencyHistogram),
+    )
+    .docs("server", "7.0.0", "Returns the cumulative distribution of latencies of commands.")
+    .syntax("[command...]"),
+    Row::new(
         "latency|history",
         3,
         &["admin", "noscript", "loading", "stale"],

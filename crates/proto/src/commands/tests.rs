@@ -46,7 +46,7 @@ fn rows_declare_the_keys_that_their_commands_have() {
         let mut words = row.syntax.split(|letter: char| !letter.is_ascii_alphanumeric());
         let names_key = words.any(|word| matches!(word, "key" | "key1" | "source" | "src"));
         // These two compute the location of a key without accessing it.
-        let locates_key = matches!(row.name, "cluster|keyslot" | "quartet|where");
+        let locates_key = matches!(row.name, "cluster|keyslot" | "quartet|where" | "quartet|replica");
         assert!(has_keys || locates_key || !names_key, "{}: {fix}", row.name);
     }
 }

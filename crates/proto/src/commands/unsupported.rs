@@ -19,7 +19,7 @@ pub const UNSUPPORTED: &[&str] = &[
     "cluster|saveconfig", "cluster|set-config-epoch", "cluster|setslot", "cluster|slaves",
     "cluster|slot-stats", "config|rewrite", "debug", "delex", "digest", "failover", "function|dump",
     "function|restore", "hgetdel", "hgetex", "hsetex", "increx", "lastsave", "latency|graph",
-    "latency|histogram", "lolwut", "memory|doctor", "memory|malloc-stats", "memory|purge", "memory|stats",
+    "lolwut", "memory|doctor", "memory|malloc-stats", "memory|purge", "memory|stats",
     "migrate", "module", "move", "msetex", "pfdebug", "pfselftest", "psync", "replconf", "replicaof",
     "restore-asking", "save", "shutdown", "slaveof", "swapdb", "sync", "vadd", "vcard", "vdim", "vemb",
     "vgetattr", "vinfo", "vismember", "vlinks", "vrandmember", "vrange", "vrem", "vsetattr", "vsim",

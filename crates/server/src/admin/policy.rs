@@ -13,13 +13,16 @@ use proto::reply::Reply;
 /// These commands reply immediately, do not depend on the client's connection, and relay nothing
 /// themselves.
 const RELAYED: &[&str] = &[
+    "quartet|activity",
     "quartet|backup",
     "quartet|member",
     "quartet|plan",
     "quartet|recover",
+    "quartet|replica",
     "quartet|settings",
     "quartet|status",
     "quartet|trace",
+    "slowlog|get",
 ];
 
 /// The sender of a relayed command.

@@ -17,6 +17,7 @@
 //! write is already durable, so an unfinished disk job loses none.
 
 pub(crate) mod discovery;
+mod faults;
 pub(crate) mod not_ready;
 pub(crate) mod runtime;
 pub(crate) mod watchdog;
@@ -24,7 +25,7 @@ pub(crate) mod watchdog;
 use crate::admin::Admin;
 use crate::disk::threads::DiskThreads;
 use crate::error::ServerError;
-use crate::faults::{FaultClient, FaultCommand, PendingFaults};
+use crate::faults::{PendingFaults, Playground};
 use crate::frontends::resp::{FaultRequest, is_foreign};
 use crate::links::LinkEvent;
 use crate::security::users::UsersPhase;
@@ -99,6 +100,7 @@ pub(crate) struct Driver {
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
     pending_faults: PendingFaults,
+    playground: Playground,
     /// New fault commands from clients of other workers.
     asked_elsewhere: Vec<FaultRequest>,
     /// Relayed commands and health checks in flight.
@@ -135,6 +137,7 @@ impl Driver {
             next_bootstrap_tick: now,
             link_events: Vec::new(),
             pending_faults: PendingFaults::new(me),
+            playground: Playground::new(crate::os::random::number()),
             asked_elsewhere: Vec::new(),
             admin: Admin::new(crate::os::random::number()),
             unready: Unready::new(now),
@@ -173,6 +176,7 @@ impl Driver {
             }
             self.poll_bootstrap(now.mono)?;
             self.faults(now.mono);
+            self.playground()?;
             self.runtime.links.flush(now.mono);
             self.worker.flush();
             let now = self.runtime.clock.now();
@@ -314,7 +318,13 @@ impl Driver {
                 LinkEvent::FaultReplied { from, number, answer } => {
                     self.pending_faults.on_reply(from, number, answer, now.mono)
                 }
-                LinkEvent::ConnectionRefused(node) => self.pending_faults.is_down(node, now.mono),
+                LinkEvent::Playground { from, message } => self.playground.receive(from, message),
+                LinkEvent::ConnectionRefused(node) => {
+                    self.pending_faults.is_down(node, now.mono);
+                    if self.playground.is_down(node) {
+                        links.drop_fault_requests(node);
+                    }
+                }
             }
         }
         while let Some((job, result)) = self.lanes.finished() {
@@ -412,9 +422,10 @@ impl Driver {
         self.exchange_mail(&mut lent)?;
         let mut workers: Vec<&mut Worker> = [&mut self.worker].into_iter().chain(&mut lent).collect();
         let now = self.runtime.clock.now();
+        workers.iter_mut().for_each(|worker| worker.resp.add_to_metrics());
+        self.runtime.calls.add_to_metrics();
         Worker::run_parked(&mut workers, now);
         self.admin.turn(&mut workers, self.runtime.calls.admin_requests(), now);
-        workers.iter_mut().for_each(|worker| worker.resp.add_to_metrics());
         self.runtime.calls.report(&whole(&workers), now);
         // A command's effects reach every worker before its client continues.
         self.exchange_mail(&mut lent)?;
@@ -464,50 +475,6 @@ impl Driver {
             }
         }
         Ok(())
-    }
-
-    /// Sends fault commands to the nodes, and their results to the clients.
-    fn faults(&mut self, now: Mono) {
-        let mut asked = self.worker.resp.fault_commands();
-        asked.append(&mut self.asked_elsewhere);
-        let asked = asked
-            .into_iter()
-            .map(|(connection, request, command)| (FaultClient::Resp(connection, request), command));
-        let asked: Vec<(FaultClient, FaultCommand)> =
-            asked.chain(self.runtime.calls.fault_commands()).collect();
-        let links = &mut self.runtime.links;
-        for (client, command) in asked {
-            let members = self.worker.core.metadata().members.keys().copied().collect();
-            let is_allowed = links.faults().is_allowed();
-            self.pending_faults.begin(client, command, &members, is_allowed, now);
-        }
-        self.pending_faults.tick(now);
-        while let Some((node, number, request)) = self.pending_faults.next_request() {
-            // Only the local node replies immediately.
-            if let Some(answer) = links.send_fault(node, number, &request, now) {
-                self.pending_faults.on_reply(node, number, answer, now);
-            }
-        }
-        if let Some(view) = links.faults().take_changes().map(std::sync::Arc::new) {
-            self.with_all(|workers, _| {
-                workers.iter_mut().for_each(|worker| worker.resp.show_faults(view.clone()))
-            });
-            self.runtime.calls.show_faults(view);
-        }
-        for ended in self.pending_faults.ended() {
-            ended.silent.iter().for_each(|node| self.runtime.links.drop_fault_requests(*node));
-            match ended.client {
-                FaultClient::Resp(connection, request) => {
-                    let core = self.worker.resp.core_of(connection).index();
-                    self.with_all(|workers, _| {
-                        workers[core].resp.complete_fault(connection, request, ended.result, now);
-                        workers[core].flush();
-                    });
-                }
-                // If the receiver is gone, the client has hung up.
-                FaultClient::Http(answer) => drop(answer.send(ended.result)),
-            }
-        }
     }
 
     /// Pauses the node for `span`, like SIGSTOP. The operating system keeps accepting connections

@@ -85,6 +85,7 @@ impl Runtime {
         }
         let address = |listener: &std::net::TcpListener| listener.local_addr();
         let metrics = Arc::new(Metrics::new());
+        metrics.node.started(env!("CARGO_PKG_VERSION"), crate::os::clock::wall_us() / 1_000_000);
         let is_exposed = address(&resp_std).is_ok_and(|address| !is_loopback(&address));
         let security = Security::start(config, is_exposed, &metrics)?;
         if metadata_copy::is_damaged(&mut DataDirDisk::new(&config.data)).unwrap_or(true) {

@@ -18,6 +18,7 @@
 
 use super::{Delay, Direction};
 use bytes::{Buf, Bytes, BytesMut};
+use proto::admin::AdminMessage;
 use proto::limits::MAX_FAULT_MESSAGE_BYTES;
 use serde::{Deserialize, Serialize};
 
@@ -62,7 +63,7 @@ pub(crate) enum FaultReply {
 }
 
 /// One message.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum FaultMessage {
     /// A request.
     Request {
@@ -78,6 +79,8 @@ pub(crate) enum FaultMessage {
         /// The result.
         answer: FaultReply,
     },
+    /// A request or a reply of the playground. Each node sends these on a connection that it opens.
+    Playground(AdminMessage),
 }
 
 impl FaultMessage {

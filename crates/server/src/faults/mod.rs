@@ -2,7 +2,7 @@
 //!
 //! * `command`: the commands that clients send. `message`: the requests and replies between nodes.
 //! * `cuts`, `delays`, `state`: one node's active faults. `pending`: commands in flight on the node
-//!   that received them.
+//!   that received them. `playground`: data commands for a node behind a cut.
 //! * `links` enforces the faults (`links::faults`, `links::delay_queue`, and the callers of
 //!   [`Faults::is_cut`]).
 //!
@@ -44,6 +44,7 @@ mod cuts;
 mod delays;
 mod message;
 mod pending;
+mod playground;
 mod state;
 
 pub(crate) use command::{FaultCommand, FaultError, FaultErrorKind};
@@ -51,4 +52,5 @@ pub(crate) use cuts::Direction;
 pub(crate) use delays::Delay;
 pub(crate) use message::{ActiveFaults, FaultMessage, FaultReply, FaultRequest};
 pub(crate) use pending::{FaultClient, PendingFaults, Report};
+pub(crate) use playground::Playground;
 pub(crate) use state::{FaultView, Faults, StatusWithFaults};

@@ -5,3 +5,4 @@ mod age;
 mod cluster_changes;
 pub(crate) mod http;
 pub(crate) mod resp;
+pub(crate) mod text;

@@ -12,6 +12,7 @@ use crate::security::locked;
 use bytes::{Bytes, BytesMut};
 use metadata::bootstrap::BootstrapMessage;
 use mio::net::TcpStream;
+use proto::admin::AdminMessage;
 use proto::frame::Frame;
 use proto::ids::NodeId;
 use proto::time::Mono;
@@ -72,6 +73,8 @@ pub(super) enum Incoming {
         /// The request itself.
         request: FaultRequest,
     },
+    /// A message of the playground.
+    Playground(AdminMessage),
 }
 
 /// Why a connection is closed.
@@ -186,6 +189,7 @@ impl Accepted {
                     Some(FaultMessage::Request { number, request }) => {
                         Ok(Some(Incoming::Fault { number, request }))
                     }
+                    Some(FaultMessage::Playground(message)) => Ok(Some(Incoming::Playground(message))),
                     Some(FaultMessage::Reply { .. }) => {
                         Err("expected a fault request, got a reply".to_owned())
                     }

@@ -38,19 +38,25 @@ impl Links {
             self.faults_changed(now);
             return Some(answer);
         }
+        self.send_across_cuts(to, &FaultMessage::Request { number, request: request.clone() }, now);
+        None
+    }
+
+    /// Sends a message on the connection for fault requests. Returns `None` if there can be none.
+    pub(crate) fn send_across_cuts(&mut self, to: NodeId, message: &FaultMessage, now: Mono) -> Option<()> {
         let address = self.members.get(to)?.peer.clone();
         let target = Target::Faults(to);
         let at = self.outgoing.iter().position(|slot| slot.as_ref().is_some_and(|out| out.target == target));
         let at = at.or_else(|| self.open(target, address, now))?;
         let out = self.outgoing[at].as_mut().expect("it was found or made");
         out.last_used = now;
-        let bytes = FaultMessage::Request { number, request: request.clone() }.encode();
+        let bytes = message.encode();
         if out.link.is_up() {
             out.link.send(bytes);
         } else if out.waiting.len() < MAX_FAULT_COMMANDS {
             out.waiting.push(bytes);
         }
-        None
+        Some(())
     }
 
     /// Drops the unsent fault requests for this node.
@@ -125,7 +131,9 @@ impl Links {
                 FaultMessage::Reply { number, answer } => {
                     self.events.push(LinkEvent::FaultReplied { from: *from, number, answer });
                 }
-                FaultMessage::Request { .. } => return Err("expected a fault reply, got a request"),
+                FaultMessage::Request { .. } | FaultMessage::Playground(_) => {
+                    return Err("expected a fault reply, got a request");
+                }
             }
         }
         Ok(())

@@ -116,6 +116,12 @@ impl Links {
                         });
                     }
                     Incoming::Bootstrap(message) => events.push(LinkEvent::Bootstrap(message)),
+                    Incoming::Playground(message) => {
+                        events.push(LinkEvent::Playground {
+                            from: from.expect("it follows the handshake"),
+                            message,
+                        });
+                    }
                     Incoming::Fault { number, request } => {
                         let requester = from.expect("fault requests follow the handshake");
                         let answer = faults.apply(&request, requester);

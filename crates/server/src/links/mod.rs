@@ -112,6 +112,13 @@ pub(crate) enum LinkEvent {
         /// Its reply.
         answer: FaultReply,
     },
+    /// A message of the playground has arrived.
+    Playground {
+        /// Its sender.
+        from: NodeId,
+        /// A command or its reply.
+        message: proto::admin::AdminMessage,
+    },
     /// A fault request cannot reach this node, because its address refuses connections.
     ConnectionRefused(NodeId),
     /// A cluster's member expects a peer at this address, but this node is not in a cluster yet.

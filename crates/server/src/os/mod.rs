@@ -4,6 +4,7 @@ pub(crate) mod clock;
 pub(crate) mod descriptors;
 pub(crate) mod memory;
 pub(crate) mod poller;
+pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod readiness;
 pub(crate) mod signals;

@@ -219,7 +219,10 @@ pub(crate) fn before_serving<T>(
                 LinkEvent::Expected { .. } => {}
                 LinkEvent::Up(_) | LinkEvent::Down(_) | LinkEvent::Frame { .. } => {}
                 // No client can inject faults before there is a cluster.
-                LinkEvent::FaultReplied { .. } | LinkEvent::ConnectionRefused(_) | LinkEvent::Busy(_) => {}
+                LinkEvent::FaultReplied { .. }
+                | LinkEvent::Playground { .. }
+                | LinkEvent::ConnectionRefused(_)
+                | LinkEvent::Busy(_) => {}
             }
         }
         if now >= next_tick {

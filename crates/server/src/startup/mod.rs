@@ -258,6 +258,7 @@ fn with_frontends(
         slow_log: slow_log.clone(),
         buffers: buffers.clone(),
         latency: Latency::default(),
+        command_stats: Default::default(),
         client_caches: ClientCaches::default(),
         settings: settings.clone(),
         max_clients: runtime.max_clients,

@@ -236,6 +236,7 @@ impl Core {
             last_job: 0,
             held_frames: None,
             earlier_expired_keys: 0,
+            earlier_superseded_writes: 0,
             layout,
             cores: (0..layout.count()).map(|_| CoreState::default()).collect(),
             handovers: Handovers::default(),

@@ -10,6 +10,7 @@ use proto::database::Database;
 use proto::outcome::Lookups;
 use proto::time::Now;
 use std::borrow::Borrow;
+use std::time::Duration;
 
 /// The statistics of one node. Counters start at zero when the process starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,6 +20,12 @@ pub struct InfoStats {
     pub lookups: Lookups,
     /// Keys that expired in shards while this node led them.
     pub expired_keys: u64,
+    /// Tentative writes that were superseded in shards while this node led them.
+    pub superseded_writes: u64,
+    /// How often a request of this node's clients moved to the next step of its ladder.
+    pub step_downs: u64,
+    /// How long this node has held its oldest unresolved write, apart from hints.
+    pub oldest_unresolved: Duration,
     /// Keys with an expiry, in all local replicas.
     pub expiring_keys: u64,
     /// Their mean time to live in milliseconds; 0 if there are none.
@@ -63,7 +70,13 @@ impl<C: Borrow<Core>> WholeNode<C> {
         let mean_ms = sum_ms.checked_div(u128::from(expiring_keys)).unwrap_or(0);
         let mut lookups = Lookups::default();
         self.cores().for_each(|core| lookups.join(core.coordinator.lookups));
+        let earlier_superseded: u64 = self.cores().map(|core| core.earlier_superseded_writes).sum();
+        let oldest = self.cores().filter_map(|core| core.tentative.oldest_since()).min();
         InfoStats {
+            superseded_writes: earlier_superseded
+                + groups().map(|group| group.superseded_writes).sum::<u64>(),
+            step_downs: self.cores().map(|core| core.coordinator.step_downs).sum(),
+            oldest_unresolved: oldest.map_or(Duration::ZERO, |since| now.mono - since),
             lookups,
             expired_keys,
             expiring_keys,

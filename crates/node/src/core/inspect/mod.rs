@@ -2,8 +2,10 @@
 //!
 //! * `report`: status, routing, cluster metadata and probes of one core.
 //! * `whole_node`: the same, combined over all cores of a node.
-//! * `info_stats`: the counters for `INFO`.
+//! * `info_stats`: the counters for `INFO` and the metrics. `replica`: one key in the local
+//!   replica.
 
 pub mod info_stats;
+pub mod replica;
 pub mod report;
 pub mod whole_node;

@@ -222,6 +222,7 @@ impl Core {
         }
         let Some(group) = self.groups.remove(&id) else { return };
         self.earlier_expired_keys += group.expired_keys;
+        self.earlier_superseded_writes += group.superseded_writes;
         reached(Mark::ReplicaGone);
         self.digests.forget(id);
         if let StateMachine::Shard(shard) = group.machine {

@@ -73,6 +73,7 @@ impl Core {
             self.digests.forget(id);
             let Some(group) = self.groups.remove(&id) else { continue };
             self.earlier_expired_keys += group.expired_keys;
+            self.earlier_superseded_writes += group.superseded_writes;
             let replica = group.replica_ref().id();
             if let StateMachine::Shard(shard) = group.machine {
                 self.remains.absorb(&mut shard.state.into_lazy_free());

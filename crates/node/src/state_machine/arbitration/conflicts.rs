@@ -130,7 +130,7 @@ impl From<Conflicts> for Vec<Conflict> {
 
 /// Formats a tentative write as a truncated command without its key. The text is replicated state
 /// and must not change.
-fn format_write(write: &Write) -> String {
+pub(crate) fn format_write(write: &Write) -> String {
     let quoted = |bytes: &[u8]| format!(" \"{}\"", bytes[..bytes.len().min(SHOWN_BYTES)].escape_ascii());
     let all = |name: &str, parts: &mut dyn Iterator<Item = String>| {
         let mut text = name.to_owned();

@@ -44,6 +44,7 @@ mod strong;
 mod watched;
 
 pub use conflicts::Conflict;
+pub(crate) use conflicts::format_write;
 pub(crate) use rules::resolve;
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};

@@ -4,9 +4,9 @@
 //! Invariant: a guarded handler gets its [`Caller`] only from [`authorize`], and a route that
 //! `command_of` does not know is denied to every user with restrictions.
 
-use super::AppState;
-use super::kvs::key_after;
+use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
+use super::{AppState, dashboard, inspection, listing, query};
 use crate::frontends::cluster_changes::{Accepted, Rejected};
 use crate::security::audit::{Event, Record};
 use crate::security::users::log::Context;
@@ -173,6 +173,17 @@ fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
         Some(([&[Bytes::from(name), key.slice_ref(plain(&key))], rest].concat(), Database::of(&key)))
     };
     let line = match (uri.path(), method) {
+        _ if listing::is_listing(method, uri) => {
+            return Some((words("SCAN 0"), query::database(uri).unwrap_or_default()));
+        }
+        (path, _) if path.starts_with(inspection::REPLICAS) => {
+            let words = inspection::replica_command(uri).unwrap_or_else(|_| words("QUARTET REPLICA "));
+            return Some((words, Database::MAIN));
+        }
+        // Every user may run it.
+        (path, _) if dashboard::has_path(path) => "HELLO",
+        ("/admin/activity", _) => "QUARTET ACTIVITY",
+        ("/admin/slowlog", _) => "SLOWLOG GET",
         (path, &Method::PUT) if path.starts_with("/kvs/") => return on_key("SET", "/kvs/", &[Bytes::new()]),
         (path, &Method::DELETE) if path.starts_with("/kvs/") => return on_key("DEL", "/kvs/", &[]),
         (path, _) if path.starts_with("/kvs/") => return on_key("GET", "/kvs/", &[]),
@@ -182,7 +193,7 @@ fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
         ("/admin/members", &Method::POST) => "QUARTET MEMBER KEEP 0",
         ("/admin/members", _) => "QUARTET PLAN",
         ("/admin/settings", _) => "QUARTET SETTINGS",
-        ("/admin/faults", _) => "QUARTET FAULT",
+        ("/admin/faults" | "/admin/playground", _) => "QUARTET FAULT",
         _ => return None,
     };
     Some((words(line), Database::MAIN))
@@ -204,7 +215,12 @@ fn forbidden(denial: &Denial) -> Problem {
 }
 
 impl Caller {
-    fn check(&self, row: &Row, words: &[Bytes], database: Database) -> Result<(), Problem> {
+    /// Checks a command that a handler has built.
+    pub(super) fn check_words(&self, words: &[Bytes], database: Database) -> Result<(), Problem> {
+        self.check(resolve(words).map_err(unexpected)?, words, database)
+    }
+
+    pub(super) fn check(&self, row: &Row, words: &[Bytes], database: Database) -> Result<(), Problem> {
         if self.account.is_unrestricted {
             return Ok(());
         }

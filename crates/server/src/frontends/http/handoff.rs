@@ -18,8 +18,9 @@ use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;
 use proto::command::Request;
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, RequestId};
-use proto::limits::MAX_CONNECTIONS;
+use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::level::Level;
+use proto::limits::{MAX_CONNECTIONS, MAX_NODES};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
@@ -28,8 +29,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use tokio::sync::oneshot;
 
-/// Calls that wait for the loop. Every connection has at most one, so this limit is never reached.
-const MAX_CALLS: usize = MAX_CONNECTIONS;
+/// Calls that wait for the loop. A connection has one, or one for each member.
+const MAX_CALLS: usize = MAX_CONNECTIONS + MAX_NODES;
 
 /// How a request ended, and what it achieved.
 pub(crate) type Completion = (Outcome, Achieved);
@@ -45,6 +46,24 @@ enum Call {
     Order { words: Vec<Bytes>, responder: oneshot::Sender<Result<Accepted, Rejected>> },
     Fault { command: FaultCommand, responder: oneshot::Sender<Result<Report, FaultError>> },
     Doctor { responder: oneshot::Sender<Reply> },
+    MemberIds { responder: oneshot::Sender<Members> },
+    RunOn { node: NodeId, words: Vec<Bytes>, route: Route, responder: oneshot::Sender<Reply> },
+}
+
+/// The members of the cluster.
+pub(super) struct Members {
+    pub ids: Vec<NodeId>,
+    /// Whether this node was started with `--allow-faults`.
+    pub allows_faults: bool,
+}
+
+/// How a command reaches another member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Route {
+    /// As QUARTET RELAY.
+    Links,
+    /// As a command of the playground.
+    AcrossFaults,
 }
 
 /// What a readiness probe asks about.
@@ -66,6 +85,7 @@ const CLOCK_IS_WRONG: &str = "this machine's clock differs from the majority's; 
 pub(crate) struct Handoff {
     calls: SyncSender<(Call, bool)>,
     waker: Arc<Waker>,
+    metrics: Arc<Metrics>,
     /// The caller logged in before the node had loaded the cluster's users. If there are any, its
     /// calls fail.
     pub(super) is_provisional: bool,
@@ -83,6 +103,7 @@ pub(crate) struct Calls {
     tally: Tally,
     fault_commands: Vec<(FaultClient, FaultCommand)>,
     admin_requests: Vec<(admin::Client, admin::Request)>,
+    playground_requests: Vec<(NodeId, Vec<Bytes>, oneshot::Sender<Reply>)>,
     faults: Arc<FaultView>,
     has_been_ready: bool,
     is_stopping: bool,
@@ -90,6 +111,7 @@ pub(crate) struct Calls {
 
 struct InFlight {
     name: &'static str,
+    level: Level,
     started: Mono,
     responder: oneshot::Sender<Completion>,
 }
@@ -103,7 +125,8 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Se
         in_flight: HashMap::new(),
         reports: Vec::new(),
         request_count: 0,
-        metrics,
+        metrics: metrics.clone(),
+        playground_requests: Vec::new(),
         tally: Tally::default(),
         fault_commands: Vec::new(),
         admin_requests: Vec::new(),
@@ -111,7 +134,7 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Se
         has_been_ready: false,
         is_stopping: false,
     };
-    (Handoff { calls: sender, waker, is_provisional: false }, calls)
+    (Handoff { calls: sender, waker, metrics, is_provisional: false }, calls)
 }
 
 fn failed(kind: ErrorKind, why: &str) -> Completion {
@@ -120,10 +143,26 @@ fn failed(kind: ErrorKind, why: &str) -> Completion {
 
 impl Handoff {
     async fn call<T>(&self, make: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
+        self.begin(make).await.ok()
+    }
+
+    /// If the call cannot be made, its responder is dropped.
+    fn begin<T>(&self, make: impl FnOnce(oneshot::Sender<T>) -> Call) -> oneshot::Receiver<T> {
         let (responder, waiting) = oneshot::channel();
-        self.calls.try_send((make(responder), self.is_provisional)).ok()?;
-        self.waker.wake().ok()?;
-        waiting.await.ok()
+        if self.calls.try_send((make(responder), self.is_provisional)).is_ok() {
+            let _ = self.waker.wake(); // the loop also wakes by itself
+        }
+        waiting
+    }
+
+    /// The members; `None` while there is no cluster.
+    pub(super) async fn member_ids(&self) -> Option<Members> {
+        self.call(|responder| Call::MemberIds { responder }).await
+    }
+
+    /// Starts a command on a member.
+    pub(super) fn run_on(&self, node: NodeId, words: Vec<Bytes>, route: Route) -> oneshot::Receiver<Reply> {
+        self.begin(|responder| Call::RunOn { node, words, route, responder })
     }
 
     /// Hands a request to the core. `name` is its label in the metrics.
@@ -146,6 +185,7 @@ impl Handoff {
 
     /// All metrics as text.
     pub(crate) async fn metrics(&self) -> Option<String> {
+        self.metrics.node.update_process(crate::os::process::usage());
         self.call(|responder| Call::Metrics { responder }).await
     }
 
@@ -189,11 +229,17 @@ impl Calls {
                 continue;
             }
             match call {
-                Call::Data { name, request, responder } => {
-                    self.request_count += 1;
-                    let connection = foreign_connection(self.request_count);
-                    self.in_flight.insert(connection, InFlight { name, started: now.mono, responder });
-                    core.step(now, Input::Request { connection, request: RequestId(1), body: request });
+                Call::Data { name, request, responder } => self.submit(name, request, responder, core, now),
+                Call::MemberIds { responder } => {
+                    let ids = core.metadata().members.keys().copied().collect();
+                    drop(responder.send(Members { ids, allows_faults: self.faults.allowed }));
+                }
+                Call::RunOn { node, words, route: Route::Links, responder } => {
+                    let request = admin::Request::Relay { to: node, client: "HTTP".to_owned(), words };
+                    self.admin_requests.push((admin::Client::Http(responder), request));
+                }
+                Call::RunOn { node, words, responder, .. } => {
+                    self.playground_requests.push((node, words, responder))
                 }
                 Call::Ready { responder, .. } if self.is_stopping => {
                     drop(responder.send(Err(STOPPING.to_owned())))
@@ -229,6 +275,31 @@ impl Calls {
                 }
             }
         }
+    }
+
+    /// Submits a data request to the core. `name` is its label in the metrics.
+    pub(crate) fn submit(
+        &mut self,
+        name: &'static str,
+        request: Request,
+        responder: oneshot::Sender<Completion>,
+        core: &mut Core,
+        now: Now,
+    ) {
+        self.request_count += 1;
+        let (connection, level) = (foreign_connection(self.request_count), request.ladder.strongest());
+        self.in_flight.insert(connection, InFlight { name, level, started: now.mono, responder });
+        core.step(now, Input::Request { connection, request: RequestId(1), body: request });
+    }
+
+    /// Commands of the playground since the last call.
+    pub(crate) fn playground_requests(&mut self) -> Vec<(NodeId, Vec<Bytes>, oneshot::Sender<Reply>)> {
+        std::mem::take(&mut self.playground_requests)
+    }
+
+    /// Adds this frontend's tally to the metrics.
+    pub(crate) fn add_to_metrics(&mut self) {
+        self.metrics.add("http", &std::mem::take(&mut self.tally));
     }
 
     /// Fails every readiness probe from now on.
@@ -275,7 +346,7 @@ impl Calls {
                 drop(responder.send(failed(ErrorKind::NoQuorum, why)));
             }
             Call::Status { responder } | Call::Members { responder } => drop(responder.send(None)),
-            Call::Order { .. } | Call::Settings { .. } => {} // dropping the sender means "not ready"
+            Call::Order { .. } | Call::Settings { .. } | Call::MemberIds { .. } | Call::RunOn { .. } => {} // dropping the sender means "not ready"
             Call::Ready { responder, .. } => drop(responder.send(Err(why.to_owned()))),
             Call::Metrics { responder } => drop(responder.send(self.metrics.text())),
             Call::Doctor { responder } => drop(responder),
@@ -300,8 +371,12 @@ impl Calls {
             Outcome::Failed(failure) => class_of(failure.kind),
         };
         self.tally.count(call.name, class, now.mono - call.started);
-        if matches!(outcome, Outcome::Done { .. }) {
-            self.tally.answered(achieved.level);
+        match &outcome {
+            Outcome::Done { .. } => {
+                self.tally.answered(achieved.level);
+                self.tally.served(achieved.level, now.mono - call.started);
+            }
+            Outcome::Failed(failure) => self.tally.failed(call.level, failure.kind),
         }
         drop(call.responder.send((outcome, achieved)));
         core.step(now, Input::ConnectionClosed { connection });
@@ -329,8 +404,8 @@ impl Calls {
 
     /// Updates the metrics that come from the node's status, and encodes all metrics.
     fn text(&mut self, node: &WholeNode<&Core>, now: Now) -> String {
-        self.metrics.add("http", &std::mem::take(&mut self.tally));
         let status = node.status(now);
+        self.metrics.node.update(&status, &node.info_stats(now));
         let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.metadata);
         for group in groups {
             self.metrics.group(group.group.0, group.term.0, group.lag);

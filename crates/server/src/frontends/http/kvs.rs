@@ -10,6 +10,7 @@ use super::parameters::{HeaderOptions, QueryOptions};
 use super::preconditions::Met;
 use super::problem::{CONTENT_CODING, Problem};
 use super::response_headers::ResponseMeta;
+use super::{listing, query};
 use axum::Extension;
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
@@ -53,6 +54,9 @@ pub(super) async fn get(
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
+    if listing::has_prefix(&uri) {
+        return listing::list(&caller, &headers, &uri).await;
+    }
     let key = key_after("/kvs/", &uri)?;
     let options = Options::read(&headers, &uri)?;
     options.for_read()?;
@@ -163,6 +167,9 @@ pub(super) async fn delete(
 /// The key of a request: the path after `beginning`, or the query parameter `key` if that is empty.
 pub(super) fn key_after(beginning: &str, uri: &Uri) -> Result<Bytes, Problem> {
     let path = uri.path().strip_prefix(beginning).unwrap_or_default();
+    if listing::has_prefix(uri) {
+        return Err(query::unknown("prefix"));
+    }
     let key: Vec<u8> = if path.is_empty() {
         let pairs = uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split_once('='));
         let mut keys = pairs.filter(|(name, _)| *name == KEY_IN_QUERY).map(|(_, key)| key);

@@ -1,15 +1,15 @@
-//! The HTTP frontend: `/kvs/{key}`, `/conflicts/{key}`, probes, metrics, administration and the
-//! OpenAPI document.
+//! The HTTP frontend: `/kvs/{key}`, `/conflicts/{key}`, probes, metrics, administration, the
+//! dashboard and the OpenAPI document.
 //!
 //! It runs on `tokio` in its own thread, because it is not performance-critical, and passes
 //! requests to the core over a channel (`handoff`).
 //!
 //! * `listener`: connections and their limits. `pause`: stops serving while the node is paused.
 //!   `access`: logins and permissions. `cross_site`: rejects cross-site browser requests.
-//! * `options`: request headers and query parameters. `preconditions`: If-Match and If-None-Match.
-//!   `response_headers`: the metadata of a response.
-//! * Handlers: `kvs`, `conflicts`, `members`, `settings`, `faults`, `doctor`, and `admin` for
-//!   probes, status and metrics.
+//! * `options`, `query`: request headers and query parameters. `preconditions`: If-Match and
+//!   If-None-Match. `response_headers`: the metadata of a response.
+//! * Handlers: `kvs`, `listing`, `conflicts`, `members`, `settings`, `faults`, `playground`,
+//!   `doctor`, `inspection`, `dashboard`, and `admin` for probes, status and metrics.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
@@ -17,23 +17,28 @@ mod access;
 mod admin;
 mod conflicts;
 mod cross_site;
+mod dashboard;
 mod doctor;
 mod faults;
 mod handoff;
+mod inspection;
 mod kvs;
 mod links;
 mod listener;
+mod listing;
 mod members;
 mod openapi;
 mod options;
 mod parameters;
 mod pause;
+mod playground;
 mod preconditions;
 mod problem;
+mod query;
 mod response_headers;
 mod settings;
 
-pub(crate) use handoff::{Calls, Handoff, channel};
+pub(crate) use handoff::{Calls, Completion, Handoff, channel};
 pub(crate) use listener::HttpThread;
 
 use crate::driver::watchdog::Watchdog;
@@ -44,7 +49,7 @@ use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use problem::Problem;
 use proto::level::Ladder;
 use std::sync::Arc;
@@ -89,6 +94,11 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
         .route("/admin/members", get(members::members).post(members::order_member))
         .route("/admin/settings", get(settings::settings).post(settings::change_settings))
         .route("/admin/faults", get(faults::list).post(faults::make).delete(faults::heal))
+        .route("/admin/playground", post(playground::run))
+        .route("/admin/activity", get(inspection::activity))
+        .route("/admin/slowlog", get(inspection::slow_log))
+        .route("/admin/replicas/{*key}", get(inspection::replicas))
+        .route("/admin/replicas/", get(inspection::replicas))
         .route_layer(from_fn_with_state(app.clone(), reject_cross_site));
     let guarded = Router::new()
         .route("/kvs/{*key}", get(kvs::get).put(kvs::put).delete(kvs::delete))
@@ -96,6 +106,8 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
         .route("/conflicts/{*key}", get(conflicts::get))
         .route("/conflicts/", get(conflicts::get))
         .merge(admin)
+        .route("/", get(dashboard::file))
+        .route("/dashboard/{file}", get(dashboard::file))
         .route("/metrics", get(admin::metrics))
         .route_layer(from_fn_with_state(app.clone(), access::authorize));
     Router::new()
@@ -128,6 +140,8 @@ async fn wrong_method() -> Problem {
 /// storing responses, but each revalidation costs as much as the response itself.)
 async fn forbid_caching(mut response: Response) -> Response {
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    // A stored value must never run as a page of the dashboard's origin.
+    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 

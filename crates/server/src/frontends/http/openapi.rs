@@ -1,6 +1,9 @@
 //! `/openapi.json`: the OpenAPI 3.1 document of the HTTP API, generated from the handlers.
 
-use super::{admin, conflicts, doctor, faults, kvs, links, members, problem, response_headers, settings};
+use super::{
+    admin, conflicts, doctor, faults, inspection, kvs, links, listing, members, playground, problem,
+    response_headers, settings,
+};
 use axum::Json;
 use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
@@ -12,7 +15,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Quartet", description = "A distributed key-value store. Each request can choose its consistency level: linearizable (the default), sequential, causal or eventual."),
-    paths(kvs::get, kvs::put, kvs::delete, conflicts::get, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, members::members, members::order_member, settings::settings, settings::change_settings, document),
+    paths(kvs::get, kvs::put, kvs::delete, listing::list, conflicts::get, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, playground::run, inspection::activity, inspection::slow_log, inspection::replicas, members::members, members::order_member, settings::settings, settings::change_settings, document),
     components(schemas(problem::Problem, conflicts::Conflict, conflicts::SupersededBy)),
     security((), ("password" = [])),
     modifiers(&Password, &ResponseHeaders)
@@ -40,7 +43,7 @@ impl utoipa::Modify for ResponseHeaders {
             .paths
             .paths
             .iter_mut()
-            .filter(|(path, _)| path.ends_with("/{key}"))
+            .filter(|(path, _)| path.ends_with("/{key}") && !path.starts_with("/admin"))
             .flat_map(|(_, path)| [&mut path.get, &mut path.put, &mut path.delete].into_iter().flatten());
         for operation in of_keys {
             describe_as_binary(operation);

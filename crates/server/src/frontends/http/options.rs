@@ -7,6 +7,7 @@
 
 use super::preconditions::Preconditions;
 use super::problem::Problem;
+use super::{listing, query};
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
@@ -93,12 +94,11 @@ impl Options {
             if name == KEY_IN_QUERY && names_key_in_query(uri) {
                 continue; // `kvs` reads it
             }
+            if listing::PARAMETERS.contains(&name) && listing::has_prefix(uri) {
+                continue;
+            }
             let Some(at) = OPTION_NAMES.iter().position(|(_, parameter)| *parameter == name) else {
-                let shown: String = name.chars().take(64).collect();
-                return Err(Problem::bad_request(
-                    "unknown_parameter",
-                    format!("unknown query parameter {shown:?}; see /openapi.json"),
-                ));
+                return Err(query::unknown(name));
             };
             // Forms and most libraries encode a space as `+`. An idempotency key may contain a
             // literal `+`, so it is left unchanged.

@@ -97,8 +97,10 @@ impl RespFrontend {
                 };
                 connection.last_row = meta.row;
                 if let Some(denied) = self.authorize(connection, row, &head.argv, now) {
+                    self.shared.command_stats.rejected(meta.row);
                     Some(denied)
                 } else if let Some(rejection) = connection.session.rejections.command(row, connection.taken) {
+                    self.shared.command_stats.rejected(meta.row);
                     connection.session.transaction.abort();
                     Some(rejection)
                 } else {
@@ -123,6 +125,16 @@ impl RespFrontend {
                     }
                     if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
                         self.shared.slow_log.record(connection, row, &words, Duration::ZERO);
+                    }
+                    // A command that the core runs is counted when it completes.
+                    let has_failed = match &dispatch {
+                        Dispatch::Reply(reply)
+                        | Dispatch::ForcedReply(reply)
+                        | Dispatch::ReplyAndClose(reply) => Some(reply.is_error()),
+                        Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(false),
+                    };
+                    if let Some(has_failed) = has_failed {
+                        self.shared.command_stats.executed(meta.row, Duration::ZERO, has_failed);
                     }
                     match dispatch {
                         Dispatch::Reply(reply) => Some(reply),
@@ -388,12 +400,14 @@ impl RespFrontend {
             Ok(deadline_ms) => parsed.request.deadline_ms = deadline_ms,
             Err(failure) => {
                 self.count(meta.row, class_of(failure.kind), now.mono - meta.arrived);
+                self.tally.failed(parsed.request.ladder.strongest(), failure.kind);
                 return Err(replies::error_reply(&failure, shape.level_chosen));
             }
         }
         let version = connection.session.version;
         let mut pending = Pending::new(version, shape, meta.row, meta.bytes, meta.arrived);
         (pending.begun, pending.is_silent, pending.transform) = (now.mono, meta.is_silent, transform);
+        pending.level = parsed.request.ladder.strongest();
         let request = connection.pipeline.push(pending);
         if !self.shared.client_caches.is_empty() {
             self.shared.client_caches.submitted(connection.id, request, &parsed.request.command);

@@ -33,7 +33,7 @@ pub(crate) use commands::faults::FaultRequest;
 pub(crate) use commands::members;
 pub(crate) use commands::scripts::ScriptCache;
 pub(crate) use connection::buffers::Buffers;
-pub(crate) use connection::replies::class_of;
+pub(crate) use connection::replies::{class_of, error_reply};
 pub(crate) use siblings::{Sibling, SiblingMessage};
 pub(crate) use state::client_cache::ClientCaches;
 pub(crate) use state::context::Shared;
@@ -61,7 +61,7 @@ use node::io::Input;
 use node::siblings::Layout;
 use observe::metrics::OutcomeClass;
 use observe::tally::Tally;
-use proto::commands::{Family, Row, table};
+use proto::commands::{Family, Row, inner_command, resolve, table};
 use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::{
@@ -393,13 +393,23 @@ impl RespFrontend {
     fn buffer_reply(&mut self, connection: &mut Connection, now: Now) -> bool {
         let Some(left) = connection.pipeline.pop(&mut connection.out) else { return false };
         match left {
-            Popped::Answered { row, words, started, begun, answered, class, level } => {
+            Popped::Answered { row, words, started, begun, answered, class, level, failure } => {
                 let took = now.mono - started;
-                self.count(row, class, took);
+                let counted = match table()[row].family {
+                    Family::Wrapper => {
+                        inner_command(&words).and_then(|inner| resolve(inner).ok()).map_or(row, row_number)
+                    }
+                    _ => row,
+                };
+                self.count(counted, class, took);
+                let busy = if words.is_empty() { Duration::ZERO } else { answered - begun };
+                self.shared.command_stats.executed(counted, busy, class != OutcomeClass::Ok);
+                failure.into_iter().for_each(|(level, kind)| self.tally.failed(level, kind));
                 self.shared.slow_log.record(connection, &table()[row], &words, answered - begun);
                 // The arguments of blocking commands are not kept.
                 if !words.is_empty() {
                     self.shared.latency.record(answered - begun);
+                    level.into_iter().for_each(|level| self.tally.served(level, took));
                 }
                 if let Some(level) = level {
                     // Excludes queueing time, which reflects the offered load and not the command's
@@ -418,7 +428,10 @@ impl RespFrontend {
             connection.served = now.mono;
         }
         self.buffer_untracked_replies(connection, now);
-        self.shared.counts.error_replies += std::mem::take(&mut connection.out.errors);
+        if !connection.out.errors.is_empty() {
+            self.shared.counts.error_replies +=
+                self.shared.command_stats.errors.collect(&mut connection.out.errors);
+        }
         if self.corks.holds(connection, now.mono) || self.shared.client_caches.awaits_redirect(connection.id)
         {
             return;

@@ -7,7 +7,8 @@
 //!
 //! A backup is identified by its timestamp, so several can run at once. KEEP starts or renews one.
 //! Command lines of earlier versions start with BEGIN and send no timestamp afterwards: such
-//! commands refer to the latest BEGIN, which also ends the one before it.
+//! commands refer to the latest BEGIN, which also ends the one before it. DONE reports a
+//! backup as stored, for the metrics.
 
 use crate::frontends::resp::state::context::Context;
 use bytes::{Bytes, BytesMut};
@@ -29,8 +30,7 @@ use storage::snapshot::SnapshotWriter;
 const LEAD_TIME: Duration = Duration::from_millis(500);
 /// The approximate size of one reply. The worker does nothing else while it encodes one.
 const CHUNK_BYTES: usize = 1024 * 1024;
-const USAGE: &str =
-    "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time] or END [time]";
+const USAGE: &str = "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time], END [time] or DONE time";
 const NOT_KEPT: &str =
     "ERR this node has no snapshot for this backup: it restarted, or the backup was not renewed in time";
 
@@ -101,6 +101,10 @@ pub(crate) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
         }
         (b"end", Some(time @ ([] | [_]))) => {
             end(meant(time), context);
+            Reply::OK
+        }
+        (b"done", Some([at])) => {
+            context.shared.metrics.node.backed_up(Timestamp(*at).wall_ms() / 1_000);
             Reply::OK
         }
         _ => Reply::error(USAGE),

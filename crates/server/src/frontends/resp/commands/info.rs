@@ -20,7 +20,7 @@ const DATABASES: [&str; 16] = [
     "db14", "db15",
 ];
 
-const DEFAULT: [&str; 10] = [
+const SECTIONS: [&str; 13] = [
     "server",
     "clients",
     "memory",
@@ -29,21 +29,26 @@ const DEFAULT: [&str; 10] = [
     "replication",
     "cpu",
     "modules",
+    "commandstats",
+    "errorstats",
+    "latencystats",
     "cluster",
     "keyspace",
 ];
+/// As in Redis, a plain INFO omits these.
+const LONG_SECTIONS: [&str; 2] = ["commandstats", "latencystats"];
 
 /// The text of the requested sections.
 pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
     let sections: Vec<String> =
         sections.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
-    let all = sections.is_empty()
-        || sections.iter().any(|name| ["all", "default", "everything"].contains(&name.as_str()));
+    let has = |wanted: &str| sections.iter().any(|name| name == wanted);
+    let (all, usual) = (has("all") || has("everything"), sections.is_empty() || has("default"));
     let status = context.node().status(context.now);
     let figures = context.node().info_stats(context.now);
     let mut out = String::new();
-    for section in DEFAULT {
-        if all || sections.iter().any(|name| name == section) {
+    for section in SECTIONS {
+        if all || has(section) || usual && !LONG_SECTIONS.contains(&section) {
             if !out.is_empty() {
                 out.push_str("\r\n");
             }
@@ -54,6 +59,7 @@ pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
             for (name, value) in fields(section, &status, &figures, context) {
                 let _ = write!(out, "{name}:{value}\r\n");
             }
+            out.extend(context.shared.command_stats.info(section).into_iter().map(|line| line + "\r\n"));
         }
     }
     out
@@ -219,14 +225,7 @@ fn stats(figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
     fields
 }
 
-/// From `/proc`, in ticks. Linux counts 100 a second there for user programs.
 fn cpu() -> Vec<Field> {
-    let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The second field is the program's name in brackets, and may hold spaces.
-    let mut numbers = text.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11);
-    let mut seconds = || numbers.next().and_then(|ticks| ticks.parse::<f64>().ok()).unwrap_or(0.0) / 100.0;
-    vec![
-        field("used_cpu_user", format!("{:.6}", seconds())),
-        field("used_cpu_sys", format!("{:.6}", seconds())),
-    ]
+    let (user_s, system_s) = crate::os::process::cpu_s();
+    vec![field("used_cpu_user", format!("{user_s:.6}")), field("used_cpu_sys", format!("{system_s:.6}"))]
 }

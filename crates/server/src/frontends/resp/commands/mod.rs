@@ -22,6 +22,7 @@ pub(crate) mod members;
 pub(super) mod monitor;
 pub(super) mod pubsub;
 pub(super) mod recovery;
+mod replica;
 mod restored_stream;
 pub(super) mod scripts;
 pub(super) mod server_commands;

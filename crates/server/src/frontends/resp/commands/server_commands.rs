@@ -7,12 +7,15 @@ use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
 use bytes::Bytes;
+use observe::level_metrics::{FAILURES, LevelMetrics};
 use proto::commands::{
     Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
     command_info, command_list, help,
 };
 use proto::glob;
+use proto::level::Level;
 use proto::reply::Reply;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Runs a command of [`proto::commands::Family::Server`].
@@ -36,11 +39,13 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::ConfigResetStat => {
             context.shared.figures_before = context.node().info_stats(context.now);
             context.shared.counts_before = context.counts();
+            context.shared.command_stats = Default::default();
             Reply::OK
         }
         ServerCommand::Info => Reply::Verbatim("txt", info::text(&argv[1..], context)),
         ServerCommand::Monitor => Reply::error("ERR MONITOR inside MULTI is not allowed"),
         ServerCommand::LatencyDoctor => context.shared.latency.doctor(),
+        ServerCommand::LatencyHistogram => context.shared.command_stats.histogram(rest),
         ServerCommand::LatencyHistory => context.shared.latency.history(&argv[2]),
         ServerCommand::LatencyLatest => context.shared.latency.latest(),
         ServerCommand::LatencyReset => context.shared.latency.reset(rest),
@@ -73,11 +78,31 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             Some(key) => json(&context.node().locate_key(key)),
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
+        ServerCommand::QuartetActivity => json(&activity(&context.shared.metrics.levels)),
+        ServerCommand::QuartetReplica => json(&super::replica::describe(&context.node(), &argv[2])),
         ServerCommand::Help => help(row.container().unwrap_or(row.name)),
         ServerCommand::QuartetDoctor | ServerCommand::QuartetFault | ServerCommand::QuartetRelay => {
             misrouted(row)
         }
     }
+}
+
+/// QUARTET ACTIVITY: the counts since the start.
+fn activity(metrics: &LevelMetrics) -> serde_json::Value {
+    let failures =
+        |level: Level| FAILURES.map(|(_, error)| metrics.failures(level, error)).iter().sum::<u64>();
+    let level = |level: Level| {
+        let (buckets, failures) = (metrics.buckets(level), failures(level));
+        let requests = buckets.iter().sum::<u64>() + failures;
+        (level.name(), serde_json::json!({ "requests": requests, "failures": failures, "buckets": buckets }))
+    };
+    let error =
+        |(_, error)| (error, Level::ALL.map(|level| metrics.failures(level, error)).iter().sum::<u64>());
+    serde_json::json!({
+        "time_ms": clock::wall_us() / 1_000,
+        "levels": BTreeMap::from(Level::ALL.map(level)),
+        "errors": BTreeMap::from(FAILURES.map(error)),
+    })
 }
 
 /// QUARTET TRACE: starts a trace of the given duration, or ends it and returns the recording.

@@ -15,6 +15,7 @@ use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
 use proto::commands::Row;
 use proto::database::Database;
+use proto::error::ErrorKind;
 use proto::ids::RequestId;
 use proto::level::Level;
 use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
@@ -45,6 +46,8 @@ pub(crate) struct Pending {
     pub begun: Mono,
     /// The row of the command table.
     pub row: usize,
+    /// The strongest level that it asked for.
+    pub level: Level,
     /// The command's arguments, if the slow log may need them.
     pub words: Vec<Bytes>,
     /// How the core's reply is converted for the client.
@@ -153,6 +156,7 @@ impl Pending {
             started,
             begun: started,
             row,
+            level: Level::default(),
             words: Vec::new(),
             transform: ReplyTransform::Unchanged,
             answer: None,
@@ -180,6 +184,8 @@ pub(crate) enum Popped {
         class: OutcomeClass,
         /// The level achieved, if it was served from the state.
         level: Option<Level>,
+        /// Otherwise the level that it asked for, and why it failed.
+        failure: Option<(Level, ErrorKind)>,
     },
     /// A reply that the frontend produced was written to the buffer.
     Local,
@@ -343,6 +349,10 @@ impl Pipeline {
             }
             Answer::Outcome { outcome, achieved } => {
                 let level = matches!(outcome, Outcome::Done { .. }).then_some(achieved.level);
+                let failure = match &outcome {
+                    Outcome::Failed(failure) => Some((front.level, failure.kind)),
+                    Outcome::Done { .. } => None,
+                };
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
                 if !front.is_silent {
                     let reply = std::mem::take(&mut front.transform).apply(reply);
@@ -356,6 +366,7 @@ impl Pipeline {
                     answered: front.answered,
                     class,
                     level,
+                    failure,
                 }
             }
         };

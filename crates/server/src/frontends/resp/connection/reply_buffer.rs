@@ -1,6 +1,7 @@
 //! The output buffer of one client. Small replies are copied into one buffer; large values are held
 //! by reference, so the state and this buffer share them until they are written.
 
+use crate::frontends::resp::state::command_stats::ErrorCounts;
 use crate::links::WriteQueue;
 use bytes::{Buf, Bytes, BytesMut};
 use proto::reply::Reply;
@@ -24,7 +25,7 @@ pub(crate) struct ReplyBuffer {
     /// Bytes of `chunks` that were ever written.
     written_bytes: u64,
     /// Error replies since the frontend last counted them.
-    pub errors: u64,
+    pub errors: ErrorCounts,
 }
 
 impl ReplyBuffer {
@@ -46,7 +47,9 @@ impl ReplyBuffer {
 
     /// Appends a reply.
     pub(crate) fn push(&mut self, reply: &Reply, version: Version) {
-        self.errors += u64::from(reply.is_error());
+        if let Reply::Error(text) = reply {
+            self.errors.count(text);
+        }
         if let Reply::Bulk(value) = reply
             && value.len() >= BY_REFERENCE_BYTES
         {

@@ -2,6 +2,7 @@
 //! connections.
 
 use super::client_cache::ClientCaches;
+use super::command_stats::CommandStats;
 use super::latency::Latency;
 use super::rates::Rates;
 use super::settings::Settings;
@@ -91,6 +92,8 @@ pub(crate) struct Shared {
     pub slow_log: SlowLog,
     /// LATENCY.
     pub latency: Latency,
+    /// The statistics by command and by error.
+    pub command_stats: CommandStats,
     /// CLIENT TRACKING.
     pub client_caches: ClientCaches,
     /// The recorder for QUARTET TRACE.
@@ -115,6 +118,7 @@ impl Shared {
     pub(crate) fn collect(&mut self, other: &mut Shared) {
         self.slow_log.collect(&mut other.slow_log);
         self.latency.collect(&mut other.latency);
+        self.command_stats.collect(&mut other.command_stats);
         self.trace.collect(&mut other.trace);
         self.backups.collect(&mut other.backups);
     }

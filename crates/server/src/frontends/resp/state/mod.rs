@@ -6,6 +6,7 @@
 //! * `client_cache`: the tracking table for client-side caching.
 
 pub(super) mod client_cache;
+pub(crate) mod command_stats;
 pub(super) mod context;
 pub(super) mod latency;
 pub(super) mod rates;

@@ -1,0 +1,180 @@
+//! The metrics that are read from the node's status and from the process at each scrape.
+
+use node::core::inspect::info_stats::InfoStats;
+use node::resources::status::{ShardStatus, Status};
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use std::sync::atomic::AtomicU64;
+
+/// A name, its description, and how to read its value.
+type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
+
+const GAUGES: [Reading; 10] = [
+    ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
+        u64::from(status.ready && !status.stopping)
+    }),
+    ("shards", "Shards of the cluster", |status, _| status.shards.len() as u64),
+    ("shards_without_leader", "Shards for which this node knows no leader", |status, _| {
+        count(status, |shard| shard.leader.is_none())
+    }),
+    (
+        "shards_under_replicated",
+        "Shards with fewer voters that this node can reach than the replication factor, or than the members if there are fewer",
+        |status, _| count(status, |shard| is_under_replicated(status, shard)),
+    ),
+    ("leaderships", "Shards that this node leads", |status, _| {
+        count(status, |shard| shard.leader == Some(status.node))
+    }),
+    ("replica_moves", "Shards whose replicas are moving", |status, _| {
+        count(status, |shard| shard.next.is_some())
+    }),
+    (
+        "keys",
+        "Keys in the shards that this node leads; the sum over all nodes is the cluster's",
+        |status, _| {
+            let led = status.shards.iter().filter(|shard| shard.leader == Some(status.node));
+            led.filter_map(|shard| shard.local.as_ref()).map(|local| local.keys).sum()
+        },
+    ),
+    ("memory_limit_bytes", "The limit for `quartet_state_bytes`; 0 if there is none", |status, _| {
+        status.memory_limit_bytes.unwrap_or(0)
+    }),
+    ("disk_free_bytes", "Free bytes on the disk of the data directory", |status, _| {
+        status.disk_free_bytes.unwrap_or(0)
+    }),
+    (
+        "oldest_unresolved_write_seconds",
+        "How long this node has held its oldest unresolved causal or eventual write; 0 if there is none",
+        |_, stats| stats.oldest_unresolved.as_secs(),
+    ),
+];
+
+const COUNTERS: [Reading; 5] = [
+    ("keyspace_hits", "Keys that this node's clients looked up and found", |_, stats| stats.lookups.hits),
+    ("keyspace_misses", "Keys that this node's clients looked up and did not find", |_, stats| {
+        stats.lookups.misses
+    }),
+    ("expired_keys", "Keys that expired in shards while this node led them", |_, stats| stats.expired_keys),
+    (
+        "superseded_writes",
+        "Causal and eventual writes that lost a conflict in shards while this node led them",
+        |_, stats| stats.superseded_writes,
+    ),
+    ("ladder_step_downs", "Times that a request fell back to the next level of its ladder", |_, stats| {
+        stats.step_downs
+    }),
+];
+
+fn count(status: &Status, is_counted: impl Fn(&ShardStatus) -> bool) -> u64 {
+    status.shards.iter().filter(|shard| is_counted(shard)).count() as u64
+}
+
+fn is_under_replicated(status: &Status, shard: &ShardStatus) -> bool {
+    let members = status.nodes.iter().filter(|node| node.leaving != "removed" && node.replaced_by.is_none());
+    let up = status.nodes.iter().filter(|node| matches!(node.state, "up" | "stopping"));
+    let voters = up.filter(|node| shard.replicas.contains(&node.id) && !shard.followers.contains(&node.id));
+    voters.count() < members.count().min(status.replication_factor as usize)
+}
+
+/// The resources that the process uses.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Process {
+    /// Resident memory.
+    pub resident_bytes: u64,
+    /// CPU time in user and kernel mode.
+    pub cpu_s: f64,
+    /// Open file descriptors.
+    pub open_files: u64,
+    /// Their limit.
+    pub max_open_files: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct DiskLabels {
+    state: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct BuildLabels {
+    version: &'static str,
+}
+
+/// A part of [`Metrics`](crate::metrics::Metrics).
+#[derive(Debug, Default)]
+pub struct NodeMetrics {
+    gauges: [Gauge; GAUGES.len()],
+    counters: [Counter; COUNTERS.len()],
+    disk_state: Family<DiskLabels, Gauge>,
+    build: Family<BuildLabels, Gauge>,
+    start_time_s: Gauge,
+    last_backup_s: Gauge,
+    resident_bytes: Gauge,
+    cpu_s: Counter<f64, AtomicU64>,
+    open_files: Gauge,
+    max_open_files: Gauge,
+}
+
+fn set(gauge: &Gauge, value: u64) {
+    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+}
+
+impl NodeMetrics {
+    pub(crate) fn register(&self, r: &mut Registry) {
+        GAUGES
+            .iter()
+            .zip(&self.gauges)
+            .for_each(|((name, help, _), gauge)| r.register(*name, *help, gauge.clone()));
+        COUNTERS
+            .iter()
+            .zip(&self.counters)
+            .for_each(|((name, help, _), counter)| r.register(*name, *help, counter.clone()));
+        let help = "1 for the current `state` of the data directory's disk: ok, low, out or stalled";
+        r.register("disk_state", help, self.disk_state.clone());
+        self.set_disk_state("ok");
+        r.register("build_info", "Always 1, with the `version` of the binary", self.build.clone());
+        r.register("start_time_seconds", "Unix time at which the node started", self.start_time_s.clone());
+        let help = "Unix time of the latest backup that completed while this process ran; 0 if there is none";
+        r.register("last_backup_timestamp_seconds", help, self.last_backup_s.clone());
+        r.register("resident_memory_bytes", "Resident memory of the process", self.resident_bytes.clone());
+        r.register("cpu_seconds", "CPU time of the process", self.cpu_s.clone());
+        r.register("open_files", "Open file descriptors of the process", self.open_files.clone());
+        r.register("max_open_files", "The limit for open file descriptors", self.max_open_files.clone());
+    }
+
+    /// Records the version of the binary, and the Unix time of the start.
+    pub fn started(&self, version: &'static str, at_s: u64) {
+        self.build.get_or_create(&BuildLabels { version }).set(1);
+        set(&self.start_time_s, at_s);
+    }
+
+    /// Records a complete backup of the state at this Unix time.
+    pub fn backed_up(&self, at_s: u64) {
+        set(&self.last_backup_s, at_s.max(self.last_backup_s.get().unsigned_abs()));
+    }
+
+    /// Takes the values of the node.
+    pub fn update(&self, status: &Status, stats: &InfoStats) {
+        GAUGES.iter().zip(&self.gauges).for_each(|((_, _, read), gauge)| set(gauge, read(status, stats)));
+        for ((_, _, read), counter) in COUNTERS.iter().zip(&self.counters) {
+            counter.inc_by(read(status, stats).saturating_sub(counter.get()));
+        }
+        self.set_disk_state(status.disk);
+    }
+
+    /// Takes the values of the process.
+    pub fn update_process(&self, process: Process) {
+        set(&self.resident_bytes, process.resident_bytes);
+        self.cpu_s.inc_by((process.cpu_s - self.cpu_s.get()).max(0.0));
+        set(&self.open_files, process.open_files);
+        set(&self.max_open_files, process.max_open_files);
+    }
+
+    fn set_disk_state(&self, current: &str) {
+        for state in ["ok", "low", "out", "stalled"] {
+            self.disk_state.get_or_create(&DiskLabels { state }).set(i64::from(state == current));
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Connects fault injection and the playground to the links, the clients and the core.
+
+use super::Driver;
+use crate::error::ServerError;
+use crate::faults::{FaultClient, FaultCommand, FaultMessage};
+use crate::workers::Worker;
+use proto::commands::{parse_request, resolve};
+use proto::reply::Reply;
+use proto::time::Mono;
+
+impl Driver {
+    /// Sends fault commands to the nodes, and their results to the clients.
+    pub(super) fn faults(&mut self, now: Mono) {
+        let mut asked = self.worker.resp.fault_commands();
+        asked.append(&mut self.asked_elsewhere);
+        let asked = asked
+            .into_iter()
+            .map(|(connection, request, command)| (FaultClient::Resp(connection, request), command));
+        let asked: Vec<(FaultClient, FaultCommand)> =
+            asked.chain(self.runtime.calls.fault_commands()).collect();
+        let links = &mut self.runtime.links;
+        for (client, command) in asked {
+            let members = self.worker.core.metadata().members.keys().copied().collect();
+            let is_allowed = links.faults().is_allowed();
+            self.pending_faults.begin(client, command, &members, is_allowed, now);
+        }
+        self.pending_faults.tick(now);
+        while let Some((node, number, request)) = self.pending_faults.next_request() {
+            // Only the local node replies immediately.
+            if let Some(answer) = links.send_fault(node, number, &request, now) {
+                self.pending_faults.on_reply(node, number, answer, now);
+            }
+        }
+        if let Some(view) = links.faults().take_changes().map(std::sync::Arc::new) {
+            self.with_all(|workers, _| {
+                workers.iter_mut().for_each(|worker| worker.resp.show_faults(view.clone()))
+            });
+            self.runtime.calls.show_faults(view);
+        }
+        for ended in self.pending_faults.ended() {
+            ended.silent.iter().for_each(|node| self.runtime.links.drop_fault_requests(*node));
+            match ended.client {
+                FaultClient::Resp(connection, request) => {
+                    let core = self.worker.resp.core_of(connection).index();
+                    self.with_all(|workers, _| {
+                        workers[core].resp.complete_fault(connection, request, ended.result, now);
+                        workers[core].flush();
+                    });
+                }
+                // If the receiver is gone, the client has hung up.
+                FaultClient::Http(answer) => drop(answer.send(ended.result)),
+            }
+        }
+    }
+
+    /// Sends, runs and answers the commands of the playground.
+    pub(super) fn playground(&mut self) -> Result<(), ServerError> {
+        for (to, words, client) in self.runtime.calls.playground_requests() {
+            self.playground.ask(to, words, client);
+        }
+        if self.playground.is_idle() {
+            return Ok(());
+        }
+        self.send_playground_messages();
+        for (origin, words) in self.playground.take_received() {
+            let now = self.runtime.clock.now();
+            let result = match resolve(&words) {
+                _ if !self.runtime.links.faults().is_allowed() => {
+                    Err(Reply::error(format!("ERR node {} was started without --allow-faults", self.me)))
+                }
+                Ok(row) if row.name == "quartet|replica" => {
+                    Err(self.with_all(|workers, now| Worker::run_relayed(workers, row, &words, now)))
+                }
+                _ => parse_request(&words),
+            };
+            match result {
+                Ok(parsed) => {
+                    let (client, completion) = tokio::sync::oneshot::channel();
+                    self.runtime.calls.submit(
+                        "playground",
+                        parsed.request,
+                        client,
+                        &mut self.worker.core,
+                        now,
+                    );
+                    self.playground.started(origin, completion, now.mono);
+                }
+                Err(reply) => self.playground.reply(origin, reply),
+            }
+        }
+        self.drain()?;
+        self.send_playground_messages();
+        Ok(())
+    }
+
+    fn send_playground_messages(&mut self) {
+        let now = self.runtime.clock.mono();
+        for (to, message) in self.playground.take_outgoing(now) {
+            if to == self.me {
+                self.playground.receive(to, message);
+            } else {
+                self.runtime.links.send_across_cuts(to, &FaultMessage::Playground(message), now);
+            }
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Serves the dashboard, whose files in `crates/server/dashboard` are compiled into the binary.
+//!
+//! Any user who can log in gets the files. Its permissions apply to the routes that they call.
+
+use axum::http::{HeaderName, Uri, header};
+use axum::response::{IntoResponse, Response};
+
+/// The page loads only these files, and its scripts cannot turn text into markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+const DIRECTORY: &str = "/dashboard/";
+const PAGE: &str = "index.html";
+
+macro_rules! files {
+    ($($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../../../dashboard/", $name)))),*]
+    };
+}
+
+const FILES: &[(&str, &str)] = files![
+    "activity.js" "api.js" "base.css" "chart.js" "clients.js" "cluster.js" "diagram.js" "dom.js"
+    "favicon.svg" "findings.js" "format.js" "header.js" "index.html" "keys.js" "lessons.js" "main.js"
+    "network.js" "nodes.js" "playground.js" "poll.js" "replicas.js" "samples.js" "shard.js" "shards.js"
+    "slowlog.js" "status.js" "text.js" "theme.js" "tour.js" "views.css" "widgets.js"
+];
+
+/// Whether the dashboard serves this path.
+pub(super) fn has_path(path: &str) -> bool {
+    path == "/" || path.starts_with(DIRECTORY)
+}
+
+pub(super) async fn file(uri: Uri) -> Response {
+    // The page's relative URLs work only at `/`.
+    let name =
+        uri.path().strip_prefix(DIRECTORY).map_or(Some(PAGE), |name| Some(name).filter(|name| *name != PAGE));
+    let Some((name, content)) = FILES.iter().find(|(known, _)| Some(*known) == name) else {
+        return super::unknown_path().await.into_response();
+    };
+    let kind = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("js") => "text/javascript; charset=utf-8",
+        _ => "image/svg+xml",
+    };
+    let headers: [(HeaderName, &str); 3] = [
+        (header::CONTENT_TYPE, kind),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::REFERRER_POLICY, "no-referrer"),
+    ];
+    (headers, *content).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_file_of_the_directory_is_served() {
+        let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/dashboard")).unwrap();
+        let mut names: Vec<String> =
+            files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+        names.retain(|name| [".html", ".css", ".js", ".svg"].iter().any(|ending| name.ends_with(ending)));
+        names.sort();
+        assert_eq!(FILES.iter().map(|(name, _)| *name).collect::<Vec<_>>(), names);
+    }
+}

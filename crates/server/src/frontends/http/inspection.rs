@@ -1,0 +1,162 @@
+//! Routes that collect a reply from several members: `/admin/activity`, `/admin/slowlog` and
+//! `/admin/replicas/{key}`.
+//!
+//! A member that does not reply gets an entry with an `error`, so one failed node hides no other.
+
+use super::access::Caller;
+use super::handoff::{Members, Route};
+use super::kvs::key_after;
+use super::problem::Problem;
+use super::query;
+use crate::frontends::text::{Text, json_of};
+use axum::http::{StatusCode, Uri};
+use axum::{Extension, Json};
+use bytes::Bytes;
+use proto::database::{Database, plain};
+use proto::ids::NodeId;
+use proto::limits::MAX_KEY_BYTES;
+use proto::reply::Reply;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+pub(super) const REPLICAS: &str = "/admin/replicas/";
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) async fn members(caller: &Caller, route: Route) -> Result<Vec<NodeId>, Problem> {
+    let not_ready =
+        || Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the node is starting or stopping");
+    let Members { ids, allows_faults } = caller.app.handoff.member_ids().await.ok_or_else(not_ready)?;
+    if route == Route::AcrossFaults && !allows_faults {
+        return Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "faults_not_allowed",
+            "this needs a node that was started with --allow-faults",
+        ));
+    }
+    Ok(ids)
+}
+
+/// Runs a command on these members at once. `read` turns a reply into an object, which gets the
+/// field `node`.
+pub(super) async fn ask(
+    caller: &Caller,
+    nodes: &[NodeId],
+    words: &[Bytes],
+    route: Route,
+    read: impl Fn(&Reply) -> Value,
+) -> Vec<Value> {
+    let pending: Vec<_> =
+        nodes.iter().map(|node| caller.app.handoff.run_on(*node, words.to_vec(), route)).collect();
+    let (deadline, mut all) = (Instant::now() + REPLY_TIMEOUT, Vec::new());
+    for (node, pending) in nodes.iter().zip(pending) {
+        let mut entry = match timeout_at(deadline, pending).await {
+            Ok(Ok(Reply::Error(text))) => json!({ "error": text.trim_start_matches("UNREACHABLE ") }),
+            Ok(Ok(reply)) => read(&reply),
+            _ => json!({ "error": format!("node {node} did not reply in time") }),
+        };
+        if !entry.is_object() {
+            entry = json!({ "error": "the reply is invalid" });
+        }
+        entry["node"] = node.0.into();
+        all.push(entry);
+    }
+    all
+}
+
+/// The JSON in a reply.
+pub(super) fn parsed(reply: &Reply) -> Value {
+    let Reply::Bulk(text) = reply else { return Value::Null };
+    serde_json::from_slice(text).unwrap_or_default()
+}
+
+/// Returns each member's request counts and latency histograms by consistency level, since its
+/// start.
+#[utoipa::path(get, path = "/admin/activity", tag = "admin", responses(
+    (status = 200, description = "`nodes` has the reply of each member to QUARTET ACTIVITY, or its `error`; `bounds_s` has the upper bounds of the buckets", body = serde_json::Value, content_type = "application/json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+))]
+pub(super) async fn activity(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
+    let nodes = members(&caller, Route::Links).await?;
+    let nodes = ask(&caller, &nodes, &["QUARTET", "ACTIVITY"].map(Bytes::from), Route::Links, parsed).await;
+    Ok(Json(json!({ "bounds_s": observe::tally::bounds_s().collect::<Vec<_>>(), "nodes": nodes })))
+}
+
+/// Returns the 20 newest entries of each member's slow log.
+#[utoipa::path(get, path = "/admin/slowlog", tag = "admin", responses(
+    (status = 200, description = "`nodes` has the `entries` of each member, or its `error`", body = serde_json::Value, content_type = "application/json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+))]
+pub(super) async fn slow_log(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
+    let entry = |fields: &Value| json!({ "id": fields[0], "time_s": fields[1], "duration_us": fields[2], "command": fields[3], "client": fields[4] });
+    let read = |reply: &Reply| json!({ "entries": json_of(reply).as_array().into_iter().flatten().map(entry).collect::<Vec<_>>() });
+    let nodes = members(&caller, Route::Links).await?;
+    let nodes = ask(&caller, &nodes, &["SLOWLOG", "GET", "20"].map(Bytes::from), Route::Links, read).await;
+    Ok(Json(json!({ "nodes": nodes })))
+}
+
+/// The command that inspects the key of a request.
+pub(super) fn replica_command(uri: &Uri) -> Result<Vec<Bytes>, Problem> {
+    let key = query::database(uri)?.stored(&key_after(REPLICAS, uri)?);
+    Ok(vec!["QUARTET".into(), "REPLICA".into(), key])
+}
+
+/// Returns a key of any type as each replica holds it, with its unresolved writes and conflicts.
+#[utoipa::path(get, path = "/admin/replicas/{key}", tag = "admin",
+    params(
+        ("key" = String, Path, description = "The key, percent-encoded. For the keys . and .. use /admin/replicas/?key=.."),
+        ("db" = Option<u8>, Query, maximum = 15, description = "The database; 0 by default"),
+        ("across_faults" = Option<bool>, Query, description = "Also reach the replicas behind injected cuts; needs --allow-faults"),
+    ),
+    responses(
+        (status = 200, description = "`replicas` has the `committed` and the `visible` value of each replica, or its `error`", body = serde_json::Value, content_type = "application/json"),
+        (status = 400, description = "The request is invalid; code `bad_parameter` and others", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 403, description = "The user may not do this, code `forbidden`; or the node does not allow faults, code `faults_not_allowed`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    ))]
+pub(super) async fn replicas(Extension(caller): Extension<Caller>, uri: Uri) -> Result<Json<Value>, Problem> {
+    let in_query = if uri.path() == REPLICAS { "key" } else { "db" };
+    query::allow_only(&uri, &["db", "across_faults", in_query])?;
+    let words = replica_command(&uri)?;
+    let route = match query::parsed(&uri, "across_faults", "true or false")? {
+        Some(true) => {
+            caller.check_words(&["QUARTET", "FAULT"].map(Bytes::from), Database::MAIN)?;
+            Route::AcrossFaults
+        }
+        _ => Route::Links,
+    };
+    let nodes = members(&caller, route).await?;
+    let mut answers = ask(&caller, &nodes, &words, route, parsed).await;
+    // Nodes on the smaller side of a partition know no leader.
+    let Some(location) = answers
+        .iter()
+        .filter(|answer| answer["error"].is_null())
+        .max_by_key(|answer| answer["leader"].is_number())
+        .cloned()
+    else {
+        return Err(Problem::bad_request("refused", answers[0]["error"].as_str().unwrap_or_default()));
+    };
+    let placed = location["replicas"].as_array().cloned().unwrap_or_default();
+    answers.retain(|answer| answer["local"].is_object() || placed.contains(&answer["node"]));
+    let replica = |mut answer: Value| match (answer["node"].take(), answer["local"].take()) {
+        (node, mut local @ Value::Object(_)) => {
+            local["node"] = node;
+            local
+        }
+        (node, _) => {
+            json!({ "node": node, "error": answer["error"].as_str().unwrap_or("the replica has no state yet") })
+        }
+    };
+    Ok(Json(json!({
+        "key": Text::new(plain(&words[2]), MAX_KEY_BYTES),
+        "slot": location["slot"],
+        "shard": location["shard"],
+        "leader": location["leader"],
+        "replicas": answers.into_iter().map(replica).collect::<Vec<_>>(),
+    })))
+}

@@ -1,0 +1,150 @@
+//! `GET /kvs/?prefix=`: lists keys in pages, in the order of SCAN.
+
+use super::access::Caller;
+use super::kvs::{submit, unexpected};
+use super::options::Options;
+use super::parameters::{HeaderOptions, QueryOptions};
+use super::problem::Problem;
+use super::query;
+use crate::frontends::text::Text;
+use axum::Json;
+use axum::http::{HeaderMap, Method, Uri};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use proto::commands::{parse_in, resolve};
+use proto::database::Database;
+use proto::limits::{MAX_KEY_BYTES, MAX_LISTED_KEYS, MAX_SHOWN_VALUE_BYTES};
+use proto::reply::Reply;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+pub(super) const PARAMETERS: [&str; 5] = ["prefix", "limit", "cursor", "values", "db"];
+const DEFAULT_LIMIT: usize = 100;
+/// The SCAN calls of one page. They bound its time if few keys match.
+const MAX_CALLS: usize = 12;
+
+/// One page of keys.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Page {
+    keys: Vec<Entry>,
+    /// Pass this as `cursor` to get the next page. Null on the last page.
+    cursor: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Entry {
+    key: Text,
+    /// With `values=true`: the first 4 KiB of the value, if it is a string.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<Text>,
+}
+
+/// Whether a request asks for a listing instead of one key.
+pub(super) fn is_listing(method: &Method, uri: &Uri) -> bool {
+    method.is_safe() && has_prefix(uri)
+}
+
+pub(super) fn has_prefix(uri: &Uri) -> bool {
+    uri.path() == "/kvs/" && !matches!(query::bytes(uri, "prefix"), Ok(None))
+}
+
+/// Lists the keys with a prefix. A page may be short or empty although `cursor` is not null.
+#[utoipa::path(get, path = "/kvs/", operation_id = "list_keys", tag = "kvs",
+    params(
+        ("prefix" = String, Query, description = "The beginning of the keys; may be empty"),
+        ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, description = "The approximate number of keys; 100 by default"),
+        ("cursor" = Option<String>, Query, description = "From the previous page"),
+        ("values" = Option<bool>, Query, description = "Also return the values of strings"),
+        ("db" = Option<u8>, Query, maximum = 15, description = "The database; 0 by default"),
+        HeaderOptions,
+        QueryOptions,
+    ),
+    responses(
+        (status = 200, description = "The keys that the user may read", body = Page, content_type = "application/json"),
+        (status = 400, description = "The request is invalid; code `bad_parameter` and others", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
+    ))]
+pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Result<Response, Problem> {
+    let options = Options::read(headers, uri)?;
+    options.for_read()?;
+    if !options.preconditions.are_none() || query::bytes(uri, "key")?.is_some() {
+        return Err(Problem::bad_request(
+            "contradiction",
+            "a listing takes no key, If-Match or If-None-Match",
+        ));
+    }
+    let expected = format!("a number from 1 to {MAX_LISTED_KEYS}");
+    let limit = query::parsed(uri, "limit", &expected)?.unwrap_or(DEFAULT_LIMIT);
+    if !(1..=MAX_LISTED_KEYS).contains(&limit) {
+        return Err(query::invalid("limit", &expected));
+    }
+    let has_values = query::parsed(uri, "values", "true or false")?.unwrap_or(false);
+    let mut cursor: u64 = query::parsed(uri, "cursor", "the cursor of the previous page")?.unwrap_or(0);
+    let pattern = pattern_of(&query::bytes(uri, "prefix")?.unwrap_or_default());
+    let reader = Reader { caller, options, database: query::database(uri)? };
+    let (mut found, mut count) = (Vec::new(), limit);
+    for _ in 0..MAX_CALLS {
+        let (next, keys) = reader.scan(cursor, &pattern, count).await?;
+        // Expect the same density in the next call.
+        let missing = limit.saturating_sub(found.len() + keys.len());
+        count = (count * missing / keys.len().max(1)).min(4 * count).min(10 * MAX_LISTED_KEYS);
+        found.extend(keys);
+        cursor = next;
+        if cursor == 0 || missing == 0 {
+            break;
+        }
+    }
+    let mut keys = Vec::new();
+    for key in found {
+        let value = if has_values { reader.value(&key).await? } else { None };
+        keys.push(Entry { key: Text::new(&key, MAX_KEY_BYTES), value });
+    }
+    Ok(Json(Page { keys, cursor: (cursor != 0).then(|| cursor.to_string()) }).into_response())
+}
+
+fn pattern_of(prefix: &[u8]) -> Bytes {
+    let escaped = |byte: &u8| br"*?[]\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
+    prefix.iter().flat_map(escaped).chain([b'*']).collect()
+}
+
+struct Reader<'a> {
+    caller: &'a Caller,
+    options: Options,
+    database: Database,
+}
+
+impl Reader<'_> {
+    /// Runs a Redis command with the caller's permissions.
+    async fn run(&self, argv: &[Bytes]) -> Result<Reply, Problem> {
+        let row = resolve(argv).map_err(unexpected)?;
+        self.caller.check(row, argv, self.database)?;
+        let command = parse_in(self.database, argv).map_err(unexpected)?;
+        let (mut reply, _) = submit(self.caller, row.name, command, &self.options).await?;
+        self.caller.account.user.rights.hide_keys(row, self.database, &mut reply);
+        Ok(reply)
+    }
+
+    async fn scan(&self, cursor: u64, pattern: &Bytes, count: usize) -> Result<(u64, Vec<Bytes>), Problem> {
+        let (cursor, count) = (cursor.to_string().into(), count.max(1).to_string().into());
+        let reply = self
+            .run(&["SCAN".into(), cursor, "MATCH".into(), pattern.clone(), "COUNT".into(), count])
+            .await?;
+        if let Reply::Array(parts) = &reply
+            && let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..]
+            && let Ok(next) = String::from_utf8_lossy(next).parse()
+        {
+            let key = |key: &Reply| if let Reply::Bulk(key) = key { Some(key.clone()) } else { None };
+            return Ok((next, keys.iter().filter_map(key).collect()));
+        }
+        Err(unexpected(reply))
+    }
+
+    async fn value(&self, key: &Bytes) -> Result<Option<Text>, Problem> {
+        Ok(match self.run(&["GET".into(), key.clone()]).await? {
+            Reply::Bulk(value) => Some(Text::new(&value, MAX_SHOWN_VALUE_BYTES)),
+            _ => None,
+        })
+    }
+}

@@ -1,0 +1,228 @@
+//! The statistics of `INFO commandstats`, `errorstats` and `latencystats`, and `LATENCY HISTOGRAM`.
+//!
+//! A command's time runs from its admission to its completion, as in SLOWLOG. Commands that the
+//! frontend answers itself, and the wait of a blocking command, count as taking no time.
+
+use bytes::Bytes;
+use proto::commands::{Row, table};
+use proto::limits::{MAX_ERROR_CODE_BYTES, MAX_ERROR_CODES};
+use proto::reply::Reply;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Each doubling of the time has `1 << PRECISION` buckets.
+const PRECISION: u32 = 3;
+
+/// The number of error replies, by their first word.
+#[derive(Debug, Default)]
+pub(crate) struct ErrorCounts(BTreeMap<String, u64>);
+
+impl ErrorCounts {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    #[cold]
+    pub(crate) fn count(&mut self, error: &str) {
+        let is_code = |word: &&str| {
+            (1..=MAX_ERROR_CODE_BYTES).contains(&word.len())
+                && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        };
+        self.add(error.split(' ').next().filter(is_code).unwrap_or("ERR"), 1);
+    }
+
+    /// Scripts can return any code. Those beyond the limit count as `ERR`.
+    fn add(&mut self, code: &str, count: u64) {
+        let has_room = self.0.len() < MAX_ERROR_CODES;
+        match self.0.get_mut(code) {
+            Some(known) => *known += count,
+            None => *self.0.entry(if has_room { code } else { "ERR" }.to_owned()).or_default() += count,
+        }
+    }
+
+    /// Takes over the counts of `other`, and returns their sum.
+    pub(crate) fn collect(&mut self, other: &mut ErrorCounts) -> u64 {
+        let taken = std::mem::take(&mut other.0);
+        taken.iter().for_each(|(code, count)| self.add(code, *count));
+        taken.values().sum()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+struct Calls {
+    executed: u64,
+    rejected: u64,
+    failed: u64,
+    total_us: u64,
+    buckets: Vec<u64>,
+}
+
+/// The statistics of one worker since its start or CONFIG RESETSTAT.
+#[derive(Debug, Default)]
+pub(crate) struct CommandStats {
+    /// By row number.
+    calls: Vec<Calls>,
+    pub errors: ErrorCounts,
+}
+
+fn bucket_of(us: u64) -> usize {
+    let shift = (us | 1).ilog2().saturating_sub(PRECISION);
+    ((u64::from(shift) << PRECISION) + (us >> shift)) as usize
+}
+
+/// The longest time in a bucket.
+fn upper_bound_us(bucket: usize) -> u64 {
+    let shift = (bucket >> PRECISION).saturating_sub(1);
+    ((bucket - (shift << PRECISION) + 1) << shift) as u64 - 1
+}
+
+#[inline]
+fn slot<T: Clone + Default>(all: &mut Vec<T>, at: usize) -> &mut T {
+    if at >= all.len() {
+        all.resize(at + 1, T::default());
+    }
+    &mut all[at]
+}
+
+impl Calls {
+    /// The upper bound of each bucket that is not empty, with the number of calls up to it.
+    fn cumulative(&self) -> impl Iterator<Item = (u64, u64)> {
+        let used = self.buckets.iter().enumerate().filter(|(_, count)| **count > 0);
+        used.scan(0, |sum, (bucket, count)| {
+            *sum += count;
+            Some((upper_bound_us(bucket), *sum))
+        })
+    }
+
+    fn percentile_us(&self, percent: f64) -> u64 {
+        let rank = self.executed as f64 * percent / 100.0;
+        self.cumulative().find(|(_, count)| *count as f64 >= rank).map_or(0, |(bound, _)| bound)
+    }
+}
+
+impl CommandStats {
+    /// Counts a command that was executed.
+    #[inline]
+    pub(crate) fn executed(&mut self, row: usize, took: Duration, has_failed: bool) {
+        let (calls, us) = (slot(&mut self.calls, row), took.as_micros() as u64);
+        calls.executed += 1;
+        calls.failed += u64::from(has_failed);
+        calls.total_us += us;
+        *slot(&mut calls.buckets, bucket_of(us)) += 1;
+    }
+
+    /// Counts a command that was not allowed to run.
+    pub(crate) fn rejected(&mut self, row: usize) {
+        slot(&mut self.calls, row).rejected += 1;
+    }
+
+    /// Takes over the statistics of another worker.
+    pub(crate) fn collect(&mut self, other: &mut CommandStats) {
+        self.errors.collect(&mut other.errors);
+        for (row, more) in std::mem::take(&mut other.calls).into_iter().enumerate() {
+            let calls = slot(&mut self.calls, row);
+            calls.executed += more.executed;
+            calls.rejected += more.rejected;
+            calls.failed += more.failed;
+            calls.total_us += more.total_us;
+            more.buckets.iter().enumerate().for_each(|(at, count)| *slot(&mut calls.buckets, at) += count);
+        }
+    }
+
+    fn used(&self) -> impl Iterator<Item = (&'static Row, &Calls)> {
+        table().iter().zip(&self.calls).filter(|(_, calls)| calls.executed + calls.rejected > 0)
+    }
+
+    /// The lines of an INFO section; none for other sections than these three.
+    pub(crate) fn info(&self, section: &str) -> Vec<String> {
+        let command = |(row, calls): (&Row, &Calls)| {
+            let Calls { executed, rejected, failed, total_us, .. } = calls;
+            let mean_us = *total_us as f64 / (*executed).max(1) as f64;
+            format!(
+                "cmdstat_{}:calls={executed},usec={total_us},usec_per_call={mean_us:.2},rejected_calls={rejected},failed_calls={failed}",
+                row.name
+            )
+        };
+        let latency = |(row, calls): (&Row, &Calls)| {
+            let [p50, p99, p999] = [50.0, 99.0, 99.9].map(|percent| calls.percentile_us(percent));
+            format!("latency_percentiles_usec_{}:p50={p50}.000,p99={p99}.000,p99.9={p999}.000", row.name)
+        };
+        match section {
+            "commandstats" => self.used().map(command).collect(),
+            "latencystats" => self.used().filter(|(_, calls)| calls.executed > 0).map(latency).collect(),
+            "errorstats" => {
+                self.errors.0.iter().map(|(code, count)| format!("errorstat_{code}:count={count}")).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// LATENCY HISTOGRAM [command…]: cumulative counts by powers of two of microseconds.
+    pub(crate) fn histogram(&self, names: &[Bytes]) -> Reply {
+        let is_named = |row: &Row| {
+            let is_row = |name: &Bytes| {
+                [row.name].iter().chain(&row.container()).any(|own| name.eq_ignore_ascii_case(own.as_bytes()))
+            };
+            names.is_empty() || names.iter().any(is_row)
+        };
+        let entry = |(row, calls): (&Row, &Calls)| {
+            let doubling: BTreeMap<u64, u64> =
+                calls.cumulative().map(|(us, count)| ((us + 1).next_power_of_two(), count)).collect();
+            let pairs =
+                doubling.into_iter().map(|(us, count)| (Reply::Int(us as i64), Reply::Int(count as i64)));
+            let fields = vec![
+                (Reply::bulk("calls"), Reply::Int(calls.executed as i64)),
+                (Reply::bulk("histogram_usec"), Reply::Map(pairs.collect())),
+            ];
+            (Reply::bulk(row.name), Reply::Map(fields))
+        };
+        Reply::Map(
+            self.used().filter(|(row, calls)| calls.executed > 0 && is_named(row)).map(entry).collect(),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_bounds_its_times_within_an_eighth() {
+        for us in (0..5_000).chain([1 << 20, (1 << 30) - 1, 3_600_000_000]) {
+            let bound = upper_bound_us(bucket_of(us));
+            assert!((us..=us + us / 8).contains(&bound), "{us}: {bound}");
+            assert_eq!(bucket_of(bound + 1), bucket_of(us) + 1);
+        }
+    }
+
+    #[test]
+    fn the_statistics_of_workers_are_merged() {
+        let get = table().iter().position(|row| row.name == "get").unwrap();
+        let (mut first, mut second) = (CommandStats::default(), CommandStats::default());
+        (0..99).for_each(|_| first.executed(get, Duration::from_micros(7), false));
+        second.executed(get, Duration::from_micros(1_000), true);
+        second.rejected(get);
+        first.collect(&mut second);
+        assert_eq!(
+            first.info("commandstats"),
+            ["cmdstat_get:calls=100,usec=1693,usec_per_call=16.93,rejected_calls=1,failed_calls=1"]
+        );
+        assert_eq!(
+            first.info("latencystats"),
+            ["latency_percentiles_usec_get:p50=7.000,p99=7.000,p99.9=1023.000"]
+        );
+        assert!(second.info("commandstats").is_empty());
+        let histogram = format!("{:?}", first.histogram(&["GET".into()]));
+        assert!(histogram.contains("[(Int(8), Int(99)), (Int(1024), Int(100))]"), "{histogram}");
+        assert_eq!(first.histogram(&["set".into()]), Reply::Map(Vec::new()));
+    }
+
+    #[test]
+    fn error_codes_are_limited_and_cannot_break_a_line() {
+        let mut stats = CommandStats::default();
+        ["WRONGTYPE a", "a:b\r\nc", ""].into_iter().for_each(|error| stats.errors.count(error));
+        assert_eq!(stats.info("errorstats"), ["errorstat_ERR:count=2", "errorstat_WRONGTYPE:count=1"]);
+        (0..10 * MAX_ERROR_CODES).for_each(|number| stats.errors.count(&format!("E{number}")));
+        assert_eq!(stats.info("errorstats").len(), MAX_ERROR_CODES);
+    }
+}
