@@ -24,6 +24,7 @@ fn lints() -> Vec<Step> {
             commands: &[
                 "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions {scripts:py}",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/differential",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
             ],
             ..Step::FATAL
         },

@@ -63,6 +63,19 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step {
+            name: "kubernetes",
+            tools: &[
+                PYTHON,
+                Tool::Root,
+                Tool::Directory("kubernetes"),
+                Tool::Program("bwrap"),
+                Tool::Program("openssl"),
+                Tool::NodeModule("s3rver"),
+            ],
+            commands: &["python3 tests/kubernetes/run.py"],
+            ..RELEASE
+        },
+        Step {
             name: "openapi",
             tools: &[PYTHON, Tool::PythonModule("schemathesis")],
             commands: &["python3 tests/api/run.py"],
