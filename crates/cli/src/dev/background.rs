@@ -6,7 +6,7 @@
 //! nodes.
 
 use super::cluster::DevError;
-use super::command::{Description, announce, plan};
+use super::command::{Description, announce, announce_dashboard, plan};
 use super::lock;
 use super::plan::Plan;
 use crate::admin::wait;
@@ -42,6 +42,7 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
             "the cluster in {} is already running with its original options",
             plan.data.display()
         ));
+        announce_dashboard(&plan, first.unwrap_or(1));
         return announce(&plan, first.unwrap_or(1), arguments, true).map(|()| Exit::Done);
     }
     output::eprint(format_args!("starting {} nodes with data in {}", plan.nodes, plan.data.display()));
@@ -52,7 +53,7 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     if plan.has_certificates() {
         plan.trust_certificates().map_err(DevError)?;
     }
-    description.announce_standalone_ports(&plan);
+    description.announce_addresses(&plan);
     match arguments.json {
         true => output::print_json(line.trim_end())?,
         false => announce(&plan, description.first(), arguments, true)?,

@@ -44,8 +44,10 @@ impl Description {
         self.nodes.first().map_or(1, |node| node.id)
     }
 
-    /// Prints the standalone ports, and names those that could not be opened.
-    pub(super) fn announce_standalone_ports(&self, plan: &Plan) {
+    /// Prints the dashboard's address and the standalone ports, and names those that could not be
+    /// opened.
+    pub(super) fn announce_addresses(&self, plan: &Plan) {
+        announce_dashboard(plan, self.first());
         let open: Vec<&str> = self.nodes.iter().filter_map(|node| node.standalone.as_deref()).collect();
         if !open.is_empty() {
             output::eprint(format_args!(
@@ -116,7 +118,7 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
     let id =
         layout.ok_or_else(|| Failure::bad_input("cannot read the id of the cluster"))?.cluster.to_string();
     let description = description(&cluster, id);
-    description.announce_standalone_ports(cluster.plan());
+    description.announce_addresses(cluster.plan());
     match arguments.json {
         true => output::print_json(
             serde_json::to_string(&description).expect("strings and numbers are valid JSON"),
@@ -196,6 +198,13 @@ fn serves(cluster: &mut Cluster, stop: &AtomicBool) -> Result<bool, Failure> {
         std::thread::sleep(POLL_INTERVAL);
     }
     Ok(false)
+}
+
+pub(super) fn announce_dashboard(plan: &Plan, node: u64) {
+    let scheme = if plan.tls.is_some() { "https" } else { "http" };
+    for node in plan.node_plans().iter().filter(|planned| planned.id == node) {
+        output::eprint(format_args!("dashboard: {scheme}://{}/", node.http));
+    }
 }
 
 /// Prints example commands for a ready cluster.
