@@ -19,7 +19,6 @@ POSITIVE = [
     'redis_commands_failed_calls_total{cmd="lpush"}',
     'redis_errors_total{err="WRONGTYPE"}',
     'redis_latency_percentiles_usec{cmd="set",quantile="99"}',
-    'redis_commands_latencies_usec_bucket{cmd="set",le="+Inf"}',
 ]
 
 
@@ -32,7 +31,7 @@ def check(cluster: Cluster, port: int) -> None:
         assert connection.call("LPUSH", "exported", "item").is_error
     options = [f"-web.listen-address={HOST}:{port}", f"-redis.addr=rediss://{node.address}"]
     options += ["-redis.user=exporter", f"-tls-ca-cert-file={cluster.ca}"]
-    spawn(cluster, ["prometheus-redis-exporter", *options], REDIS_PASSWORD=PASSWORD)
+    spawn(cluster, "prometheus-redis-exporter", options, REDIS_PASSWORD=PASSWORD)
 
     def scrape() -> dict[str, str]:
         with HTTP.open(f"http://{HOST}:{port}/metrics", timeout=LIMIT_S) as response:

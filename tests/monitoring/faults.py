@@ -89,14 +89,13 @@ def disks_are_slow(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
 
 def memory_is_corrupt_and_a_node_crashes(cluster: Cluster, prometheus: Prometheus) -> Iterator[Expected]:
     _, corrupt, crashing = cluster.nodes
-    value = secrets.token_hex(32).encode()
-    cluster.change("SET", "original", value)
+    key, value = "{corrupt}:original", secrets.token_hex(32).encode()
+    cluster.change("SET", key, value)
     with closing(corrupt.connect()) as connection:
-        wait_until("the value", lambda: connection.call("GET@eventual", "original").data == value)
+        wait_until("the value", lambda: connection.call("GET@eventual", key).data == value)
     flip_bit(corrupt, value)
-    # Only a write brings the corrupt value into the replica's hash.
-    cluster.change("EVAL", "redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]))", 1, "original")
-    cluster.change("SETBIT", "original", 100, 1)
+    # A replica hashes only what it writes, so the value must be copied within its shard.
+    cluster.change("COPY", key, "{corrupt}:copy", "REPLACE")
     yield Expected({("QuartetReplicasDiverged", corrupt.instance)})
     cluster.wait_until_ready()
 

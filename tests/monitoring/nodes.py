@@ -46,7 +46,7 @@ class Node:
         self.disk.mkdir()
         mount = ["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", str(self.disk)]
         subprocess.run(mount, check=True)
-        cluster.stack.callback(subprocess.run, ["umount", "--lazy", self.disk], check=True)
+        cluster.stack.callback(lambda: subprocess.run(["umount", "--lazy", self.disk], check=True))
         self.start()
         cluster.stack.callback(self.kill)
 

@@ -1,6 +1,7 @@
 """A Prometheus server with a copy of the packaged configuration and alerts, in which time is short."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -11,9 +12,10 @@ from pathlib import Path
 from typing import Any
 
 from nodes import HOST, PASSWORD, Cluster
-from package import PACKAGE
+from package import PACKAGE, ROOT
 from waiting import LIMIT_S, wait_until
 
+TOOLS = Path(os.environ.get("PROMETHEUS_TOOLS", ROOT / "target/gate/prometheus/usr/bin")).resolve()
 # Durations are divided by this.
 SPEEDUP = 20
 # The backup alert would still take over an hour, so durations in hours become seconds instead.
@@ -30,11 +32,15 @@ def scale(text: str) -> str:
     return DURATION.sub(lambda it: f"{it[1]}{int(it[2]) * SCALED_UNIT_MS[it[3]]}ms", text)
 
 
-def spawn(cluster: Cluster, command: list[str], **environment: str) -> None:
+def promtool(*arguments: str) -> None:
+    done = subprocess.run([TOOLS / "promtool", *arguments], cwd=PACKAGE, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def spawn(cluster: Cluster, program: str, options: list[str], **environment: str) -> None:
     """Starts a program that runs until the cluster is removed."""
-    with (cluster.directory / f"{command[0]}.log").open("ab") as log:
-        program = shutil.which(command[0])
-        process = subprocess.Popen(command, executable=program, stdout=log, stderr=log, env=environment)
+    with (cluster.directory / f"{program}.log").open("ab") as log:
+        process = subprocess.Popen([TOOLS / program, *options], stdout=log, stderr=log, env=environment)
     cluster.stack.callback(process.wait)
     cluster.stack.callback(process.kill)
 
@@ -57,12 +63,12 @@ class Prometheus:
         self.url = f"http://{HOST}:{port}/api/v1"
         self.started = time.time()
         config = configure(cluster, cluster.directory / "prometheus")
-        subprocess.run(["promtool", "check", "config", config], check=True, stdout=subprocess.DEVNULL)
+        promtool("check", "config", str(config))
         options = [f"--config.file={config}", f"--storage.tsdb.path={config.parent / 'data'}"]
         options += [f"--web.listen-address={HOST}:{port}"]
         options += [f"--query.lookback-delta={300 // SPEEDUP}s"]
-        spawn(cluster, ["prometheus", *options])
-        wait_until("a scrape of all nodes", lambda: len(self.query("quartet_ready == 1")) == 3)
+        spawn(cluster, "prometheus", options)
+        wait_until("a scrape of all nodes", lambda: len(self.query("up == 1")) == 3)
 
     def get(self, path: str, **parameters: str | float) -> dict[str, Any]:
         url = f"{self.url}/{path}?{urllib.parse.urlencode(parameters)}"

@@ -4,13 +4,13 @@
 A rolling restart and the mistakes of clients must fire no alert. Then each alert must fire under a
 real fault and clear after it, and each query of the Grafana dashboard must have returned data.
 
-The tests share one cluster, so the first failure ends the run.
+The tests share one cluster, so the first failure ends the run. prometheus, promtool and
+prometheus-redis-exporter must be in target/gate/prometheus/usr/bin (or PROMETHEUS_TOOLS).
 """
 
 import argparse
 import math
 import os
-import subprocess
 import sys
 import tempfile
 import time
@@ -26,8 +26,8 @@ import exporter
 import load
 from faults import FAULTS, Expected
 from nodes import Cluster
-from package import PACKAGE, alerts, panel_queries, variable_queries
-from prometheus import SPEEDUP, Alert, Prometheus
+from package import alerts, panel_queries, variable_queries
+from prometheus import SPEEDUP, Alert, Prometheus, promtool
 from waiting import repeating, wait_until
 
 BACKUP_OVERDUE = ("QuartetBackupOverdue", "")
@@ -43,8 +43,8 @@ class Inconclusive(Exception):
 
 
 def unit_tests() -> None:
-    for arguments in [("check", "rules", "alerts.yml"), ("test", "rules", "alerts.test.yml")]:
-        subprocess.run(["promtool", *arguments], cwd=PACKAGE, check=True)
+    promtool("check", "rules", "alerts.yml")
+    promtool("test", "rules", "alerts.test.yml")
 
 
 class Suite:

@@ -25,7 +25,14 @@ fn lints() -> Vec<Step> {
                 "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions {scripts:py}",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/differential",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/monitoring tests/differential/resp.py",
             ],
+            ..Step::FATAL
+        },
+        Step {
+            name: "lint-monitoring",
+            tools: &[PYTHON],
+            commands: &["python3 tests/monitoring/references.py"],
             ..Step::FATAL
         },
         Step {

@@ -63,6 +63,12 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step {
+            name: "monitoring",
+            tools: &[PYTHON, Tool::Root, Tool::Directory("prometheus"), Tool::Program("prlimit")],
+            commands: &["python3 tests/monitoring/run.py"],
+            ..RELEASE
+        },
+        Step {
             name: "kubernetes",
             tools: &[
                 PYTHON,
