@@ -10,12 +10,14 @@ use proto::time::Mono;
 use std::sync::{Arc, Mutex, Weak};
 use tls::Socket;
 
+type WeakSocket = Weak<Mutex<Socket<TcpStream>>>;
+
 /// The byte.
 pub(super) const BUSY: u8 = 1;
 
 /// The accepted connections of all linked members, for another thread.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BusyNotices(Arc<Mutex<Vec<Weak<Mutex<Socket<TcpStream>>>>>>);
+pub(crate) struct BusyNotices(Arc<Mutex<Vec<WeakSocket>>>);
 
 impl BusyNotices {
     /// Adds a connection, for as long as it is open.

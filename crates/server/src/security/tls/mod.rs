@@ -42,7 +42,7 @@ enum Peers {
     /// Without a cluster secret, links are not encrypted.
     Plain,
     Generated(PeerTls),
-    FromFiles(Reloading<PeerTls>),
+    FromFiles(Box<Reloading<PeerTls>>),
 }
 
 /// A file in use, in the status.
@@ -186,9 +186,11 @@ impl Certificates {
             .as_ref()
             .map(|files| Reloading::load(files, ["tls-cert", "tls-client-ca"], configs::for_clients));
         let peers = match (&config.peer_tls, &config.secret) {
-            (Some(files), _) => {
-                Peers::FromFiles(Reloading::load(files, ["peer-cert", "peer-ca"], PeerTls::from_files)?)
-            }
+            (Some(files), _) => Peers::FromFiles(Box::new(Reloading::load(
+                files,
+                ["peer-cert", "peer-ca"],
+                PeerTls::from_files,
+            )?)),
             (None, Some(_)) => Peers::Generated(PeerTls::generated()),
             (None, None) => Peers::Plain,
         };
