@@ -18,7 +18,8 @@ function findChromium() {
 
 /** Runs `use` with a new browser, and then closes it. */
 async function withBrowser(use) {
-  const browser = await chromium.launch({ executablePath: findChromium(), args: ['--disable-gpu', '--disable-quic'] });
+  const args = ['--disable-gpu', '--disable-quic'];
+  const browser = await chromium.launch({ executablePath: findChromium(), args });
   try {
     return await use(browser);
   } finally {
@@ -56,6 +57,8 @@ const press = (scope, name) => scope.getByRole('button', { name, exact: true }).
  * it also saves the page as `name`.
  */
 async function audit(page, name) {
+  // The fixed header would cover a part of a scrolled page.
+  await page.evaluate('scrollTo(0, 0)');
   if (process.env.SCREENSHOTS) {
     await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${name}.png`), fullPage: true });
   }

@@ -83,6 +83,7 @@ async function deadNodes(cluster, browser) {
   await test('keys can be found without a quorum', async () => {
     cluster.kill(2);
     await see(survivor, '#key .verdict', '2 did not answer');
+    await see(survivor, '#key .replica', 'unconfirmed');
     await press(survivor, 'Search');
     await see(survivor, '#key-list [role=status]', /^1 key$/);
     await audit(survivor, 'dead-replicas');
@@ -167,7 +168,13 @@ async function keysAndClients(cluster, browser) {
   await test('every type and database can be shown', async () => {
     await page.getByLabel('Prefix').fill('type:');
     await press(page, 'Search');
-    const shown = { set: 'green', zset: 'ada1.5', stream: '1-1event login', long: 'KiB in all', list: 'The first 100 of 150' };
+    const shown = {
+      set: 'green',
+      zset: 'ada1.5',
+      stream: '1-1event login',
+      long: 'KiB in all',
+      list: 'The first 100 of 150',
+    };
     for (const [type, text] of Object.entries(shown)) {
       await open(page, `type:${type}`);
       await see(page, '#key .value', text);

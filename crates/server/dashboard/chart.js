@@ -25,15 +25,14 @@ export function lineChart({ title, measure, format, floor }, samples, pointer, p
   const shown = samples.reduce((best, sample) => (distance(sample) <= distance(best) ? sample : best));
 
   const lines = LEVELS.map((level, index) => {
-    let isDrawing = false;
-    const steps = samples.map((sample) => {
+    const points = samples.map((sample) => {
       const value = sample.values?.[measure][index] ?? null;
-      const command = isDrawing ? 'L' : 'M';
-      isDrawing = value !== null;
-      // `h0` makes a single sample visible as a dot.
-      return value === null ? '' : `${command}${x(sample).toFixed(2)} ${(100 - (100 * value) / top).toFixed(2)}h0`;
+      return value !== null && `${x(sample).toFixed(2)} ${(100 - (100 * value) / top).toFixed(2)}`;
     });
-    return h(`path.series.${level}`, { d: steps.join('') });
+    const steps = points.map((place, at) => (place ? `${points[at - 1] ? 'L' : 'M'}${place}` : ''));
+    // A sample without neighbors has no line.
+    const dots = points.map((place, at) => (place && !points[at - 1] && !points[at + 1] ? `M${place}h0` : ''));
+    return h(`g.${level}`, h('path.series', { d: steps.join('') }), h('path.series.dots', { d: dots.join('') }));
   });
 
   /** @param {PointerEvent} event */
@@ -41,15 +40,18 @@ export function lineChart({ title, measure, format, floor }, samples, pointer, p
     const box = /** @type {Element} */ (currentTarget).getBoundingClientRect();
     point((clientX - box.left) / box.width);
   }
+  const onpointerleave = () => point(null);
   return h('div.chart',
     h('h3', title),
     h('div.plot', { 'aria-hidden': 'true' },
       h('div.axis.y', h('span', format(top)), h('span', format(top / 2)), h('span', '0')),
-      h('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none', onpointermove, onpointerleave: () => point(null) },
+      h('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none', onpointermove, onpointerleave },
         h('path.rule', { d: 'M0 0H100M0 50H100M0 100H100' }),
         lines.reverse(),
         pointer !== null && h('path.cursor', { d: `M${x(shown)} 0V100` })),
-      h('div.axis.x', h('span', `${duration(spanMs / 1000)} ago`), h('span', pointer === null ? 'now' : time(shown.at)))),
+      h('div.axis.x',
+        h('span', `${duration(spanMs / 1000)} ago`),
+        h('span', pointer === null ? 'now' : time(shown.at)))),
     h('dl', LEVELS.map((level, index) => {
       const value = shown.values?.[measure][index] ?? null;
       return h('div', h('dt', levelName(level)), h('dd', value === null ? '–' : format(value)));

@@ -29,7 +29,7 @@ let exchanges = [];
 
 /** @param {Exchange} exchange */
 export function exchangeRow({ client, level, command, outcome }) {
-  const code = outcome.error?.split(' ')[0];
+  const code = outcome.error && (/^[A-Z]{3,}/.exec(outcome.error)?.[0] ?? 'FAILED');
   const reply = outcome.reply ?? '(nil)';
   return h('li.exchange',
     h('div', h('strong', client), ` at node ${outcome.node}`, ' ', levelName(level)),
@@ -39,7 +39,7 @@ export function exchangeRow({ client, level, command, outcome }) {
       code ? badge('bad', code) : h('b', text(Array.isArray(reply) ? `[${reply.join(', ')}]` : String(reply))),
       outcome.tentative && badge('warn', 'tentative'),
       outcome.duration_us > 0 && h('small', ` ${duration(outcome.duration_us / 1e6)}`)),
-    code && h('p.note', ERRORS[code] ?? outcome.error));
+    code && h('p.note', ERRORS[code] ?? text(outcome.error ?? '')));
 }
 
 function showRequests() {
@@ -103,7 +103,7 @@ export class Client {
     const command = [name, keyField.value, ...rest.map((word) => (word === '$' ? this.#value.value : word))];
     const [node, level] = [Number(this.node.value), this.level.value];
     this.#queue = this.#queue.then(() => this.send(node, level, command)).then(record, (error) => {
-      const outcome = { node, error: `Failed because ${asFailure(error).message}`, duration_us: 0 };
+      const outcome = { node, error: asFailure(error).message, duration_us: 0 };
       record({ client: this.name, level, command, outcome });
     });
   }

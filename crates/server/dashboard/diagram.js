@@ -65,8 +65,9 @@ export function diagram(status, controls) {
     // The diagonals of a square would share their midpoints.
     const share = nodes.length === 4 && Math.abs(places.indexOf(a) - places.indexOf(b)) === 2 ? 0.33 : 0.5;
     const transform = `translate(${a.x + (b.x - a.x) * share} ${a.y + (b.y - a.y) * share})`;
+    const action = `${cut ? 'Heal' : 'Cut'} the ${name}`;
     return h(`g.link.${state}`,
-      controls ? pressable(`${cut ? 'Heal' : 'Cut'} the ${name}`, () => controls.link(a.node.id, b.node.id, cut)) : {},
+      controls ? pressable(action, () => controls.link(a.node.id, b.node.id, cut)) : {},
       !controls && h('title', `The ${name} is ${state}`),
       h('line.target', ends),
       h('line', ends),

@@ -2,16 +2,11 @@
 
 import { h } from './dom.js';
 import { time } from './format.js';
-import { badge } from './widgets.js';
+import { badge, sentence } from './widgets.js';
 
 /** @type {Record<string, Tone>} */
 const TONES = { critical: 'bad', warning: 'warn', info: 'info' };
 const ORDER = Object.keys(TONES);
-
-/** Messages quote commands in backticks. @param {string} message */
-const sentence = (message) =>
-  message.replace(/^./, (first) => first.toUpperCase()).split('`')
-    .map((part, index) => (index % 2 ? h('code', part) : part));
 
 /** @param {Finding[]} found */
 export function findings(found) {

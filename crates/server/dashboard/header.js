@@ -33,6 +33,7 @@ export function startHeader() {
     render(byId('connection'), connection.state !== 'online' && banner());
     document.body.dataset.connection = connection.state;
     showIdentity();
-    if (connection.state === 'offline') statusPoll.wake();
+    // The status may be on a long interval. The delay prevents a busy loop if only one route fails.
+    if (connection.state === 'offline') setTimeout(() => statusPoll.wake(), 2000);
   });
 }

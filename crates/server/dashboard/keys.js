@@ -109,8 +109,9 @@ function open(parameters) {
     detail.show(state('No key is selected', 'Select a key to compare its value on each replica.'));
     return;
   }
-  detail.loading();
   keyPoll.start();
+  if (query.key === before.key && query.db === before.db) return;
+  detail.loading();
   // In a narrow window, the key is below the list.
   if (byId('key-card').offsetLeft === byId('keys').offsetLeft) byId('key-name').focus();
 }

@@ -63,7 +63,9 @@ function valueBox(label, value, reference) {
 /** @param {Replica} replica @param {Replica} newest @param {number | null} leader */
 function replicaCard(replica, newest, leader) {
   const { node, visible, committed, unresolved, applied } = replica;
-  const [tone, label] = standing(replica, newest);
+  let [tone, label] = standing(replica, newest);
+  // Without the leader's answer, a newer value may exist.
+  if (tone === 'good' && leader === null) [tone, label] = ['info', 'unconfirmed'];
   const size = visible && (visible.type === 'string' ? bytes(visible.length) : count(visible.length, 'element'));
   return h(`li.replica.${tone}`,
     h('header', h('h3', `Node ${node}`), node === leader && h('small', 'leader'), badge(tone, label)),
@@ -101,19 +103,20 @@ function conflictLog(answers) {
 export function replicaComparison(found) {
   const [answers, missing] = byOutcome(found.replicas);
   const newest = newestOf(answers);
+  const leader = answers.find(({ node }) => node === found.leader)?.node ?? null;
   const agree = hasConverged({ ...found, replicas: answers });
   return [
     h('p.verdict',
       h('span', { role: 'status' },
-        answers.length > 0 && (agree
-          ? badge('good', answers.length === 1 ? 'One replica answered' : `${answers.length} replicas agree`)
+        answers.length > 1 && (agree
+          ? badge('good', `${answers.length} replicas agree`)
           : badge('warn', 'The replicas differ')),
         missing.length > 0 && badge('bad', `${missing.length} did not answer`)),
       `Slot ${found.slot} in shard ${found.shard}`),
     h('ul.replicas', found.replicas.map((replica) => 'error' in replica
       ? h('li.replica.plain', h('header', h('h3', `Node ${replica.node}`), badge('bad', 'no answer')),
         h('p.note', replica.error))
-      : replicaCard(replica, newest, found.leader))),
+      : replicaCard(replica, newest, leader))),
     conflictLog(answers),
   ];
 }

@@ -6,7 +6,7 @@ import { integer } from './format.js';
 import { Poll } from './poll.js';
 import { selectedShard, shardPoll } from './shard.js';
 import { members, slowdown, status } from './status.js';
-import { Panel, badge, button, failureState, scroller, state } from './widgets.js';
+import { Panel, badge, button, failureState, scroller, sentence, state } from './widgets.js';
 
 const PAGE_SHARDS = 64;
 const MAX_LISTED_MOVES = 5;
@@ -112,12 +112,12 @@ function moves({ now, next, blocked, paused }) {
   const items = groups.flatMap(([tone, name, lines]) => [
     ...lines.slice(0, MAX_LISTED_MOVES),
     ...(lines.length > MAX_LISTED_MOVES ? [`${integer(lines.length - MAX_LISTED_MOVES)} more.`] : []),
-  ].map((line) => h('li', badge(tone, name), line)));
+  ].map((line) => h('li', badge(tone, name), sentence(line))));
   return items.length > 0 && h('ul', items);
 }
 
 /** Planning costs the node CPU time, so a settled cluster is not asked. */
-const mayMove = () => !status || status.moves_paused || status.shards.some((shard) => shard.next) ||
+const mayMove = () => status?.moves_paused || status?.shards.some((shard) => shard.next) ||
   members().some((node) => node.state !== 'up' || node.leaving !== 'no' || node.replicas === 0);
 
 export const shardPolls = [

@@ -37,7 +37,7 @@ async function ask(client, node, level, line, expected) {
   const matches = ({ outcome }) => (outcome.error?.split(' ')[0] ?? outcome.reply) === expected;
   const exchange = await repeat(
     () => client.send(node, level, [name, key, ...rest]),
-    (result) => matches(result) || !/^(NOQUORUM|BEHIND|UNKNOWN)/.test(result.outcome.error ?? ''),
+    (result) => matches(result) || !result.outcome.error,
   );
   shown.push(exchange);
   record(exchange);

@@ -13,6 +13,11 @@ export const levelName = (level) => h(`span.level.${level}`, level);
 /** @param {Child} label @param {() => void} onclick @param {Attributes} [more] */
 export const button = (label, onclick, more) => h('button', { type: 'button', onclick, ...more }, label);
 
+/** Messages quote commands in backticks. @param {string} message */
+export const sentence = (message) =>
+  message.replace(/^./, (first) => first.toUpperCase()).split('`')
+    .map((part, index) => (index % 2 ? h('code', part) : part));
+
 /** @param {string} title @param {Child} [detail] @param {Tone} [tone] */
 export const state = (title, detail, tone = 'plain') =>
   h(`div.state.${tone}`, h('strong', title), detail && h('p', detail));
@@ -33,14 +38,16 @@ export const facts = (pairs) =>
 
 /** @param {NodeError[]} nodes */
 export const missingNodes = (nodes) => nodes.length > 0 &&
-  h('p.note', badge('warn', 'Incomplete'), nodes.map(({ node, error }) => ` Node ${node}: ${error}.`));
+  h('p.note', badge('warn', 'Incomplete'), nodes.length === 1
+    ? `No data from node ${nodes[0].node}: ${nodes[0].error}`
+    : `No data from nodes ${nodes.map(({ node }) => node).join(', ')}`);
 
 /** @param {Failure} failure */
 export function failureState({ status, message }) {
-  if (status === 403) return state('No permission', message);
+  if (status === 403) return state('No permission', sentence(message));
   if (status === 401) return state('Login required');
   if (status === 0) return state('No connection', 'Retrying automatically.');
-  return state(status === 503 ? 'Temporarily unavailable' : 'The request failed', message, 'bad');
+  return state(status === 503 ? 'Temporarily unavailable' : 'The request failed', sentence(message), 'bad');
 }
 
 /** A part of the page that loads and fails on its own. */
