@@ -263,24 +263,27 @@ async function large(cluster, browser) {
     await audit(page, 'large');
   });
 
-  await test('the tour works with more nodes than replicas', async () => {
-    await open(page, 'Playground');
-    const next = page.locator('#tour-buttons .primary[aria-disabled=false]');
-    for (let label; (label = await next.textContent()) !== 'Finish'; ) {
-      assert.notStrictEqual(label, 'Start again', await page.locator('#tour').textContent());
-      if (label === 'Next: eventual') await audit(page, 'large-playground');
-      await next.click();
-    }
-  });
-
   await test('a drain is shown as moves', async () => {
     await cluster.redis(1).call('QUARTET', 'MEMBER', 'DRAIN', '10');
-    await open(page, 'Cluster');
     await page.getByLabel('Inspect shard').fill('');
     await page.getByLabel('Only moving or degraded').check();
     await see(page, '#nodes td', 'draining');
     await see(page, '#moves li', 'moving');
     await audit(page, 'large-moves');
+  });
+}
+
+async function manyNodes(cluster, browser) {
+  const page = await openPage(browser, cluster.url(1));
+
+  await test('the tour works with more nodes than replicas', async () => {
+    await open(page, 'Playground');
+    const next = page.locator('#tour-buttons .primary[aria-disabled=false]');
+    for (let label; (label = await next.textContent()) !== 'Finish'; ) {
+      assert.notStrictEqual(label, 'Start again', await page.locator('#tour').textContent());
+      if (label === 'Next: eventual') await audit(page, 'many-nodes');
+      await next.click();
+    }
   });
 }
 
@@ -291,6 +294,7 @@ const SUITES = [
   [keysAndClients, {}],
   [looks, {}],
   [large, { options: ['--nodes', '10', '--shards', '1024'] }],
+  [manyNodes, { options: ['--nodes', '10'] }],
 ];
 const names = process.argv.slice(2);
 const selected = SUITES.filter(([suite]) => names.length === 0 || names.includes(suite.name));

@@ -51,7 +51,7 @@ export function diagram(status, controls) {
     const [reach, middle] = nodes.length === 3 ? [104, 152] : [controls ? 88 : 100, HEIGHT / 2];
     const scale = nodes.length > 1 ? 1 : 0;
     const [x, y] = [Math.sin(angle) * 130 * scale, -Math.cos(angle) * reach * scale];
-    return { node, x: WIDTH / 2 + x, y: middle + y, isAbove: y < 0 };
+    return { node, x: WIDTH / 2 + x, y: middle + y };
   });
   const links = places
     .flatMap((a, index) => places.slice(index + 1).map((b) => ({ a, b })))
@@ -75,17 +75,22 @@ export function diagram(status, controls) {
         h('g.handle', { transform }, h('circle', { r: 9 }), h('path', { d: 'M-3-3l6 6m0-6l-6 6' })));
   });
 
-  const circles = places.map(({ node, x, y, isAbove }) => {
+  const circles = places.map(({ node, x, y }) => {
     const isolated = isIsolated(status, node.id);
     const caption = controls ? controls.caption(node.id)
       : nodes.length <= 5 && { label: node.state === 'up' ? `leads ${node.leads}` : node.state, tone: 'plain' };
+    // On the sides of a full circle, a caption above or below would touch the next node.
+    const side = nodes.length > 5 && Math.abs(x - WIDTH / 2) > 90 ? Math.sign(x - WIDTH / 2) : 0;
+    const offset = side
+      ? { x: side * (radius + 6), 'text-anchor': side > 0 ? 'start' : 'end' }
+      : { y: (radius + 13) * (y < HEIGHT / 2 ? -1 : 1) };
     const action = `${isolated ? 'Reconnect' : 'Isolate'} node ${node.id}`;
     return h('g', { transform: `translate(${x} ${y})` },
       h(`g.node.${isolated || node.state !== 'up' ? 'bad' : 'info'}`,
         controls ? pressable(action, () => controls.node(node.id, isolated)) : {},
         h('circle', { r: radius }),
         h('text', { 'font-size': Math.max(7, radius * 0.72) }, node.id)),
-      caption && h(`text.caption.${caption.tone}`, { y: (radius + 13) * (isAbove ? -1 : 1) }, caption.label));
+      caption && h(`text.caption.${caption.tone}`, offset, caption.label));
   });
 
   const totals = ['up', 'delayed', 'cut', 'down', 'unknown']
@@ -94,7 +99,7 @@ export function diagram(status, controls) {
   return [
     h('svg.diagram',
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: controls ? 'group' : 'img', 'aria-label': 'Nodes and links' },
-      h('g', lines), h('g', circles)),
+      h(nodes.length > 5 ? 'g.dense' : 'g', lines), h('g', circles)),
     h('ul.legend.centered', totals.map(({ state, total }) => h(`li.link.${state}`, `${total} ${state}`))),
   ];
 }

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { time } from './format.js';
-import { badge, sentence } from './widgets.js';
+import { badge, scroller, sentence } from './widgets.js';
 
 /** @type {Record<string, Tone>} */
 const TONES = { critical: 'bad', warning: 'warn', info: 'info' };
@@ -16,9 +16,9 @@ export function findings(found) {
     warn: 'The cluster needs attention', info: 'The cluster is healthy', plain: '' }[tone];
   return h(`div.health.${tone}`,
     h('header', h('h2', title), h('p', `Checked at ${time(Date.now())}`)),
-    sorted.length > 0 && h('ul', sorted.map(({ severity, kind, message, action }) =>
+    sorted.length > 0 && scroller('Findings', h('ul', sorted.map(({ severity, kind, message, action }) =>
       h('li',
         badge(TONES[severity] ?? 'info', severity),
         h('div', h('strong', sentence(message)), h('p', sentence(action))),
-        h('code.kind', kind)))));
+        h('code.kind', kind))))));
 }

@@ -45,6 +45,13 @@ async function ask(client, node, level, line, expected) {
   if (!matches(exchange)) throw new Error(`The tour expected ${expected}. Was the key or the network changed?`);
 }
 
+/** A node that replies late causes 504, and the fault can be repeated. @type {Stage['inject']} */
+async function change(fault, ...nodes) {
+  const attempt = () => inject(fault, ...nodes).then(() => null, asFailure);
+  const failure = await repeat(attempt, (result) => result?.status !== 504);
+  if (failure) throw failure;
+}
+
 async function converge() {
   if (!hasConverged(await repeat(loadReplicas, hasConverged))) throw new Error('The replicas did not converge.');
 }
@@ -53,7 +60,7 @@ async function prepare() {
   alice.resume(null);
   bob.resume(null);
   key = keyField.value;
-  await inject('heal');
+  await change('heal');
   const { leader, replicas } = await repeat(loadReplicas, (found) => found.leader !== null && hasConverged(found));
   const followers = byOutcome(replicas)[0].filter(({ node }) => node !== leader);
   if (leader === null || followers.length < 2) throw new Error('The tour needs three running replicas.');
@@ -68,7 +75,7 @@ async function go(next) {
   showTour();
   try {
     if (next === 0) await prepare();
-    await (next < 0 ? inject('heal') : LESSONS[next].run({ ...sides, ask, inject, converge }));
+    await (next < 0 ? change('heal') : LESSONS[next].run({ ...sides, ask, inject: change, converge }));
   } catch (error) {
     problem = asFailure(error).message;
   }
