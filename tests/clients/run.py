@@ -113,6 +113,8 @@ def main():
             settled(cluster)
             run_script(tally, script, cluster)
         run_module(tally, "lost_majority", cluster)
+        # It kills a node, so it comes last.
+        run_module(tally, "sentinel", cluster)
 
     with_cluster(tally, Cluster(), open_cluster)
     with_cluster(tally, Cluster({"QUARTET_REQUIREPASS": "open sesame"}), lambda cluster: run_module(tally, "password", cluster))

@@ -70,6 +70,8 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.advertise_resp.clone_from(&arguments.advertise_resp);
     config.advertise_http.clone_from(&arguments.advertise_http);
     config.advertise_peer.clone_from(&arguments.advertise_peer);
+    config.advertise_standalone.clone_from(&arguments.advertise_standalone);
+    config.sentinel_names.clone_from(&arguments.sentinel_name);
     config.resp_port = arguments.resp_port;
     config.level_ports.clone_from(&arguments.level_port);
     config.standalone_port = arguments.standalone_port;

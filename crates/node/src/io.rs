@@ -148,6 +148,9 @@ pub enum Input {
         /// The commit timestamp up to which they are needed.
         up_to: Timestamp,
     },
+    /// Delivers a message to the subscribers of this node only. Only the first worker receives
+    /// this.
+    PublishHere(proto::subscribers::Publication),
     /// A client subscribes or unsubscribes.
     Subscribe {
         /// The client's connection.

@@ -399,6 +399,8 @@ pub const MAX_AUDIT_REPEATED: usize = 1_024;
 pub const MAX_AUDIT_ARGUMENTS: usize = 32;
 /// The longest such argument. Longer ones are truncated.
 pub const MAX_AUDIT_ARGUMENT_BYTES: usize = 256;
+/// The master names of `--sentinel-name`.
+pub const MAX_SENTINEL_NAMES: usize = 16;
 /// Different error codes in `INFO errorstats`. Further ones count as `ERR`.
 pub const MAX_ERROR_CODES: usize = 128;
 /// The length of one such code.

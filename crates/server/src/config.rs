@@ -5,7 +5,7 @@ use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
     DEFAULT_SCRIPT_BUDGET, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
-    MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
+    MAX_SENTINEL_NAMES, MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
 };
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
@@ -27,6 +27,10 @@ pub struct Config {
     pub advertise_http: Option<Address>,
     /// The same for peers.
     pub advertise_peer: Option<Address>,
+    /// The same for the standalone port.
+    pub advertise_standalone: Option<Address>,
+    /// The master names to which SENTINEL answers.
+    pub sentinel_names: Vec<String>,
     /// The port for Redis clients.
     pub resp_port: u16,
     /// More ports for Redis clients, each with the ladder that its connections start with.
@@ -114,6 +118,8 @@ impl Config {
             resp_port: 7001,
             level_ports: Vec::new(),
             standalone_port: None,
+            advertise_standalone: None,
+            sentinel_names: vec!["mymaster".to_owned()],
             http_port: 7101,
             http_level: Ladder::default(),
             peer_port: 7201,
@@ -164,6 +170,13 @@ impl Config {
             at(&self.advertise_resp, self.resp_port),
             at(&self.advertise_http, self.http_port),
         ]
+    }
+
+    /// The address at which clients reach the standalone port, if there is one.
+    pub(crate) fn advertised_standalone(&self) -> Option<Address> {
+        let [_, resp, _] = self.advertised();
+        let port = self.standalone_port?;
+        Some(self.advertise_standalone.clone().unwrap_or(Address { port, ..resp }))
     }
 
     /// Replicas of each shard if this node bootstraps a cluster.
@@ -275,6 +288,15 @@ impl Config {
                     "--bootstrap-expect {expect} needs --join with the peer address of at least one other node"
                 ));
             }
+        }
+        if self.advertise_standalone.is_some() && self.standalone_port.is_none() {
+            return reject("--advertise-standalone needs --standalone-port".to_owned());
+        }
+        let is_word = |name: &String| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
+        if self.sentinel_names.len() > MAX_SENTINEL_NAMES || !self.sentinel_names.iter().all(is_word) {
+            return reject(format!(
+                "--sentinel-name: specify at most {MAX_SENTINEL_NAMES} names, in ASCII and without spaces"
+            ));
         }
         if self.zone.as_ref().is_some_and(|zone| zone.len() > MAX_ZONE_BYTES) {
             return reject(format!("--zone: the name is too long; the limit is {MAX_ZONE_BYTES} bytes"));

@@ -57,6 +57,13 @@ pub(crate) struct Start {
     /// Address advertised to other nodes [default: the advertised host and --peer-port]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) advertise_peer: Option<Address>,
+    /// Address of the standalone port that SENTINEL advertises [default: the host advertised to
+    /// Redis clients and --standalone-port]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) advertise_standalone: Option<Address>,
+    /// Master names that Sentinel clients may ask for
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', default_value = "mymaster")]
+    pub(crate) sentinel_name: Vec<String>,
     /// Port for the Redis protocol (RESP)
     #[arg(long, value_name = "PORT", default_value_t = 7001)]
     pub(crate) resp_port: u16,

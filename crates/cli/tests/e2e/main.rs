@@ -55,6 +55,7 @@ mod rebuild;
 mod reference;
 mod replacement;
 mod script_limits;
+mod sentinel;
 mod slow_commands;
 mod snapshots;
 mod soak;

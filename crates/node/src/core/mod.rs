@@ -220,6 +220,9 @@ impl Core {
             Input::Subscribe { connection, subscription, is_on } => {
                 self.subscribe(connection, subscription, is_on);
             }
+            Input::PublishHere(publication) => {
+                self.subscriptions.deliver(&publication, &mut self.outbox, &mut self.out);
+            }
             Input::Frame { from, bytes } => self.frame(from, &bytes),
             Input::LinkUp { node } => self.link_up(node),
             Input::LinkDown { node } => self.link_down(node),

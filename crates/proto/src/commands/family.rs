@@ -157,6 +157,8 @@ pub enum ServerCommand {
     QuartetTrace,
     /// `QUARTET WHERE`.
     QuartetWhere,
+    /// `SENTINEL`.
+    Sentinel(SentinelCommand),
     /// `QUARTET ACTIVITY`.
     QuartetActivity,
     /// `QUARTET REPLICA`.
@@ -298,4 +300,23 @@ pub enum SubscriptionCommand {
     Subscribe,
     /// `UNSUBSCRIBE`.
     Unsubscribe,
+}
+
+/// The subcommands of `SENTINEL`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SentinelCommand {
+    /// `GET-MASTER-ADDR-BY-NAME`.
+    Address,
+    /// `CKQUORUM`.
+    CheckQuorum,
+    /// `MASTER`.
+    Master,
+    /// `MASTERS`.
+    Masters,
+    /// `MYID`.
+    MyId,
+    /// `REPLICAS` and `SLAVES`.
+    Replicas,
+    /// `SENTINELS`.
+    Sentinels,
 }

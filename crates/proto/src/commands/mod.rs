@@ -40,6 +40,7 @@ mod lists;
 pub mod number;
 mod pubsub;
 mod scripts;
+mod sentinel;
 mod server;
 mod sets;
 mod sort;
@@ -61,7 +62,7 @@ pub use describe::{
 };
 pub use family::{
     AclCommand, ClusterCommand, ConnectionCommand, Family, FunctionCommand, PayloadCommand, ScriptCommand,
-    ServerCommand, SubscriptionCommand, TrackingCommand, TransactionCommand,
+    SentinelCommand, ServerCommand, SubscriptionCommand, TrackingCommand, TransactionCommand,
 };
 pub use help::help;
 pub use levels::Levels;

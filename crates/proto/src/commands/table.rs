@@ -6,8 +6,8 @@
 
 use super::{
     Row, acl, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, keys, lists,
-    pubsub, scripts, server, sets, sort, sorted_set_ranges, sorted_sets, stream_groups, streams, strings,
-    transactions, wait, with,
+    pubsub, scripts, sentinel, server, sets, sort, sorted_set_ranges, sorted_sets, stream_groups, streams,
+    strings, transactions, wait, with,
 };
 
 const MODULES: &[&[Row]] = &[
@@ -24,6 +24,7 @@ const MODULES: &[&[Row]] = &[
     lists::ROWS,
     pubsub::ROWS,
     scripts::ROWS,
+    sentinel::ROWS,
     server::ROWS,
     sets::ROWS,
     sort::ROWS,

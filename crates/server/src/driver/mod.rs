@@ -26,7 +26,7 @@ use crate::admin::Admin;
 use crate::disk::threads::DiskThreads;
 use crate::error::ServerError;
 use crate::faults::{PendingFaults, Playground};
-use crate::frontends::resp::{FaultRequest, is_foreign};
+use crate::frontends::resp::{FaultRequest, MasterWatch, is_foreign};
 use crate::links::LinkEvent;
 use crate::security::users::UsersPhase;
 use crate::workers::{Worker, WorkerThreads};
@@ -101,6 +101,7 @@ pub(crate) struct Driver {
     /// Fault commands in flight.
     pending_faults: PendingFaults,
     playground: Playground,
+    master_watch: MasterWatch,
     /// New fault commands from clients of other workers.
     asked_elsewhere: Vec<FaultRequest>,
     /// Relayed commands and health checks in flight.
@@ -137,6 +138,7 @@ impl Driver {
             next_bootstrap_tick: now,
             link_events: Vec::new(),
             pending_faults: PendingFaults::new(me),
+            master_watch: MasterWatch::default(),
             playground: Playground::new(crate::os::random::number()),
             asked_elsewhere: Vec::new(),
             admin: Admin::new(crate::os::random::number()),
@@ -273,13 +275,14 @@ impl Driver {
     /// Steps the core with everything that has arrived.
     fn read(&mut self, now: Now) -> Result<(), ServerError> {
         let is_settling = self.is_settling(now.mono);
-        let Runtime { links, poll, scratch, calls, security, .. } = &mut self.runtime;
+        let Runtime { links, poll, scratch, calls, security, sentinel, .. } = &mut self.runtime;
         links.turn(poll.registry(), now.mono, scratch, &mut self.link_events);
         // After the sockets, so that a sibling's earlier actions are handled before these bytes.
         self.worker.receive_messages(now);
         for event in self.link_events.drain(..) {
             if matches!(event, LinkEvent::Up(_) | LinkEvent::Down(_)) {
                 security.set_protected_peers(links.protected_peers());
+                sentinel.learn(links.standalone_addresses());
             }
             match event {
                 LinkEvent::Up(node) => {
@@ -340,6 +343,9 @@ impl Driver {
         self.worker.receive_messages(now);
         if now.mono >= self.worker.core.next_deadline() {
             self.worker.core.step(now, Input::Tick);
+            for message in self.master_watch.poll(sentinel, &self.worker.core, now.mono) {
+                self.worker.core.step(now, Input::PublishHere(message));
+            }
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use crate::driver::watchdog::Watchdog;
 use crate::error::ServerError;
 use crate::faults::Faults;
 use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
-use crate::frontends::resp::{Listener, Negotiator, Port};
+use crate::frontends::resp::{Listener, Negotiator, Port, Sentinel};
 use crate::links::{LinkSecurity, Links, is_loopback};
 use crate::os::clock::Clock;
 use crate::os::descriptors;
@@ -62,6 +62,8 @@ pub(crate) struct Runtime {
     /// The limit for `open`.
     pub max_clients: usize,
     pub security: Arc<Security>,
+    /// The state of SENTINEL.
+    pub sentinel: Arc<Sentinel>,
     /// The TLS handshakes of Redis clients, until the first frontend takes them over.
     pub negotiator: Negotiator,
     /// The buffer for reads: one for all sockets, because they are read one after the other.
@@ -132,6 +134,7 @@ impl Runtime {
                 metrics.clone(),
             )?;
             Ok(Runtime {
+                sentinel: Arc::new(Sentinel::new(config)),
                 poll,
                 events: Events::with_capacity(EVENTS_PER_POLL),
                 poller: Poller::default(),

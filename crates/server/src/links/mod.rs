@@ -255,12 +255,19 @@ impl Links {
         }
     }
 
+    fn linked_members(&self) -> impl Iterator<Item = &Hello> {
+        let dialled = self.outgoing.iter().flatten().filter(|out| out.link.is_up());
+        dialled.filter_map(|out| out.peer.as_ref()).filter(|peer| peer.purpose == Purpose::Frames)
+    }
+
     /// The linked members that were started with a client password.
     pub(crate) fn protected_peers(&self) -> Vec<NodeId> {
-        let dialled = self.outgoing.iter().flatten().filter(|out| out.link.is_up());
-        let members =
-            dialled.filter_map(|out| out.peer.as_ref()).filter(|peer| peer.purpose == Purpose::Frames);
-        members.filter(|peer| peer.has_password).map(|peer| peer.node).collect()
+        self.linked_members().filter(|peer| peer.has_password).map(|peer| peer.node).collect()
+    }
+
+    /// The linked members, each with the address of its standalone port.
+    pub(crate) fn standalone_addresses(&self) -> impl Iterator<Item = (NodeId, Option<Address>)> {
+        self.linked_members().map(|peer| (peer.node, peer.standalone.clone()))
     }
 
     /// Keeps a link to each of these, and to no other.
@@ -468,6 +475,7 @@ impl Links {
             has_secret: self.security.secret.is_some(),
             speaks: Versions::OURS,
             has_password: self.security.has_password,
+            standalone: self.security.standalone.clone(),
         }
     }
 

@@ -24,12 +24,20 @@ pub(crate) struct LinkSecurity {
     pub(super) requires_tls: bool,
     /// Whether the node was started with a client password.
     pub(super) has_password: bool,
+    /// The advertised address of its standalone port.
+    pub(super) standalone: Option<metadata::Address>,
 }
 
 impl LinkSecurity {
     pub(crate) fn new(config: &Config, certificates: Arc<Certificates>) -> LinkSecurity {
         let secret = config.secret.clone().map(|secret| Secret::new(secret, config.old_secret.clone()));
-        LinkSecurity { secret, certificates, requires_tls: false, has_password: config.password.is_some() }
+        LinkSecurity {
+            secret,
+            certificates,
+            requires_tls: false,
+            has_password: config.password.is_some(),
+            standalone: config.advertised_standalone(),
+        }
     }
 
     /// Begins one side of a handshake.

@@ -255,6 +255,7 @@ fn with_frontends(
     let (slow_log, buffers) = (SlowLog::new(&settings), Buffers::default());
     let shared = || Shared {
         security: runtime.security.clone(),
+        sentinel: runtime.sentinel.clone(),
         slow_log: slow_log.clone(),
         buffers: buffers.clone(),
         latency: Latency::default(),

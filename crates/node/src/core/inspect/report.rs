@@ -319,6 +319,11 @@ impl Core {
         }
     }
 
+    /// The leader of the metadata group, as far as this node can tell. Ask the first worker.
+    pub fn metadata_leader(&self) -> Option<NodeId> {
+        self.known_leader(GroupId::METADATA)
+    }
+
     /// The leader of a group according to its local replica, so that a partitioned node shows no
     /// leader. Without a local replica it is the last announced leader, unless that node is silent.
     fn known_leader(&self, id: GroupId) -> Option<NodeId> {

@@ -32,6 +32,7 @@ pub(crate) use admission::negotiation::Negotiator;
 pub(crate) use commands::faults::FaultRequest;
 pub(crate) use commands::members;
 pub(crate) use commands::scripts::ScriptCache;
+pub(crate) use commands::sentinel::{MasterWatch, Sentinel};
 pub(crate) use connection::buffers::Buffers;
 pub(crate) use connection::replies::{class_of, error_reply};
 pub(crate) use siblings::{Sibling, SiblingMessage};

@@ -74,15 +74,19 @@ pub(crate) struct Hello {
     pub has_secret: bool,
     /// The protocol versions that it supports.
     pub speaks: Versions,
-    /// Whether it was started with a client password. This is a byte behind the other fields, which
-    /// earlier releases neither send nor read.
+    /// Whether it was started with a client password. This field and the next are behind the
+    /// others, and earlier releases neither send nor read them.
     #[serde(skip)]
     pub has_password: bool,
+    /// Where clients reach its standalone port.
+    #[serde(skip)]
+    pub standalone: Option<Address>,
 }
 
 impl Hello {
     fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(&(self, self.has_password)).expect("writing to memory cannot fail")
+        postcard::to_stdvec(&(self, self.has_password, &self.standalone))
+            .expect("writing to memory cannot fail")
     }
 
     /// Whether the node encrypts its links with peers that do so too.
@@ -302,7 +306,8 @@ impl Handshake {
         out: &mut BytesMut,
     ) -> Result<(), HandshakeError> {
         let (theirs, rest): (Hello, _) = decode(&payload)?;
-        let theirs = Hello { has_password: rest.first() == Some(&1), ..theirs };
+        let (has_password, standalone) = postcard::from_bytes(rest).unwrap_or_default();
+        let theirs = Hello { has_password, standalone, ..theirs };
         if !Versions::OURS.overlaps(theirs.speaks) {
             return Err(HandshakeError::Version(theirs.speaks.newest));
         }
@@ -466,6 +471,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
                 has_secret: secret.is_some(),
                 speaks: Versions::OURS,
                 has_password: false,
+                standalone: None,
             };
             let has_secret = secret.is_some();
             let mut out = BytesMut::new();

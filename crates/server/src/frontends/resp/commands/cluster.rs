@@ -32,7 +32,7 @@ pub(crate) fn run(command: ClusterCommand, argv: &[Bytes], context: &Context<'_>
 }
 
 /// 40 hexadecimal digits, as in Redis: 32 for the cluster, 8 for the node.
-fn id_of(cluster: ClusterId, node: NodeId) -> String {
+pub(super) fn id_of(cluster: ClusterId, node: NodeId) -> String {
     format!("{cluster}{:08x}", node.0)
 }
 

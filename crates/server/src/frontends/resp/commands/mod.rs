@@ -25,6 +25,7 @@ pub(super) mod recovery;
 mod replica;
 mod restored_stream;
 pub(super) mod scripts;
+pub(crate) mod sentinel;
 pub(super) mod server_commands;
 pub(super) mod standalone;
 pub(super) mod tracking;

@@ -78,6 +78,9 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             Some(key) => json(&context.node().locate_key(key)),
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
+        ServerCommand::Sentinel(command) => {
+            context.shared.sentinel.run(command, argv, context.node().first())
+        }
         ServerCommand::QuartetActivity => json(&activity(&context.shared.metrics.levels)),
         ServerCommand::QuartetReplica => json(&super::replica::describe(&context.node(), &argv[2])),
         ServerCommand::Help => help(row.container().unwrap_or(row.name)),

@@ -11,7 +11,7 @@ use crate::faults::FaultView;
 use crate::frontends::resp::commands::backup::Backups;
 use crate::frontends::resp::commands::scripts::ScriptCache;
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::{Buffers, Port, Sibling};
+use crate::frontends::resp::{Buffers, Port, Sentinel, Sibling};
 use crate::security::users::log::MAX_LEN_SETTING;
 use crate::security::{Security, locked};
 use crate::trace::Trace;
@@ -62,6 +62,8 @@ impl Counts {
 pub(crate) struct Shared {
     /// The users and the audit log.
     pub security: Arc<Security>,
+    /// SENTINEL.
+    pub sentinel: Arc<Sentinel>,
     /// CONFIG.
     pub settings: Settings,
     /// The maximum number of clients, across all frontends.

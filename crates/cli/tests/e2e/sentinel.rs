@@ -1,0 +1,81 @@
+//! Every node answers as a Redis Sentinel. `tests/clients` has the failover of real clients.
+
+use crate::support::harness::TestCluster;
+use crate::support::socket::{Socket, until};
+use crate::support::split;
+use proto::reply::Reply;
+
+fn start() -> TestCluster {
+    TestCluster::start_with(3, |plan| {
+        plan.has_standalone_ports = true;
+        plan.flags.extend(["--shards", "2", "--sentinel-name", "jobs,cache"].map(Into::into));
+    })
+}
+
+fn standalone(cluster: &TestCluster, id: u64) -> &str {
+    cluster.node(id).standalone.as_deref().expect("the port is free")
+}
+
+/// The node whose standalone port this sentinel names.
+fn master(cluster: &TestCluster, sentinel: u64) -> Option<u64> {
+    let reply = Socket::connect(&cluster.node(sentinel).resp).call("SENTINEL GET-MASTER-ADDR-BY-NAME jobs");
+    let address = |id: &u64| {
+        Reply::Array(standalone(cluster, *id).split(':').map(|part| Reply::bulk(part.to_owned())).collect())
+    };
+    cluster.ids().into_iter().find(|id| address(id) == reply)
+}
+
+fn agreed_master(cluster: &TestCluster) -> u64 {
+    let mut found = None;
+    until("all nodes name one master", || {
+        found = master(cluster, 1);
+        found.is_some() && [2, 3].iter().all(|id| master(cluster, *id) == found)
+    });
+    found.expect("it was found")
+}
+
+/// Waits until the subscriber is told to leave this node.
+fn expect_switch(subscriber: &mut Socket, from: &str) {
+    let wanted = format!("jobs {} ", from.replace(':', " "));
+    while !format!("{:?}", subscriber.reply()).contains(&wanted) {}
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn the_nodes_agree_on_a_master_and_announce_its_successor() {
+    let mut cluster = start();
+    let first = agreed_master(&cluster);
+    let other = first % 3 + 1;
+    let [mut sentinel, mut subscriber] = [(); 2].map(|()| Socket::connect(standalone(&cluster, other)));
+    let mut text = |line: &str| format!("{:?}", sentinel.call(line));
+    assert!(
+        ["jobs", "cache", "num-other-sentinels"].iter().all(|part| text("SENTINEL MASTERS").contains(part))
+    );
+    assert_eq!(text("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"), "NilArray");
+    assert!(text("SENTINEL MASTER mymaster").contains("No such master"));
+    assert_eq!(text("SENTINEL SENTINELS jobs").matches("\"sentinel\"").count(), 2);
+    assert_eq!(text("SENTINEL REPLICAS jobs").matches("\"slave\"").count(), 2);
+    subscriber.call("SUBSCRIBE +switch-master");
+
+    cluster.kill(first);
+    expect_switch(&mut subscriber, standalone(&cluster, first));
+    until("a live node is named", || master(&cluster, other).is_some_and(|second| second != first));
+    until("the dead node is marked", || text("SENTINEL REPLICAS jobs").contains("slave,s_down"));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_master_that_is_cut_off_sends_its_clients_away() {
+    let mut cluster = start();
+    let first = agreed_master(&cluster);
+    let mut subscriber = Socket::connect(standalone(&cluster, first));
+    subscriber.call("SUBSCRIBE +switch-master");
+    split::isolate(&mut cluster, first);
+    expect_switch(&mut subscriber, standalone(&cluster, first));
+    until("it names no master", || master(&cluster, first).is_none());
+    let mut sentinel = Socket::connect(standalone(&cluster, first));
+    assert!(format!("{:?}", sentinel.call("SENTINEL MASTERS")).contains("master,s_down,o_down"));
+    assert!(sentinel.error("SENTINEL CKQUORUM jobs").starts_with("NOQUORUM"));
+    split::heal(&mut cluster);
+    agreed_master(&cluster);
+}

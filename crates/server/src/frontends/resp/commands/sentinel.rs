@@ -1,0 +1,187 @@
+//! SENTINEL: lets clients that know one server at a time fail over between nodes.
+//!
+//! Every node is a sentinel. Any node can serve every key, but these clients expect all sentinels
+//! to name the same master. So the master is the leader of the metadata group: the nodes agree on
+//! it, it has a majority, and it changes only when it must.
+//!
+//! A node that knows no leader names no master, so that clients ask the next sentinel.
+
+use crate::config::Config;
+use crate::security::locked;
+use bytes::Bytes;
+use metadata::Address;
+use node::core::Core;
+use proto::commands::SentinelCommand;
+use proto::ids::NodeId;
+use proto::reply::Reply;
+use proto::subscribers::Publication;
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// A master that knows no leader for this long sends its clients away.
+const ISOLATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The state that all workers share.
+#[derive(Debug)]
+pub(crate) struct Sentinel {
+    names: Vec<String>,
+    own_standalone: Option<Address>,
+    /// The standalone addresses of the members that this node has had a link to.
+    standalone: Mutex<BTreeMap<NodeId, Option<Address>>>,
+}
+
+impl Sentinel {
+    pub(crate) fn new(config: &Config) -> Sentinel {
+        Sentinel {
+            names: config.sentinel_names.clone(),
+            own_standalone: config.advertised_standalone(),
+            standalone: Mutex::default(),
+        }
+    }
+
+    /// Records the standalone addresses that linked members have announced.
+    pub(crate) fn learn(&self, addresses: impl Iterator<Item = (NodeId, Option<Address>)>) {
+        locked(&self.standalone).extend(addresses);
+    }
+
+    /// The host and the port of a member's standalone port, or else of its main port.
+    fn address(&self, node: NodeId, core: &Core) -> Option<[String; 2]> {
+        let standalone = match node == core.node() {
+            true => self.own_standalone.clone(),
+            false => locked(&self.standalone).get(&node).cloned().flatten(),
+        };
+        let main = &core.metadata().members.get(&node)?.resp;
+        let address = standalone.as_ref().unwrap_or(main);
+        Some([address.host.clone(), address.port.to_string()])
+    }
+
+    pub(super) fn run(&self, command: SentinelCommand, argv: &[Bytes], core: &Core) -> Reply {
+        let name = self.names.iter().find(|name| argv.get(2).is_some_and(|asked| asked == name.as_bytes()));
+        let (me, master, count) = (core.node(), core.metadata_leader(), core.metadata().active_members());
+        let all_but = |excluded: NodeId, role: &str| {
+            let others = members(core).filter(|node| *node != excluded);
+            Reply::Array(others.filter_map(|node| self.describe(node, role, None, core)).collect())
+        };
+        let describe_master = |name: &String| self.describe(master.unwrap_or(me), "master", Some(name), core);
+        match (command, name) {
+            (SentinelCommand::MyId, _) => Reply::bulk(id_of(me, core)),
+            (SentinelCommand::Masters, _) => {
+                Reply::Array(self.names.iter().filter_map(describe_master).collect())
+            }
+            (SentinelCommand::Address, name) => {
+                match name.and(master).and_then(|master| self.address(master, core)) {
+                    Some(address) => Reply::Array(address.map(Reply::bulk).into()),
+                    None => Reply::NilArray,
+                }
+            }
+            (_, None) => Reply::error("ERR No such master with that name"),
+            (SentinelCommand::Master, Some(name)) => describe_master(name).unwrap_or(Reply::Nil),
+            (SentinelCommand::Replicas, _) => all_but(master.unwrap_or(me), "slave"),
+            (SentinelCommand::Sentinels, _) => all_but(me, "sentinel"),
+            (SentinelCommand::CheckQuorum, _) => {
+                let usable = members(core).filter(|node| core.answers(*node)).count();
+                match master {
+                    Some(_) => Reply::Status(format!(
+                        "OK {usable} usable Sentinels. Quorum and failover authorization can be reached"
+                    )),
+                    None => Reply::error(format!(
+                        "NOQUORUM {usable} usable Sentinels of {count}. The cluster metadata has no leader"
+                    )),
+                }
+            }
+        }
+    }
+
+    /// The fields that Redis Sentinel shows for an instance. Only a master has a `name`.
+    fn describe(&self, node: NodeId, role: &str, name: Option<&String>, core: &Core) -> Option<Reply> {
+        let ([host, port], master) = (self.address(node, core)?, core.metadata_leader());
+        let state = match name {
+            Some(_) if master.is_none() => ",s_down,o_down",
+            _ if !core.answers(node) => ",s_down,disconnected",
+            _ => "",
+        };
+        let others = members(core).count().saturating_sub(1);
+        let mut fields = vec![
+            ("name", name.cloned().unwrap_or_else(|| format!("{host}:{port}"))),
+            ("ip", host),
+            ("port", port),
+            ("runid", id_of(node, core)),
+            ("flags", format!("{role}{state}")),
+        ];
+        if name.is_some() {
+            let quorum = core.metadata().active_members() / 2 + 1;
+            fields.extend(
+                [("num-slaves", others), ("num-other-sentinels", others), ("quorum", quorum)]
+                    .map(|(field, count)| (field, count.to_string())),
+            );
+        } else if role == "slave" {
+            fields.push((
+                "master-link-status",
+                if state.is_empty() && master.is_some() { "ok" } else { "err" }.to_owned(),
+            ));
+            fields.extend(
+                ["master-host", "master-port"]
+                    .into_iter()
+                    .zip(self.address(master.unwrap_or(core.node()), core)?),
+            );
+        }
+        Some(Reply::Map(
+            fields.into_iter().map(|(field, value)| (Reply::bulk(field), Reply::bulk(value))).collect(),
+        ))
+    }
+}
+
+/// The members that have not been removed or replaced.
+fn members(core: &Core) -> impl Iterator<Item = NodeId> {
+    let metadata = core.metadata();
+    metadata
+        .members
+        .keys()
+        .copied()
+        .filter(|node| !metadata.is_replaced(*node) && !metadata.membership.removed.contains(node))
+}
+
+fn id_of(node: NodeId, core: &Core) -> String {
+    super::cluster::id_of(core.metadata().cluster, node)
+}
+
+/// Notices when the master changes.
+#[derive(Debug, Default)]
+pub(crate) struct MasterWatch {
+    /// The node that the latest message named, with its address.
+    announced: Option<(NodeId, [String; 2])>,
+    leaderless_since: Option<Mono>,
+}
+
+impl MasterWatch {
+    /// The `+switch-master` messages for this node's subscribers.
+    pub(crate) fn poll(&mut self, sentinel: &Sentinel, core: &Core, now: Mono) -> Vec<Publication> {
+        let (me, announced) = (core.node(), self.announced.as_ref().map(|(node, _)| *node));
+        let next = match core.metadata_leader() {
+            Some(leader) => {
+                self.leaderless_since = None;
+                Some(leader)
+            }
+            // The majority has probably chosen another node. Any message makes a client ask again,
+            // and every node would serve one that does not.
+            None if announced == Some(me)
+                && now - *self.leaderless_since.get_or_insert(now) >= ISOLATION_TIMEOUT =>
+            {
+                members(core).find(|node| *node != me)
+            }
+            None => None,
+        };
+        let Some(next) = next.filter(|next| announced != Some(*next)) else { return Vec::new() };
+        let Some(new) = sentinel.address(next, core) else { return Vec::new() };
+        let Some((before, known)) = self.announced.replace((next, new.clone())) else { return Vec::new() };
+        let old = sentinel.address(before, core).unwrap_or(known);
+        let message = |name: &String| Publication {
+            channel: Bytes::from_static(b"+switch-master"),
+            message: format!("{name} {} {}", old.join(" "), new.join(" ")).into(),
+            is_sharded: false,
+        };
+        sentinel.names.iter().map(message).collect()
+    }
+}
