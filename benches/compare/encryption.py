@@ -42,7 +42,7 @@ def contestants(binary: str) -> Iterator[dict[str, stores.Store]]:
         found["Redis"] = redis
         found["Redis TLS"] = stores.Store("redis", [port], redis.processes, None)
         for who in ("links and TLS", "Redis TLS"):
-            found[who].flags = ("--cacert", f"{files}/ca.crt")
+            found[who].flags = ["--cacert", f"{files}/ca.crt"]
         yield found
 
 

@@ -61,7 +61,8 @@ class Store:
     """`kind` is its name for `quartet bench --store`, and `flags` are further arguments of that."""
 
     def __init__(self, kind, ports, processes, data_dir):
-        self.kind, self.ports, self.processes, self.data_dir, self.flags = kind, ports, processes, data_dir, ()
+        self.kind, self.ports, self.processes, self.data_dir = kind, ports, processes, data_dir
+        self.flags = []
         self.addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
 
     def cpu_s(self):
