@@ -1,4 +1,6 @@
 // Writes docs/images/dashboard.png: the Cluster view of three nodes under load at all four levels.
+//
+// The charts show real latencies, so use a release build on an idle machine.
 'use strict';
 const assert = require('node:assert');
 const fs = require('node:fs');
@@ -8,16 +10,16 @@ const { Cluster } = require('./cluster.js');
 
 const FILE = path.join(__dirname, '../../docs/images/dashboard.png');
 const MAX_BYTES = 200_000;
-const RATES = { linearizable: 800, sequential: 500, causal: 300, eventual: 150 };
+const RATES = { linearizable: 320, sequential: 220, causal: 140, eventual: 60 };
 /** The charts begin with a span of one minute. */
 const FILL_MS = 57_000;
 
 Cluster.with({}, (cluster) => withBrowser(async (browser) => {
   for (const [level, rate] of Object.entries(RATES)) {
-    cluster.bench('--consistency', level, '--rate', String(rate), '--connections', '6', '--keys', '2000');
+    cluster.bench('--consistency', level, '--rate', String(rate), '--connections', '6', '--keys', '500');
   }
   const page = await openPage(browser, cluster.url(1), { viewport: { width: 1280, height: 1100 } });
-  await see(page, '.chart dl div', /eventual1\d\d\/s/);
+  for (const level of Object.keys(RATES)) await see(page, '.chart dl div', new RegExp(`${level}[1-9].*/s`));
   // This drops the samples of the benchmarks' start.
   await page.reload();
   await page.waitForTimeout(FILL_MS);
