@@ -11,7 +11,7 @@ from pathlib import Path
 from control_plane import ControlPlane, Namespace
 from kubelet import Kubelet
 from load import Load, Target, check_keys, check_login_is_required
-from support import CHART, NODE_PORTS, S3_PORT, Json, expect, output, stop, wait_until
+from support import CHART, NODE_PORTS, S3_PORT, Json, Result, expect, output, stop, wait_until
 
 # One worker and few shards, so that five nodes fit on a small machine.
 VALUES = ",".join(["cores=1", "shards=8", *(f"ports.{name}={port}" for name, port in NODE_PORTS.items())])
@@ -33,7 +33,7 @@ class Release:
         self.namespace.helm("install", "quartet", CHART, "--set", VALUES, "--set", values)
 
     def upgrade(self, values: str) -> None:
-        self.namespace.helm("upgrade", "quartet", CHART, "--reuse-values", "--set", values)
+        self.namespace.helm("upgrade", "quartet", CHART, "--reset-then-reuse-values", "--set", values)
         self.wait_for_rollout()
 
     def wait_for(self, resource: str, what: str, is_true: Callable[[Json], object]) -> None:
@@ -64,12 +64,15 @@ class Release:
     def node_uids(self) -> set[str]:
         return {uid for uid, pod in self.kubelet.pods.copy().items() if pod.arguments[0] == "start"}
 
+    def try_quartet(self, *arguments: str) -> Result:
+        """`kubectl exec quartet-0 -- quartet …`, with time for a busy machine."""
+        return self.kubelet.named("quartet-0").container.execute(*arguments, "--deadline=120s")
+
     def quartet(self, *arguments: str) -> str:
-        """`kubectl exec quartet-0 -- quartet …`"""
-        return output(self.kubelet.named("quartet-0").container.execute(*arguments))
+        return output(self.try_quartet(*arguments))
 
     def findings(self) -> list[Json]:
-        result = self.kubelet.named("quartet-0").container.execute("doctor", "--json")
+        result = self.try_quartet("doctor", "--json")
         expect(result.returncode in (0, 3), f"doctor failed: {result.stderr}")
         # The free space of the test's machine is not under test.
         return [it for it in json.loads(result.stdout)["findings"] if it["kind"] != "disk_low"]
