@@ -79,7 +79,10 @@ mod tests {
     #[test]
     fn steps_are_selected_by_name_or_by_part_of_it() {
         assert_eq!(selected("--strict --only clippy,tidy").unwrap(), ["tidy", "clippy"]);
-        assert_eq!(selected("--only lint").unwrap(), ["lint-python", "lint-javascript", "lint-shell"]);
+        assert_eq!(
+            selected("--only lint").unwrap(),
+            ["lint-python", "lint-monitoring", "lint-javascript", "lint-shell"]
+        );
     }
 
     #[test]

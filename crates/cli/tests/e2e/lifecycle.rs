@@ -219,8 +219,11 @@ fn a_node_warns_when_it_is_reachable_without_a_password() {
     let open = ["--listen", "0.0.0.0", "--advertise", "127.0.0.1"];
     let guarded = [&open[..], &["--requirepass-file", password.to_str().expect("UTF-8")]].concat();
     for (options, warns) in [(&open[..], true), (&guarded[..], false), (&[][..], false)] {
-        let _node = spawn(&cluster, 0, 0, options);
-        until("it listens", || probe(&cluster, 0, "/healthz") == Some(200));
+        let log_file = File::create(cluster.data(0).with_extension("log")).expect("a log file");
+        let mut command = cluster.command(0, &["--shards", "2"]);
+        let _node = Node(command.args(options).stderr(log_file).spawn().expect("the node starts"));
+        // Only then does the node know the cluster's users.
+        until("it is ready", || probe(&cluster, 0, "/readyz") == Some(200));
         assert_eq!(log(&cluster, 0).contains("without a password"), warns, "{options:?}");
     }
 }

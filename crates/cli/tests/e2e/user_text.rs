@@ -206,8 +206,8 @@ fn no_command_prints_the_password_of_a_url() {
         let help = printed(&quartet(&["help", "start"], &[("QUARTET_CORES", &url)], b""));
         assert!(help.contains("QUARTET_CORES") && !help.contains(&url), "{help}");
     }
-    let rejected = hidden(&["import", "--from-redis", "rediss://:opensesame@h:1"], &[]);
-    assert!(rejected.contains("rediss://***@h:1") && rejected.contains("TLS"), "{rejected}");
+    let rejected = hidden(&["import", "--from-redis", "https://:opensesame@h:1"], &[]);
+    assert!(rejected.contains("https://***@h:1") && rejected.contains("rediss://"), "{rejected}");
     let undecodable = hidden(&["import", "--from-redis", &format!("redis://:opensesame%ff@{closed}")], &[]);
     assert!(undecodable.contains("--from-redis"), "{undecodable}");
 
