@@ -26,6 +26,7 @@ mod expiries;
 mod field_expiries;
 mod hash;
 mod item;
+mod item_trie;
 mod lazy_free;
 mod list;
 mod prefetch;

@@ -2,24 +2,14 @@
 //!
 //! With this order, a position is stable across changes and replicas, so `SCAN` needs no server
 //! state.
-//!
-//! A slot with up to a few hundred items is a sorted vector, which uses the least memory and is
-//! cheap to copy while a snapshot holds it. A larger slot (a popular hash tag, or very many keys)
-//! is a persistent map, so a write copies only a few nodes.
 
-use super::blob::Blob;
 use super::item::Item;
+use super::item_trie::{Entry, ItemTrie, ROOT_ITEMS};
 use super::value::Value;
-use imbl::OrdMap;
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use std::cmp::Ordering;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-/// With more items than this, a slot becomes a persistent map.
-const LARGE_ITEMS: usize = 512;
-/// With fewer, it becomes a vector again.
-const SMALL_ITEMS: usize = 128;
 /// The memory overhead per item: the entry itself and its share of spare capacity.
 const ITEM_OVERHEAD_BYTES: usize = size_of::<Entry>() + 8;
 
@@ -28,28 +18,10 @@ pub(super) fn position_of(key: &[u8]) -> u64 {
     xxh3_64(key) >> 16
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct SortKey {
-    position: u64,
-    key: Blob,
-}
-
-#[derive(Clone, Debug)]
-struct Entry {
-    place: SortKey,
-    item: Item,
-}
-
-#[derive(Clone, Debug)]
-enum Items {
-    Small(Vec<Entry>),
-    Large(OrdMap<SortKey, Item>),
-}
-
 /// The content of one slot.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct SlotState {
-    items: Items,
+    items: ItemTrie,
     sum: u128,
     newest_deletion: Timestamp,
     bytes: u64,
@@ -59,54 +31,10 @@ pub struct SlotState {
     tagged_expiring: usize,
 }
 
-impl Default for SlotState {
-    fn default() -> SlotState {
-        SlotState {
-            items: Items::Small(Vec::new()),
-            sum: 0,
-            newest_deletion: Timestamp::ZERO,
-            bytes: 0,
-            tagged: 0,
-            tagged_expiring: 0,
-        }
-    }
-}
-
-/// The index of a key in a sorted vector, or the index at which it would be. Positions are hashes
-/// and so spread evenly: the first guess is a few entries off. Walking from there touches one or
-/// two cache lines, where a binary search would touch six. Keys that were made to collide cost a
-/// walk of at most `LARGE_ITEMS`.
-fn find(entries: &[Entry], position: u64, key: &[u8]) -> Result<usize, usize> {
-    let compare = |at: usize| {
-        let place = &entries[at].place;
-        place.position.cmp(&position).then_with(|| place.key.as_slice().cmp(key))
-    };
-    let mut at = guess(entries, position);
-    while at > 0 && compare(at - 1).is_ge() {
-        at -= 1;
-    }
-    while at < entries.len() {
-        match compare(at) {
-            Ordering::Less => at += 1,
-            Ordering::Equal => return Ok(at),
-            Ordering::Greater => return Err(at),
-        }
-    }
-    Err(at)
-}
-
-/// The index that a position would have if all were spread exactly evenly.
-fn guess(entries: &[Entry], position: u64) -> usize {
-    ((position * entries.len() as u64) >> 48) as usize
-}
-
 impl SlotState {
     /// The number of items.
     pub fn len(&self) -> usize {
-        match &self.items {
-            Items::Small(entries) => entries.len(),
-            Items::Large(map) => map.len(),
-        }
+        self.items.len()
     }
 
     /// Whether the slot has no item. It may still have a newest deletion.
@@ -151,54 +79,31 @@ impl SlotState {
 
     /// The item of a key.
     pub fn get(&self, key: &[u8]) -> Option<&Item> {
-        let position = position_of(key);
-        match &self.items {
-            Items::Small(entries) => find(entries, position, key).ok().map(|at| &entries[at].item),
-            Items::Large(map) => map.get(&SortKey { position, key: Blob::from(key) }),
-        }
+        self.items.get(position_of(key), key)
     }
 
     /// Loads the entries at which a search for this position begins (`prefetch`).
     pub(super) fn touch_around(&self, position: u64) {
-        let Items::Small(entries) = &self.items else { return };
-        for entry in entries[guess(entries, position).saturating_sub(1)..].iter().take(3) {
-            std::hint::black_box((entry.place.position, entry.item.version));
+        for entry in self.items.around(position) {
+            std::hint::black_box((entry.position, entry.item.version));
         }
     }
 
-    /// The first item from this position on; `None` in a large slot, whose search takes too long
-    /// to be done twice (`prefetch`).
+    /// The item at this position, if there is one. Otherwise it may return a nearby one
+    /// (`prefetch`).
     pub(super) fn first_at(&self, position: u64) -> Option<&Item> {
-        let Items::Small(entries) = &self.items else { return None };
-        let (Ok(at) | Err(at)) = find(entries, position, &[]);
-        entries.get(at).map(|entry| &entry.item)
+        self.items.rest_of_leaf(position).0.first().map(|entry| &entry.item)
     }
 
     /// Stores an item, and returns the one that it replaces.
     pub fn put(&mut self, key: &[u8], item: Item) -> Option<Item> {
-        let position = position_of(key);
         self.sum = self.sum.wrapping_add(item.digest(key));
         self.bytes += weight(key, &item);
         self.tagged_expiring += usize::from(is_tagged_expiring(key, &item));
-        let old = match &mut self.items {
-            Items::Small(entries) => match find(entries, position, key) {
-                Ok(at) => Some(std::mem::replace(&mut entries[at].item, item)),
-                Err(at) => {
-                    if entries.len() == entries.capacity() {
-                        entries.reserve_exact(4.max(entries.len() / 8));
-                    }
-                    entries.insert(at, Entry { place: SortKey { position, key: Blob::from(key) }, item });
-                    None
-                }
-            },
-            Items::Large(map) => map.insert(SortKey { position, key: Blob::from(key) }, item),
-        };
+        let old = self.items.insert(position_of(key), key, item);
         match &old {
             Some(old) => self.forget(key, old),
-            None => {
-                self.tagged += usize::from(is_tagged(key));
-                self.resize();
-            }
+            None => self.tagged += usize::from(is_tagged(key)),
         }
         old
     }
@@ -228,12 +133,7 @@ impl SlotState {
         fits: impl FnOnce(&Item) -> bool,
         change: impl FnOnce(&mut Item) -> R,
     ) -> Option<R> {
-        let position = position_of(key);
-        let item = match &mut self.items {
-            Items::Small(entries) => find(entries, position, key).ok().map(|at| &mut entries[at].item),
-            Items::Large(map) => map.get_mut(&SortKey { position, key: Blob::from(key) }),
-        }
-        .filter(|item| fits(item))?;
+        let item = self.items.get_mut(position_of(key), key).filter(|item| fits(item))?;
         self.sum = self.sum.wrapping_sub(item.digest(key));
         self.bytes -= weight(key, item);
         self.tagged_expiring -= usize::from(is_tagged_expiring(key, item));
@@ -246,14 +146,9 @@ impl SlotState {
 
     /// Removes an item. The caller records the time with [`SlotState::note_deletion`].
     pub fn remove(&mut self, key: &[u8]) -> Option<Item> {
-        let position = position_of(key);
-        let old = match &mut self.items {
-            Items::Small(entries) => find(entries, position, key).ok().map(|at| entries.remove(at).item),
-            Items::Large(map) => map.remove(&SortKey { position, key: Blob::from(key) }),
-        }?;
+        let old = self.items.remove(position_of(key), key)?;
         self.forget(key, &old);
         self.tagged -= usize::from(is_tagged(key));
-        self.resize();
         Some(old)
     }
 
@@ -263,28 +158,6 @@ impl SlotState {
         self.tagged_expiring -= usize::from(is_tagged_expiring(key, old));
     }
 
-    /// Switches between the vector and the map according to the number of items.
-    fn resize(&mut self) {
-        match &mut self.items {
-            Items::Small(entries) if entries.len() > LARGE_ITEMS => {
-                let entries = std::mem::take(entries);
-                self.items =
-                    Items::Large(entries.into_iter().map(|entry| (entry.place, entry.item)).collect());
-            }
-            Items::Small(entries) => {
-                if entries.len() < entries.capacity() / 2 {
-                    entries.shrink_to(entries.len() + entries.len() / 8);
-                }
-            }
-            Items::Large(map) if map.len() < SMALL_ITEMS => {
-                let map = std::mem::take(map);
-                self.items =
-                    Items::Small(map.into_iter().map(|(place, item)| Entry { place, item }).collect());
-            }
-            Items::Large(_) => {}
-        }
-    }
-
     /// Every key with its item, in the slot's order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &Item)> {
         self.iter_from(0).map(|(_, key, item)| (key, item))
@@ -292,42 +165,23 @@ impl SlotState {
 
     /// Positions, keys and items, from a position on.
     pub(crate) fn iter_from(&self, position: u64) -> impl Iterator<Item = (u64, &[u8], &Item)> {
-        let (small, large) = match &self.items {
-            Items::Small(entries) => {
-                let start = entries.partition_point(|entry| entry.place.position < position);
-                (&entries[start..], None)
-            }
-            Items::Large(map) => {
-                (&[][..], Some(map.range(SortKey { position, key: Blob::from(&b""[..]) }..)))
-            }
-        };
-        let small = small.iter().map(|entry| (&entry.place, &entry.item));
-        small
-            .chain(large.into_iter().flatten())
-            .map(|(place, item)| (place.position, place.key.as_slice(), item))
+        self.items.iter_from(position).map(|entry| (entry.position, entry.key.as_slice(), &entry.item))
     }
 
     /// All items, to be freed.
     pub(super) fn into_items(self) -> Box<dyn Iterator<Item = Item> + Send> {
-        match self.items {
-            Items::Small(entries) => Box::new(entries.into_iter().map(|entry| entry.item)),
-            Items::Large(map) => Box::new(map.into_iter().map(|(_, item)| item)),
-        }
+        Box::new(self.items.into_entries().map(|entry| entry.item))
     }
 
     /// Selects a key: by index in a small slot, or near a position derived from `number` in a large
-    /// one. `None` if the slot is empty.
+    /// one. `None` if the slot is empty. Transactions call this, so all replicas must agree.
     pub(super) fn pick(&self, number: u64) -> Option<&[u8]> {
-        match &self.items {
-            Items::Small(entries) => {
-                let at = number.checked_rem(entries.len() as u64)? as usize;
-                Some(entries[at].place.key.as_slice())
-            }
-            Items::Large(_) => {
-                let position = position_of(&number.to_le_bytes());
-                self.iter_from(position).chain(self.iter_from(0)).next().map(|(_, key, _)| key)
-            }
-        }
+        let entry = if self.len() <= ROOT_ITEMS {
+            self.items.nth(number.checked_rem(self.len() as u64)? as usize)
+        } else {
+            self.items.iter_from(position_of(&number.to_le_bytes())).next().or_else(|| self.items.nth(0))
+        };
+        entry.map(|entry| entry.key.as_slice())
     }
 }
 
@@ -364,7 +218,7 @@ mod tests {
             assert_eq!(slot.put(key, item(number as u64)), None);
             model.insert((position_of(key), key.clone()), item(number as u64));
         }
-        assert!(matches!(slot.items, Items::Large(_)));
+        assert!(matches!(slot.items, ItemTrie::Branch { .. }));
         let check = |slot: &SlotState, model: &BTreeMap<(u64, Vec<u8>), Item>| {
             assert_eq!(slot.len(), model.len());
             let listed: Vec<_> =
@@ -378,10 +232,23 @@ mod tests {
         for key in keys.iter().skip(50) {
             assert_eq!(slot.remove(key), model.remove(&(position_of(key), key.clone())));
         }
-        assert!(matches!(slot.items, Items::Small(_)));
+        assert!(matches!(slot.items, ItemTrie::Leaf(_)));
         check(&slot, &model);
         assert_eq!(slot.remove(b"nosuch"), None);
         assert!(slot.put(&keys[0], item(9)).is_some() && slot.get(&keys[0]) == Some(&item(9)));
+    }
+
+    /// A replica that has loaded a snapshot has another history than the others.
+    #[test]
+    fn the_same_key_is_picked_whether_a_slot_has_grown_or_shrunk() {
+        let with = |count: u64| {
+            let mut slot = SlotState::default();
+            (0..count).for_each(|number| drop(slot.put(&number.to_le_bytes(), item(number))));
+            slot
+        };
+        let (grown, mut shrunk) = (with(300), with(600));
+        (300..600_u64).for_each(|number| drop(shrunk.remove(&number.to_le_bytes())));
+        assert!((0..100).all(|number| grown.pick(number) == shrunk.pick(number)));
     }
 
     #[test]
