@@ -63,7 +63,8 @@ def test_openapi_describes_every_path(cluster):
     same(answer.status, 200)
     document = json.loads(answer.body)
     same(document["openapi"], "3.1.0")
-    same(sorted(document["paths"]), ["/admin/doctor", "/admin/faults", "/admin/members", "/admin/settings", "/admin/status", "/conflicts/{key}", "/healthz", "/kvs/{key}", "/metrics", "/openapi.json", "/readyz"])
+    admin = [f"/admin/{name}" for name in ("activity", "doctor", "faults", "members", "playground", "replicas/{key}", "settings", "slowlog", "status")]
+    same(sorted(document["paths"]), [*admin, "/conflicts/{key}", "/healthz", "/kvs/", "/kvs/{key}", "/metrics", "/openapi.json", "/readyz"])
     same(sorted(document["paths"]["/kvs/{key}"]), ["delete", "get", "put"])
 
 
