@@ -21,6 +21,7 @@ from statistics import median
 import stores
 from applications import applications
 from bigset import bigset
+from cache import cache
 from costs import background, idle, size
 from encryption import encryption
 from failover import failover
@@ -109,7 +110,7 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, encryption, cores, transactions, applications, levels, idle, size, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, encryption, cache, cores, transactions, applications, levels, idle, size, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
@@ -119,7 +120,7 @@ def main():
     parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `transactions`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
-    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `encryption` and `cores` counts")
+    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `encryption`, `cache` and `cores` counts")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
     add_arguments(parser)

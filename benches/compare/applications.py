@@ -27,14 +27,19 @@ class Client:
         line = self.file.readline()
         if line[:1] in b"-":
             raise ConnectionError(line)
+        if line.startswith(b"$-1"):
+            return None
         if line.startswith(b"*"):
             return [self.reply() for _ in range(int(line[1:]))]
-        return (self.file.readline() if line.startswith(b"$") else line[1:]).strip().decode()
+        return (self.file.read(int(line[1:]) + 2) if line.startswith(b"$") else line[1:]).strip().decode()
+
+    def pipeline(self, *commands):
+        self.socket.sendall(b"".join(encoded(*command) for command in commands))
+        return [self.reply() for _ in commands]
 
     def do(self, *commands):
         """Pipelines the commands and returns the last reply."""
-        self.socket.sendall(b"".join(encoded(*command) for command in commands))
-        return [self.reply() for _ in commands][-1]
+        return self.pipeline(*commands)[-1]
 
 
 def latencies_ms(store):

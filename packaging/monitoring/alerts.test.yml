@@ -259,7 +259,7 @@ tests:
           - {labels: '{alertname="QuartetDiskSpaceLow", instance="a"}', value: 1}
           - {labels: '{alertname="QuartetDiskSpaceLow", instance="c"}', value: 1}
 
-  - name: Memory is high only on a node with a limit
+  - name: Memory is high only on a node with a limit that cannot evict
     interval: 1m
     input_series:
       - {series: 'up{job="quartet", instance="a"}', values: 1x30}
@@ -269,6 +269,9 @@ tests:
       - {series: 'quartet_memory_limit_bytes{job="quartet", instance="a"}', values: 100x30}
       - {series: 'quartet_state_bytes{job="quartet", instance="b"}', values: 91x30}
       - {series: 'quartet_memory_limit_bytes{job="quartet", instance="b"}', values: 0x30}
+      - {series: 'quartet_state_bytes{job="quartet", instance="c"}', values: 95x30}
+      - {series: 'quartet_memory_limit_bytes{job="quartet", instance="c"}', values: 100x30}
+      - {series: 'quartet_can_evict{job="quartet", instance="c"}', values: 1x30}
     promql_expr_test:
       - {eval_time: 9m, expr: *firing, exp_samples: []}
       - eval_time: 10m

@@ -125,6 +125,7 @@ groups:
       - alert: QuartetMemoryHigh
         expr: |
           quartet_state_bytes{job="quartet"} / (quartet_memory_limit_bytes{job="quartet"} > 0) > 0.9
+          unless quartet_can_evict{job="quartet"} == 1
         for: 5m
         labels:
           severity: warning

@@ -103,6 +103,8 @@ pub enum Change {
     },
     /// Creates, changes or deletes users.
     Users(UserChange),
+    /// Changes several settings in one step (`Versions::EVICTION`).
+    Settings(Vec<(String, String)>),
 }
 
 /// The effect of a change.

@@ -218,6 +218,7 @@ impl MetadataState {
         match change {
             Change::MemberStarted { member } => self.member_started(member),
             Change::Setting { name, value } => self.set(name, value),
+            Change::Settings(settings) => self.set_all(settings),
             Change::Admit { newcomer } => self.admit(newcomer),
             Change::Zone { node, zone } => self.set_zone(*node, zone),
             Change::Move { group, from, voters, learners } => self.begin_move(*group, from, voters, learners),
@@ -250,6 +251,21 @@ impl MetadataState {
         }
         *known = member.clone();
         ChangeOutcome::Applied
+    }
+
+    /// Applies all settings, or none.
+    fn set_all(&mut self, settings: &[(String, String)]) -> ChangeOutcome {
+        let mut changed = self.clone();
+        for (name, value) in settings {
+            if let rejected @ ChangeOutcome::Rejected(_) = changed.set(name, value) {
+                return rejected;
+            }
+        }
+        if std::mem::replace(self, changed) == *self {
+            ChangeOutcome::Unchanged
+        } else {
+            ChangeOutcome::Applied
+        }
     }
 
     fn set(&mut self, name: &str, value: &str) -> ChangeOutcome {

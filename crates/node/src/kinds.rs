@@ -128,6 +128,8 @@ kinds! {
         Items "items" = batch!(Items { .. }),
         PageWanted "page-wanted" = batch!(PageWanted { .. }),
         Page "page" = batch!(Page { .. }),
+        Evict "evict" = Message::Evict { .. },
+        Accessed "accessed" = Message::Accessed { .. },
         SequencerReplies "sequencer-replies" = Message::SequencerReplies { .. },
     }
 }

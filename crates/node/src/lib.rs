@@ -18,6 +18,7 @@ pub mod consensus;
 pub mod coordinator;
 pub mod core;
 pub mod event;
+mod eviction;
 pub mod group;
 pub mod io;
 pub mod kinds;

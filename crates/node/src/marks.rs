@@ -102,6 +102,8 @@ marks! {
     WriteOfEarlierStart: "a forward came from an earlier incarnation of its coordinator",
     WriteAfterGap: "a forward came before its predecessor",
     ExpirySpread: "an entry was applied while keys that fell due before it were still being removed",
+    KeyEvicted: "a key was evicted",
+    VictimSpared: "a key was not evicted because it had changed or was locked",
     WriteRefusedForMemory: "a write was proposed as an out-of-memory rejection",
     WritePastDeadline: "a write was proposed as a no-op because its deadline had passed",
     SessionAheadOfClock: "a forward's session was further ahead than this node's clock may follow",

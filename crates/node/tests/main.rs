@@ -27,6 +27,7 @@ mod cross_shard_scripts;
 mod cross_shard_transactions;
 mod disks;
 mod elections;
+mod eviction;
 mod field_expiry;
 mod forced_recovery;
 mod four_levels;

@@ -12,7 +12,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 10] = [
+const GAUGES: [Reading; 11] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -42,6 +42,9 @@ const GAUGES: [Reading; 10] = [
     ("memory_limit_bytes", "The limit for `quartet_state_bytes`; 0 if there is none", |status, _| {
         status.memory_limit_bytes.unwrap_or(0)
     }),
+    ("can_evict", "1 if this node can stay below its memory limit by evicting keys, else 0", |status, _| {
+        u64::from(status.can_evict)
+    }),
     ("disk_free_bytes", "Free bytes on the disk of the data directory", |status, _| {
         status.disk_free_bytes.unwrap_or(0)
     }),
@@ -52,10 +55,13 @@ const GAUGES: [Reading; 10] = [
     ),
 ];
 
-const COUNTERS: [Reading; 5] = [
+const COUNTERS: [Reading; 6] = [
     ("keyspace_hits", "Keys that this node's clients looked up and found", |_, stats| stats.lookups.hits),
     ("keyspace_misses", "Keys that this node's clients looked up and did not find", |_, stats| {
         stats.lookups.misses
+    }),
+    ("evicted_keys", "Keys that were evicted in shards while this node led them", |_, stats| {
+        stats.evicted_keys
     }),
     ("expired_keys", "Keys that expired in shards while this node led them", |_, stats| stats.expired_keys),
     (

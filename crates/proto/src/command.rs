@@ -368,6 +368,8 @@ pub struct Request {
     /// whichever shards they are in. Otherwise that holds only within a shard, and for a write that
     /// announces data ([`Write::announces`]).
     pub orders_writes: bool,
+    /// Whether it counts as a use of its keys for eviction.
+    pub touches: bool,
 }
 
 impl Request {
@@ -384,6 +386,7 @@ impl Request {
             acks: None,
             client: None,
             orders_writes: false,
+            touches: true,
         }
     }
 }

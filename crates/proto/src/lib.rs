@@ -15,6 +15,7 @@ pub mod commands;
 pub mod database;
 pub mod entry_run;
 pub mod error;
+pub mod eviction;
 pub mod frame;
 pub mod geo;
 pub mod glob;

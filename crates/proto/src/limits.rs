@@ -338,6 +338,16 @@ pub const MAX_SETTINGS: usize = 256;
 pub const MAX_SETTING_NAME_BYTES: usize = 64;
 /// The longest value of a setting.
 pub const MAX_SETTING_VALUE_BYTES: usize = 4 * 1024;
+/// Prefixes in `maxmemory-prefixes`.
+pub const MAX_EVICTION_PREFIXES: usize = 64;
+/// Keys that a worker chooses for eviction at a time.
+pub const MAX_VICTIMS: usize = 1_024;
+/// The size of their names, beyond which it chooses no further one.
+pub const MAX_VICTIM_NAME_BYTES: usize = 1024 * 1024;
+/// Evictions in a leader's queue. It drops further ones, which are then sent again.
+pub const MAX_QUEUED_EVICTIONS: usize = 16;
+/// Key accesses that a worker reports to other replicas in one tick. It drops further ones.
+pub const MAX_REPORTED_ACCESSES: usize = 32_768;
 /// Groups whose replicas change at the same time. Further ones wait.
 pub const MAX_MOVES: usize = 4;
 /// The shortest time after which an unreachable node can be considered lost.

@@ -8,6 +8,7 @@
 
 use crate::batch::{BatchCommit, BatchId, BatchPart};
 use crate::entry_run;
+use crate::eviction::Victims;
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
 use crate::ops::{Read, Transaction, Write};
@@ -301,6 +302,13 @@ pub enum LogEntry {
         /// Its commit time; `None` if it will never commit.
         committed: Option<Timestamp>,
     },
+    /// Evicts keys (`Versions::EVICTION`).
+    Evict {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The keys.
+        victims: Victims,
+    },
 }
 
 impl LogEntry {
@@ -316,6 +324,7 @@ impl LogEntry {
             | LogEntry::Closed { proposed, .. }
             | LogEntry::Stepped { proposed, .. }
             | LogEntry::Expire { proposed, .. }
+            | LogEntry::Evict { proposed, .. }
             | LogEntry::Admitted { proposed, .. }
             | LogEntry::Left { proposed, .. }
             | LogEntry::Decided { proposed, .. }

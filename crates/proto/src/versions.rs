@@ -57,6 +57,8 @@ impl Versions {
     pub const ENCRYPTED_LINKS: u8 = 13;
     /// The first version in which the metadata has users, and scripts carry their rights.
     pub const USERS: u8 = 13;
+    /// The first version with `maxmemory` and eviction.
+    pub const EVICTION: u8 = 13;
 
     /// Whether both support a common version.
     pub fn overlaps(self, other: Versions) -> bool {

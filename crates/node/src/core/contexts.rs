@@ -6,6 +6,7 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::transactions::legacy::optimistic::ProgramContext;
 use crate::core::Core;
+use crate::eviction::{Eviction, EvictionContext};
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
 use crate::group::state_digests::{DigestContext, Digests};
 use crate::group::{Group, GroupContext};
@@ -84,6 +85,21 @@ impl Core {
         body(&mut self.sequencer, &mut ctx)
     }
 
+    /// Runs `body` on the eviction state with its context.
+    pub(super) fn with_eviction<R>(
+        &mut self,
+        body: impl FnOnce(&mut Eviction, &mut EvictionContext<'_>) -> R,
+    ) -> R {
+        let mut ctx = EvictionContext {
+            now: self.now,
+            groups: &mut self.groups,
+            routing: &self.routing,
+            memory: &mut self.memory,
+            outbox: &mut self.outbox,
+        };
+        body(&mut self.eviction, &mut ctx)
+    }
+
     /// Runs `body` on the tentative writes with their context, then passes new watermarks to the
     /// coordinator.
     pub(super) fn with_tentative<R>(
@@ -96,7 +112,8 @@ impl Core {
             time: &self.time,
             clock: &mut self.clock,
             takes_entries: !self.disk_health.is_out(),
-            rejection: growth_rejection(self.memory.is_full(), &self.disk_health),
+            rejection: growth_rejection(self.memory.is_full() && !self.memory.can_evict(), &self.disk_health),
+            awaits_eviction: self.memory.is_full() && self.memory.can_evict(),
             log: &mut self.log,
             outbox: &mut self.outbox,
             events: &mut self.events,

@@ -32,6 +32,9 @@ use proto::tentative::Dots;
 impl Core {
     /// Handles a client's request.
     pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
+        if self.eviction.is_on() && body.touches {
+            self.with_eviction(|eviction, ctx| eviction.record_command(&body.command, ctx));
+        }
         if self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
             self.take_slow_path(connection, request, body);
         } else {

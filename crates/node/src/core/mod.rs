@@ -2,9 +2,9 @@
 //!
 //! The core dispatches each input and sequences the flush. Its components do the work: the
 //! `coordinator` (clients), the `group`s (consensus and state), the `sequencer` (cross-shard
-//! requests), `tentative` writes, and the `mesh`. For each call the core passes a component the
-//! state that it may use (`contexts`). No component sees the core, whose fields are private to this
-//! module.
+//! requests), `tentative` writes, `eviction` and the `mesh`. For each call the core passes a
+//! component the state that it may use (`contexts`). No component sees the core, whose fields are
+//! private to this module.
 //!
 //! * `disk`: WAL batches, snapshot files, startup, backup and restore.
 //! * `members`: cluster metadata, adding and removing replicas, forced recovery.
@@ -56,6 +56,7 @@ use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::{CoreState, HeldFrames};
 use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
+use crate::eviction::Eviction;
 use crate::group::leader_reads::{LeaseTerms, PendingRead};
 use crate::group::leadership::Leadership;
 use crate::group::rebuild::RebuildingReplicas;
@@ -183,6 +184,7 @@ pub struct Core {
     next_announce: Mono,
     announce_soon: bool,
     memory: Memory,
+    eviction: Eviction,
     /// Deleted data of groups, snapshots and transfers that is not freed yet.
     remains: LazyFree,
     disk_health: DiskHealth,
@@ -287,6 +289,9 @@ impl Core {
             self.serve_queued_requests();
             self.timers();
             self.settle();
+            if self.eviction.is_on() && self.with_eviction(Eviction::advance) {
+                self.settle();
+            }
             if !self.commit_unsent.is_empty() && self.is_idle() {
                 self.broadcast_commit();
             }
@@ -309,8 +314,12 @@ impl Core {
         }
         let next = self.next_tick.min(self.next_announce);
         let next = if self.remains.is_empty() { next } else { next.min(self.now.mono + FREE_INTERVAL) };
-        let others =
-            [self.coordinator.next_deadline(), self.sequencer.next_deadline(), self.delayed_outcomes.due];
+        let others = [
+            self.coordinator.next_deadline(),
+            self.sequencer.next_deadline(),
+            self.delayed_outcomes.due,
+            self.eviction.next_deadline(),
+        ];
         let next = others.into_iter().flatten().fold(next, Mono::min);
         if self.log.has_queued() && !self.is_syncing() {
             next.min(self.batching.deadline(self.waiters()))
@@ -554,6 +563,9 @@ impl Core {
         self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
         let change = self.memory.end_count().filter(|_| self.layout.is_first());
         self.events.extend(change.map(|reached| Event::MemoryLimit { reached }));
+        if self.eviction.is_on() {
+            self.with_eviction(Eviction::tick);
+        }
         self.check_disk();
         self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
         self.quarantine_diverged();

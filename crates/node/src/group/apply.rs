@@ -54,9 +54,10 @@ impl Group {
             last = (index, term);
         }
         self.applied = last;
-        let expired = self.machine.take_expired();
+        let (expired, evicted) = (self.machine.take_expired(), self.machine.take_evicted());
         if self.led.is_some() {
             self.expired_keys += expired;
+            ctx.memory.evicted_keys += evicted;
             self.superseded_writes += superseded(self).saturating_sub(superseded_before);
         }
         self.growing.applied(Some(last.0), ctx.memory);

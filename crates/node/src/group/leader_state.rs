@@ -16,9 +16,13 @@ use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
 use proto::batch::{BatchId, BatchPart};
 use proto::entry_run::RunBuilder;
+use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
-use proto::limits::{MAX_BUSY_MS, MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP, MAX_WRITE_CHANNEL_WINDOW};
+use proto::limits::{
+    MAX_BUSY_MS, MAX_QUEUED_EVICTIONS, MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP,
+    MAX_WRITE_CHANNEL_WINDOW,
+};
 use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::tentative::{Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
@@ -57,6 +61,7 @@ pub struct LeaderState {
     queued_part: Option<(BatchId, u32)>,
     /// False if no queued proposal is the part of a transaction without a sequencer.
     may_have_legacy_part: bool,
+    queued_evictions: usize,
     accepted: AcceptedWrites,
     /// For each origin the newest tentative write that waits, or was proposed in this leadership.
     submitted: Dots,
@@ -189,6 +194,25 @@ impl LeaderState {
     /// Proposes a gc floor that every origin has promised.
     pub fn propose_floor(&mut self, gc_floor: Timestamp, watermarks: Vec<Watermark>) {
         self.push(Proposal::GcFloor { gc_floor, watermarks });
+    }
+
+    /// Proposes to evict keys, unless too many evictions are queued.
+    pub(crate) fn propose_eviction(&mut self, victims: Victims) {
+        if self.queued_evictions < MAX_QUEUED_EVICTIONS {
+            self.queued_evictions += 1;
+            self.push(Proposal::Evict(victims));
+        }
+    }
+
+    /// Moves the queued evictions ahead of all proposals that can wait.
+    pub(super) fn promote_evictions(&mut self) {
+        if self.queued_evictions > 0 {
+            self.proposals.make_contiguous().sort_by_key(|queued| match queued {
+                Proposal::Stepped(_) | Proposal::Expire(_) => 0,
+                Proposal::Evict(_) => 1,
+                _ => 2,
+            });
+        }
     }
 
     /// Proposes a change of the cluster metadata.
@@ -353,6 +377,7 @@ impl LeaderState {
                     *refused = Some(GrowthRejection::ForMemory);
                 }
                 (_, Proposal::BatchPart(_)) => self.queued_part = None,
+                (_, Proposal::Evict(_)) => self.queued_evictions -= 1,
                 _ => {}
             }
             if !is_discarded {
@@ -398,7 +423,7 @@ impl LeaderState {
                 ));
             }
         }
-        (self.proposal_bytes, self.queued_part) = (0, None);
+        (self.proposal_bytes, self.queued_part, self.queued_evictions) = (0, None, 0);
         if !back.is_empty() {
             reached(Mark::WorkSentBack);
         }

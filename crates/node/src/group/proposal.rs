@@ -9,6 +9,7 @@ use bytes::Bytes;
 use proto::batch::{BatchCommit, BatchId, BatchPart};
 use proto::entry_run::RunBuilder;
 use proto::error::Failure;
+use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::ReplicaId;
 use proto::log_entry::{EntryAction, LogEntry};
@@ -52,6 +53,8 @@ pub enum Proposal {
     },
     /// Removes up to this many expired items, when very many keys expire together.
     Expire(u32),
+    /// Evicts keys.
+    Evict(Victims),
     /// An empty entry, which advances the safe time.
     Empty {
         /// The safe time that is needed.
@@ -112,6 +115,7 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
         Proposal::Empty { .. } | Proposal::Stepped(_) | Proposal::Expire(_) => 16,
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
+        Proposal::Evict(victims) => victims.weight_bytes(),
         Proposal::Metadata(change) => change.len(),
         Proposal::Admitted(..) | Proposal::Closed(_) | Proposal::Left(..) | Proposal::BatchOutcome { .. } => {
             48
@@ -153,6 +157,7 @@ pub(super) fn push_entry(
             return run.push(run_bytes, |out| put_tentative(proposed, operation, out));
         }
         Proposal::Empty { .. } => LogEntry::Empty { proposed },
+        Proposal::Evict(victims) => LogEntry::Evict { proposed, victims: take(victims) },
         &mut Proposal::Expire(most) => LogEntry::Expire { proposed, most },
         Proposal::Metadata(change) => LogEntry::Metadata { proposed, change: take(change) },
         &mut Proposal::Admitted(replica, Rebuild { nonce, data_dir }, base) => {

@@ -40,6 +40,10 @@ impl Group {
             self.queue_outcome(ctx.now.mono, self.has_waiters());
         }
         self.spread_expiry(ctx);
+        // The first proposal may wait for the memory that a later eviction frees.
+        if self.leader_state.proposals_wait() && ctx.memory.is_short() {
+            self.leader_state.promote_evictions();
+        }
         while self.leader_state.proposals_wait()
             && self.replica.0.accepts_proposals()
             && self.propose_batch(ctx)

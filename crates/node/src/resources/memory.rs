@@ -12,6 +12,8 @@
 //! write if that is larger. Writes that add almost nothing are always accepted, and so are
 //! tentative writes that another node has accepted.
 //!
+//! While the node can evict keys (`eviction`), a write at the limit waits instead of being rejected.
+//!
 //! The workers of a node share the margin. Each may have one larger write in flight.
 //!
 //! Groups with a waiting write take turns, so that many small writes cannot starve a large one.
@@ -19,9 +21,9 @@
 use crate::state_machine::growth::{Growth, weigh};
 use bytes::Bytes;
 use proto::ids::{CoreId, GroupId, LogIndex};
-use proto::limits::MAX_MEMORY_MARGIN_BYTES;
+use proto::limits::{MAX_MEMORY_MARGIN_BYTES, MAX_REPLICAS};
 use proto::ops::Write;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use storage::state::{LazyFree, ShardState};
 
 /// If there are more pairs of keys to compare than this, the write waits.
@@ -29,6 +31,9 @@ const MAX_COMPARED: usize = 65_536;
 
 /// A flush frees this many elements of deleted data. That takes less than a millisecond.
 const FREED_PER_FLUSH: usize = 8_192;
+
+/// Eviction begins at this share of the limit.
+const EVICTION_PERCENT: u64 = 95;
 
 /// How far the data may pass a limit: by a sixteenth of it, and by at most
 /// `MAX_MEMORY_MARGIN_BYTES`.
@@ -43,7 +48,7 @@ pub enum Room {
     Available,
     /// The write does not fit.
     Exhausted,
-    /// Unknown until the writes in flight are applied.
+    /// Unknown until the writes in flight are applied, or keys are evicted.
     Unknown,
 }
 
@@ -69,6 +74,14 @@ pub struct Memory {
     is_new: bool,
     /// Whether the limit was reached at the end of the last count.
     was_full: bool,
+    /// Whether this worker expects to free memory by eviction when that is needed.
+    evicts: bool,
+    /// The other workers that do.
+    evicting_siblings: BTreeSet<CoreId>,
+    /// The growth of the largest write that waits for eviction.
+    wanted_bytes: u64,
+    /// Keys that were evicted in shards while this worker led them.
+    pub(crate) evicted_keys: u64,
 }
 
 impl Memory {
@@ -78,8 +91,57 @@ impl Memory {
     }
 
     /// Whether the data has reached the limit.
+    #[inline]
     pub fn is_full(&self) -> bool {
         self.limit_bytes.is_some_and(|limit| self.used_bytes + self.elsewhere_bytes >= limit)
+    }
+
+    /// Whether writes may be waiting for eviction.
+    pub(crate) fn is_short(&self) -> bool {
+        self.wanted_bytes > 0 || self.is_full()
+    }
+
+    /// The limit in force.
+    pub(crate) fn limit_bytes(&self) -> Option<u64> {
+        self.limit_bytes
+    }
+
+    pub(crate) fn set_limit(&mut self, limit_bytes: Option<u64>) {
+        (self.limit_bytes, self.reported_bytes, self.is_new) = (limit_bytes, None, true);
+    }
+
+    /// Whether some worker expects to free memory by eviction.
+    pub(crate) fn can_evict(&self) -> bool {
+        self.evicts || !self.evicting_siblings.is_empty()
+    }
+
+    /// Records whether this worker does. Returns whether that has changed.
+    pub(crate) fn set_evicts(&mut self, evicts: bool) -> bool {
+        std::mem::replace(&mut self.evicts, evicts) != evicts
+    }
+
+    /// Records whether a sibling does.
+    pub(crate) fn set_sibling_evicts(&mut self, core: CoreId, evicts: bool) {
+        if evicts {
+            self.evicting_siblings.insert(core);
+        } else {
+            self.evicting_siblings.remove(&core);
+        }
+    }
+
+    /// How many bytes this worker should evict next, beyond the `chosen_bytes` that are in flight.
+    ///
+    /// That is half a percent of the limit, because the nodes of the other replicas usually evict
+    /// as much at the same time. Far above the limit it is a share of the excess.
+    pub(crate) fn bytes_to_evict(&self, chosen_bytes: u64) -> u64 {
+        let Some(limit) = self.limit_bytes else { return 0 };
+        let used = (self.used_bytes + self.elsewhere_bytes).saturating_sub(chosen_bytes);
+        let needed = used + self.wanted_bytes.saturating_sub(margin(limit));
+        if used < limit - limit / 100 * (100 - EVICTION_PERCENT) && needed <= limit {
+            return 0;
+        }
+        let of_node = (limit / 200).max(needed.saturating_sub(limit) / MAX_REPLICAS as u64);
+        of_node / (self.evicting_siblings.len() as u64 + 1) + 1
     }
 
     /// Records a sibling's data size.
@@ -106,13 +168,13 @@ impl Memory {
 
     /// Starts a recount. Waiting groups queue again.
     pub fn begin_count(&mut self) {
-        (self.used_bytes, self.in_flight_bytes) = (0, 0);
+        (self.used_bytes, self.in_flight_bytes, self.wanted_bytes) = (0, 0, 0);
         self.turns.clear();
     }
 
-    /// Ends a recount. Returns whether the limit is reached, if that has changed.
+    /// Ends a recount. Returns whether writes are rejected, if that has changed.
     pub fn end_count(&mut self) -> Option<bool> {
-        let is_full = self.is_full();
+        let is_full = self.is_full() && !self.can_evict();
         (std::mem::replace(&mut self.was_full, is_full) != is_full).then_some(is_full)
     }
 
@@ -136,8 +198,13 @@ impl Memory {
         let margin = margin(limit);
         let used_bytes = self.used_bytes + self.elsewhere_bytes;
         if used_bytes >= limit || used_bytes.saturating_add(growth_bytes) > limit + margin {
-            self.leave(group);
-            return Room::Exhausted;
+            // Siblings do not know of this write, and so make no room for it below the limit.
+            let will_evict = self.evicts || used_bytes >= limit && self.can_evict();
+            if !will_evict || growth_bytes > limit / 2 {
+                self.leave(group);
+                return Room::Exhausted;
+            }
+            self.wanted_bytes = self.wanted_bytes.max(growth_bytes);
         }
         let busy_bytes = used_bytes + self.in_flight_bytes + self.remains_bytes;
         let fits = busy_bytes < limit
@@ -147,6 +214,7 @@ impl Memory {
         if fits && self.turns.front().is_none_or(|first| *first == group) {
             self.leave(group);
             self.in_flight_bytes += growth_bytes;
+            self.wanted_bytes = 0;
             return Room::Available;
         }
         if !self.turns.contains(&group) {

@@ -317,6 +317,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 operations.iter().map(|operation| operation.weight_bytes()).sum()
             }
             Message::ForwardRead { read, .. } => read.weight_bytes(),
+            Message::Evict { victims, .. } => victims.weight_bytes(),
+            Message::Accessed { hashes, .. } => hashes.len() * 5,
             Message::Usage(usage) => usage.shard_bytes.len() * 12,
             Message::Announce(_)
             | Message::Links { .. }

@@ -43,6 +43,8 @@ pub struct Status {
     pub data_bytes: u64,
     /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
+    /// Whether the node expects to stay below that limit by evicting keys.
+    pub can_evict: bool,
     /// Keys of all local replicas.
     pub keys: u64,
     /// Clients' requests in flight.

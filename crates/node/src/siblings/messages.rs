@@ -81,6 +81,8 @@ pub(crate) enum WorkerMessage {
     Leader(GroupId, Term, NodeId),
     /// The sender's shards have this many bytes of data.
     Memory(u64),
+    /// Whether the sender expects to free memory by eviction.
+    Evicts(bool),
     /// A backup needs a point-in-time snapshot at this time.
     KeepPointInTime(Timestamp),
     /// The backup no longer needs the snapshot.

@@ -119,6 +119,8 @@ impl Layout {
             | Message::Waiting { group, .. }
             | Message::TwoPhase { group, .. }
             | Message::Batch { group, .. }
+            | Message::Evict { group, .. }
+            | Message::Accessed { group, .. }
             | Message::ResolvedWanted { group, .. }
             | Message::ChangedKeys { group, .. } => Some(self.core_of(*group)),
         }

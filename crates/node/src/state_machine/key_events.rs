@@ -103,7 +103,7 @@ impl ShardMachine {
         }
     }
 
-    fn notify(&mut self, class: KeyEvents, event: &'static str, key: &[u8]) {
+    pub(super) fn notify(&mut self, class: KeyEvents, event: &'static str, key: &[u8]) {
         let database = Database::of(key);
         if !self.notifications.contains(class) || database == Database::SCRIPTS {
             return;

@@ -12,10 +12,12 @@
 //!
 //! The state machine has no notion of leadership, waiting clients or clocks.
 
+pub(crate) mod access_table;
 pub mod apply;
 pub mod arbitration;
 pub mod batch;
 pub mod dedup;
+mod evicting;
 mod expiring;
 mod frozen;
 pub(crate) mod growth;
@@ -34,6 +36,7 @@ pub use frozen::Frozen;
 
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::state_machine::access_table::AccessTable;
 use crate::state_machine::arbitration::{Arbitration, Verdict};
 use crate::state_machine::batch::{BatchProgress, Batches};
 use crate::state_machine::dedup::{ChannelOrder, DedupTable};
@@ -125,7 +128,7 @@ pub enum StateMachine {
 pub(crate) struct Touched {
     /// Keys that were written.
     pub(crate) keys: Vec<Bytes>,
-    /// Keys that expired.
+    /// Keys that expired or were evicted.
     pub(crate) expired: Vec<Bytes>,
     /// Whether any other key may have changed too.
     pub(crate) is_everything: bool,
@@ -154,6 +157,10 @@ pub struct ShardMachine {
     initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
     expired_keys: u64,
+    /// The same for evicted keys.
+    evicted_keys: u64,
+    /// The use of keys, unless the policy is `noeviction`. Not replicated.
+    pub(crate) accesses: Option<AccessTable>,
     /// The keys that entries have changed, if tracking is enabled. Not replicated.
     touched: Option<Touched>,
     /// Pub/Sub messages of applied transactions, and keyspace notifications. Not replicated.
@@ -189,6 +196,8 @@ impl StateMachine {
             batches: Batches::default(),
             initial_members: Vec::new(),
             expired_keys: 0,
+            evicted_keys: 0,
+            accesses: None,
             touched: None,
             published: Vec::new(),
             notifications: KeyEvents::NONE,
@@ -316,6 +325,10 @@ impl StateMachine {
                     }
                     Some(&mut LogEntry::BatchOutcome { id, committed, .. }) => {
                         shard.finish_batch(at, id, committed).map_or(Applied::Quietly, Applied::Batch)
+                    }
+                    Some(LogEntry::Evict { victims, .. }) => {
+                        shard.evict(at, victims);
+                        Applied::Quietly
                     }
                     Some(&mut LogEntry::Left { origin, since, .. }) => {
                         shard.origins.leave(origin, since);

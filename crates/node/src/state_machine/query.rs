@@ -68,6 +68,12 @@ pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> ReadResult {
 
 /// Serves a read that is not part of a log entry, enforcing the work limit.
 pub fn serve_within_limit(shard: &ShardMachine, now_ms: u64, what: &Read) -> ReadResult {
+    if let (Some(accesses), Read::Key(KeyRead::Object { key, subcommand })) = (&shard.accesses, what)
+        && let Some(reply) =
+            shard.state.get(key).and_then(|item| accesses.object(subcommand, key, item, now_ms))
+    {
+        return ReadResult { reply, ..answer(shard, now_ms, what) };
+    }
     let Some(reply) = work::rejection(work::of_read(&shard.state, what)) else {
         return answer(shard, now_ms, what);
     };

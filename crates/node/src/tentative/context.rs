@@ -42,6 +42,8 @@ pub(crate) struct TentativeContext<'a> {
     pub(crate) takes_entries: bool,
     /// Why writes that grow the data are rejected, if they are.
     pub(crate) rejection: Option<GrowthRejection>,
+    /// Whether writes that grow the data must wait until keys are evicted.
+    pub(crate) awaits_eviction: bool,
     /// The log that all groups of this node share. The tentative journal is part of it.
     pub(crate) log: &'a mut SharedLog,
     /// Messages to send, also to this node itself.

@@ -20,6 +20,7 @@ use super::{Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
+use crate::state_machine::apply::grows;
 use crate::state_machine::arbitration::overlay;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
@@ -189,6 +190,8 @@ impl Tentative {
             if let Some(at) = waiting.awaited_outcome(ctx, id) {
                 (holds_writes, wanted) = (true, wanted.max(at));
             }
+            holds_writes |= ctx.awaits_eviction
+                && matches!(&waiting.request.what, Weak::Write { write, .. } if grows(write));
             // Pipelined writes must keep their order.
             if holds_writes && matches!(waiting.request.what, Weak::Write { .. }) {
                 still.push(waiting);

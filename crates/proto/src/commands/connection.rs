@@ -93,7 +93,7 @@ pub(super) const ROWS: &[Row] = &[
         &["noscript", "loading", "stale"],
         Family::Connection(ConnectionCommand::ClientNoTouch),
     )
-    .docs("connection", "7.2.0", "Has no effect: key accesses are not recorded.")
+    .docs("connection", "7.2.0", "Sets whether the connection's reads count as uses for eviction.")
     .syntax("(ON | OFF)"),
     Row::new(
         "client|reply",

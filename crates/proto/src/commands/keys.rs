@@ -99,7 +99,7 @@ pub(super) const ROWS: &[Row] = &[
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
     Row::new("object|freq", 3, &["readonly"], Family::Data(object))
-        .docs("generic", "4.0.0", "Returns an error: access frequency is not tracked.")
+        .docs("generic", "4.0.0", "Returns how often a key was recently used, under an LFU policy.")
         .syntax("key")
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
@@ -109,7 +109,7 @@ pub(super) const ROWS: &[Row] = &[
         "Lists the subcommands.",
     ),
     Row::new("object|idletime", 3, &["readonly"], Family::Data(object))
-        .docs("generic", "2.2.3", "Returns 0: idle time is not tracked.")
+        .docs("generic", "2.2.3", "Returns the seconds since a key was used, or 0 under noeviction.")
         .syntax("key")
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
@@ -166,7 +166,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("cursor [MATCH pattern] [COUNT count] [TYPE type]")
         .levels(Levels::AllButCausal),
     Row::new("touch", -2, &["readonly", "fast"], Family::Data(exists))
-        .docs("generic", "3.2.1", "Same as EXISTS: access times are not tracked.")
+        .docs("generic", "3.2.1", "Marks keys as used, and returns how many exist.")
         .syntax("key...")
         .keys(1, -1, 1, &["RO"])
         .levels(Levels::All),

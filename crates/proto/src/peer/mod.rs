@@ -21,6 +21,7 @@ pub use snapshot::{SnapshotPoint, SnapshotStep};
 use crate::admin::AdminMessage;
 use crate::blocking::WaitingStep;
 use crate::changed_keys::ChangedKeysStep;
+use crate::eviction::Victims;
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
 use crate::log_entry::ClientRequestId;
@@ -417,5 +418,19 @@ pub enum Message {
         incarnation: Incarnation,
         /// The replies, in the order of the write channel.
         replies: Vec<SequencerReply>,
+    },
+    /// Asks a shard's leader to evict keys (`Versions::EVICTION`).
+    Evict {
+        /// The shard.
+        group: GroupId,
+        /// The keys.
+        victims: Victims,
+    },
+    /// Reports to a replica which keys the sender's clients have used.
+    Accessed {
+        /// The shard.
+        group: GroupId,
+        /// The key's hash for each access.
+        hashes: Vec<u32>,
     },
 }

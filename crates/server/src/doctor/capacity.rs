@@ -28,7 +28,8 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
 }
 
 fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
-    let (node, used, limit) = (status.node, status.data_bytes, status.memory_limit_bytes?);
+    let (node, used, limit) =
+        (status.node, status.data_bytes, status.memory_limit_bytes.filter(|_| !status.can_evict)?);
     let needed = used.saturating_add(incoming_bytes);
     let usage = format!("{} of its memory limit of {}", size(used), size(limit));
     let (kind, message) = if used >= limit {
@@ -44,7 +45,7 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     } else {
         return None;
     };
-    Some(kind.finding([node], message, "raise its --memory-limit, delete keys, or add nodes"))
+    Some(kind.finding([node], message, "raise its --memory-limit or maxmemory, delete keys, or add nodes"))
 }
 
 fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {

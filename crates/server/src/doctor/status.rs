@@ -35,6 +35,8 @@ pub(super) struct Status {
     pub data_bytes: u64,
     pub memory_limit_bytes: Option<u64>,
     #[serde(default)]
+    pub can_evict: bool,
+    #[serde(default)]
     pub disk: String,
     pub disk_free_bytes: Option<u64>,
     #[serde(default)]

@@ -241,7 +241,6 @@ fn with_frontends(
     let settings = Settings::new(
         config.listen.clone(),
         config.resp_port,
-        config.memory_limit_bytes,
         config.password.is_some(),
         runtime.max_clients,
     );

@@ -37,6 +37,11 @@ const RAREST: &[(Family, &str, &str)] = &[
 const RARE: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
+        "a key was not evicted because it had changed or was locked",
+        "one world in sixteen has eviction",
+    ),
+    (
+        Family::Branches,
         "a write was rejected because the outcome of a batch was overdue",
         "the home shard must be unreachable for a second while a plain write waits for a locked key",
     ),

@@ -45,11 +45,13 @@ pub enum Aim {
     Disasters,
     /// Frequent replica moves and membership changes, while other nodes crash.
     Members,
+    /// A low memory limit, and evictable keys.
+    Cache,
 }
 
 impl Aim {
     /// All aims.
-    pub const ALL: [Aim; 9] = [
+    pub const ALL: [Aim; 10] = [
         Aim::Nowhere,
         Aim::Elections,
         Aim::StaleLeaders,
@@ -59,6 +61,7 @@ impl Aim {
         Aim::WrongClocks,
         Aim::Disasters,
         Aim::Members,
+        Aim::Cache,
     ];
 
     /// The value for `--aim`.
@@ -73,6 +76,7 @@ impl Aim {
             Aim::WrongClocks => "wrong-clocks",
             Aim::Disasters => "disasters",
             Aim::Members => "members",
+            Aim::Cache => "cache",
         }
     }
 
@@ -92,6 +96,11 @@ impl Aim {
     pub fn bend(self, params: &mut Params, random: &mut Random) {
         let kinds: &[Kind] = match self {
             Aim::Nowhere => return,
+            Aim::Cache => {
+                (params.memory_limit_bytes, params.has_cache) = (Some(random.between(30, 80) * 1_024), true);
+                (params.workload.cold_keys, params.workload.cold_value_bytes) = (20, 64);
+                return;
+            }
             Aim::Elections => {
                 params.nodes = *random.pick(&[3, 5, 5, 7]);
                 params.replicas = params.nodes;

@@ -113,6 +113,8 @@ pub struct Params {
     pub lease: bool,
     /// The memory limit in bytes, if the run has one.
     pub memory_limit_bytes: Option<u64>,
+    /// Whether clients enable eviction for some keys, if there is a memory limit.
+    pub has_cache: bool,
     /// Replica moves.
     pub moves: MoveParams,
     /// Membership changes.
@@ -200,6 +202,7 @@ impl Params {
             // A separate random stream, so that this draw does not affect the others.
             lease: random.fork("lease", 0).chance(1, 3),
             memory_limit_bytes: draw.chance(1, 8).then(|| draw.between(100, 600) * 256),
+            has_cache: random.fork("cache", 0).chance(1, 2),
             moves,
             members: MemberParams::default(),
             faults,
@@ -325,6 +328,9 @@ impl fmt::Display for Params {
         )?;
         if let Some(limit) = self.memory_limit_bytes {
             write!(f, ", memory limit {} KiB", limit / 1_024)?;
+            if self.has_cache {
+                write!(f, " with eviction")?;
+            }
         }
         if self.max_cores > 1 {
             write!(f, ", up to {} cores", self.max_cores)?;

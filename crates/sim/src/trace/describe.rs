@@ -112,6 +112,8 @@ fn message(message: &Message) -> String {
         | Message::MetadataWanted { .. }
         | Message::Subscribers { .. }
         | Message::Usage(_)
+        | Message::Evict { .. }
+        | Message::Accessed { .. }
         | Message::SequencerReplies { .. }
         | Message::MetadataCopy { .. } => name.to_owned(),
     }

@@ -30,6 +30,7 @@ mod item_trie;
 mod lazy_free;
 mod list;
 mod prefetch;
+mod sampling;
 mod sequence;
 mod slot;
 mod sorted_set;

@@ -173,6 +173,11 @@ impl SlotState {
         Box::new(self.items.into_entries().map(|entry| entry.item))
     }
 
+    /// The key and the item with this index in the slot's order.
+    pub(super) fn nth(&self, index: usize) -> Option<(&[u8], &Item)> {
+        self.items.nth(index).map(|entry| (entry.key.as_slice(), &entry.item))
+    }
+
     /// Selects a key: by index in a small slot, or near a position derived from `number` in a large
     /// one. `None` if the slot is empty. Transactions call this, so all replicas must agree.
     pub(super) fn pick(&self, number: u64) -> Option<&[u8]> {

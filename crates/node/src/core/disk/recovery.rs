@@ -26,6 +26,7 @@ use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::CoreState;
 use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
+use crate::eviction::Eviction;
 use crate::group::Group;
 use crate::group::leader_reads::LeaseTerms;
 use crate::group::leadership::Leadership;
@@ -189,7 +190,7 @@ impl Core {
         coordinator.planted = config.planted;
         coordinator.shards = layout.shards;
         let snapshots = Snapshots::new(marks, &groups, now.mono);
-        Core {
+        let mut core = Core {
             tentative,
             me,
             now,
@@ -246,6 +247,7 @@ impl Core {
             postponed: GroupSet::default(),
             effort: 0,
             memory: Memory::new(config.memory_limit_bytes),
+            eviction: Eviction::new(config.seed ^ me.0),
             remains: LazyFree::default(),
             disk_health: DiskHealth::default(),
             stopping: None,
@@ -255,7 +257,9 @@ impl Core {
             events: force_recovered,
             out: Vec::new(),
             config,
-        }
+        };
+        core.configure_eviction();
+        core
     }
 }
 

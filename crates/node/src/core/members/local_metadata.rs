@@ -12,6 +12,7 @@ use crate::marks::{Mark, reached};
 use crate::siblings::messages::WorkerMessage;
 use bytes::Bytes;
 use metadata::state::MetadataState;
+use proto::eviction::EvictionSettings;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::key_events::{self, KeyEvents};
 use proto::peer::Message;
@@ -84,10 +85,21 @@ impl Core {
             self.coordinator.leader_changed();
             self.key_events = key_events(&state);
             self.metadata = state;
+            self.configure_eviction();
             if self.layout.is_first() {
                 self.housekeeping(metadata_copy::store_ops(index, &self.metadata.encode()));
                 self.out.push(Output::MembersChanged);
             }
+        }
+    }
+
+    /// Applies the metadata's memory limit and eviction policy. A restored cluster has the settings
+    /// before it has the protocol version for them.
+    pub(in crate::core) fn configure_eviction(&mut self) {
+        if self.metadata.protocol() >= Versions::EVICTION {
+            let (settings, own_limit) =
+                (EvictionSettings::of(&self.metadata.settings), self.config.memory_limit_bytes);
+            self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx));
         }
     }
 

@@ -17,7 +17,8 @@ impl Core {
         }
         let above_reserve = |free: u64| free.saturating_sub(self.config.disk_reserve_bytes);
         let usage = Usage {
-            memory_limit_bytes: self.config.memory_limit_bytes,
+            // A cache is always nearly full, and makes room for a replica.
+            memory_limit_bytes: self.memory.limit_bytes().filter(|_| !self.memory.can_evict()),
             spare_disk_bytes: match self.disk_health.is_low() {
                 true => Some(0),
                 false => self.disk_health.free_bytes().map(above_reserve),
@@ -38,6 +39,11 @@ impl Core {
         known.nodes.retain(|node, _| metadata.members.contains_key(node));
         let groups = &metadata.membership.groups;
         known.shard_bytes.extend(shard_bytes.into_iter().filter(|(id, _)| groups.contains_key(id)));
+    }
+
+    /// This node's memory limit: the lower of its own and the cluster's.
+    pub fn memory_limit_bytes(&self) -> Option<u64> {
+        self.memory.limit_bytes()
     }
 
     /// The last reports.

@@ -60,6 +60,9 @@ impl Core {
             Message::Batch { group, message: BatchMessage::ItemsWanted { keys, .. } } => {
                 self.holds(*group, &keys.iter().map(|(key, _)| key).collect::<Vec<_>>())
             }
+            Message::Evict { group, victims } => {
+                self.holds(*group, &victims.keys.iter().map(|(key, _)| key).collect::<Vec<_>>())
+            }
             _ => true,
         }
     }

@@ -225,6 +225,15 @@ impl Core {
                     tentative.handle_promise(ctx, from, group, origin, gc_floor);
                 });
             }
+            Message::Evict { group: id, victims } => {
+                if let Some(group) = self.groups.get_mut(&id) {
+                    self.eviction.propose(group, victims);
+                    self.dirty.insert(id);
+                }
+            }
+            Message::Accessed { group, hashes } => {
+                self.with_group(group, |group, ctx| group.record_accesses(&hashes, ctx.now.wall_ms));
+            }
             Message::TimeWanted { group, at } => self.time_wanted(group, at),
             Message::Snapshot { group, step } => self.snapshot_step(from, group, step),
             Message::ProposeMetadata { change } => self.change_arrived(change),

@@ -60,6 +60,7 @@ impl Core {
                 WorkerMessage::Watermark(watermark) => {
                     self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
                 }
+                WorkerMessage::Evicts(evicts) => self.memory.set_sibling_evicts(from, evicts),
                 WorkerMessage::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
                 WorkerMessage::KeepPointInTime(at) => self.keep_point_in_time(at),
                 WorkerMessage::ReleasePointInTime(at) => self.release_point_in_time(at),

@@ -8,7 +8,7 @@
 //! To bound its cost, one entry processes a limited number of histories. The next entry continues
 //! from there.
 
-use super::Arbitration;
+use super::{Arbitration, MARK_BYTES};
 use crate::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_MARKS;
@@ -88,6 +88,12 @@ impl Arbitration {
     /// assignment that had not seen them is superseded.
     pub(crate) fn bound_marks(&mut self) {
         self.bound_marks_to(MAX_MARKS);
+    }
+
+    /// Like `bound_marks` with a lower bound, which one entry may not reach.
+    pub(crate) fn shrink_marks(&mut self, max_bytes: u64) {
+        let most = usize::try_from(max_bytes).unwrap_or(usize::MAX) / MARK_BYTES;
+        self.bound_marks_to(most.max(self.keys.weight().saturating_sub(MARKS_PER_ENTRY)));
     }
 
     fn bound_marks_to(&mut self, most: usize) {

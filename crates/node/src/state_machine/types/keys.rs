@@ -176,7 +176,7 @@ pub(crate) fn excerpt_of<'a>(item: &'a Item, Excerpt { ends, members }: &Excerpt
 }
 
 /// OBJECT. The encodings are those that Redis would choose. Access times and frequencies are not
-/// kept.
+/// in the state (`access_table`).
 fn object(item: &Item, subcommand: &[u8]) -> Reply {
     /// Redis keeps one copy of each of these integers, and does not count its references.
     const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;

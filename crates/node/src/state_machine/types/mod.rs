@@ -27,7 +27,7 @@ pub(crate) mod keys;
 mod lcs;
 pub(crate) mod lists;
 mod long_double;
-mod random;
+pub(crate) mod random;
 mod scan;
 pub(crate) mod selections;
 pub(crate) mod sets;

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 /// A source of numbers that depend on the seed alone.
-pub(super) struct SeededRandom(u64);
+pub(crate) struct SeededRandom(u64);
 
 impl SeededRandom {
-    pub(super) fn new(seed: u64) -> SeededRandom {
+    pub(crate) fn new(seed: u64) -> SeededRandom {
         SeededRandom(seed)
     }
 
@@ -23,7 +23,7 @@ impl SeededRandom {
     }
 
     /// A number below a bound. The bound must not be 0.
-    pub(super) fn below(&mut self, bound: usize) -> usize {
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
         ((u128::from(self.next()) * bound as u128) >> 64) as usize
     }
 

@@ -149,6 +149,7 @@ impl Options {
             max_staleness_ms: self.max_staleness_ms,
             session: self.session.clone(),
             wants_token: true,
+            touches: true,
             deadline_ms: self.deadline_ms,
             level_chosen: self.ladder.is_some(),
             acks: self.acks,

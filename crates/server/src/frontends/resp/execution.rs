@@ -5,7 +5,7 @@ use super::Sibling;
 use super::access::audit::Audited;
 use super::commands::transactions::Queued;
 use super::commands::{
-    acl, cluster, connection_commands, keyspace_notifications, pubsub, server_commands, standalone,
+    acl, cluster, cluster_settings, connection_commands, pubsub, server_commands, standalone,
 };
 use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use super::connection::pipeline::{Pending, ReplyTransform};
@@ -231,8 +231,8 @@ impl RespFrontend {
             Family::Server(ServerCommand::QuartetDoctor | ServerCommand::QuartetRelay) => {
                 self.submit_admin(connection, argv, meta, now)
             }
-            Family::Server(ServerCommand::ConfigSet) if keyspace_notifications::is_named(argv) => {
-                self.set_events(connection, argv, meta, core, now)
+            Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => {
+                self.set_cluster_settings(connection, argv, meta, core, now)
             }
             Family::Server(ServerCommand::Monitor) => Dispatch::Reply(self.monitor(connection)),
             Family::Connection(ConnectionCommand::ClientKill) => {
@@ -394,6 +394,11 @@ impl RespFrontend {
             account.sign(&mut parsed.request, || core.metadata().protocol());
         }
         parsed.request.orders_writes = connection.port.standalone.is_some();
+        parsed.request.touches = match table()[meta.row].name {
+            "touch" => true,
+            "exists" => false,
+            _ => !connection.session.is_no_touch,
+        };
         let shape = Connection::shape(parsed.meta, parsed.request.level_chosen);
         let waited = connection.waited(meta.arrived, now.mono);
         match admission::after_waiting(parsed.request.deadline_ms, waited) {

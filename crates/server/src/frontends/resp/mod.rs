@@ -50,7 +50,7 @@ use crate::trace::Trace;
 use admission::Admission;
 use admission::accept::{LINGER_TIMEOUT, MAX_LINGERING};
 use admission::listeners::Listeners;
-use commands::keyspace_notifications::PendingSetting;
+use commands::cluster_settings::PendingSetting;
 use commands::user_changes::PendingUserChange;
 use connection::broadcast::Broadcasts;
 use connection::corking::Corks;

@@ -4,12 +4,13 @@
 //! take effect once. Every reply is checked against it, and so are backups and the final state.
 //! From time to time all clients send requests of one scenario, so that they contend.
 //!
-//! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`: the scenarios.
+//! * `counters`, `mirrors`, `moves`, `expiry`, `tally`, `pipelines`, `cache`: the scenarios.
 //! * `requests`: builds requests with their checks. `scripts`: the interpreter.
 //! * `contention`: a final phase without faults, which checks waiting times.
 //!
 //! Not here: plain commands wrapped in transactions (`together`).
 
+mod cache;
 mod contention;
 mod counters;
 mod expiry;
@@ -204,10 +205,17 @@ impl World {
             return;
         };
         let (node, connection, now) = (client.node, client.connection, self.now());
+        let has_cache = self.params.has_cache && self.params.memory_limit_bytes.is_some();
         let scenario: Scenario = match (&all.contention, all.scenario.checked_sub(FOR_ALL_VERSIONS.len())) {
             _ if at >= CLIENTS - WORKERS => counters::block,
             (Some(contention), _) => contention.scenario(),
             _ if self.plan.is_none() => return,
+            _ if has_cache && self.has_sequencer(node) && all.random.chance(1, 2) => {
+                if all.random.chance(1, 8) {
+                    self.enqueue(node, Input::Change { change: cache::settings(&mut all.random) });
+                }
+                cache::draw
+            }
             (None, Some(index)) if self.has_sequencer(node) => FOR_BATCHES[index],
             (None, _) => FOR_ALL_VERSIONS[all.scenario % FOR_ALL_VERSIONS.len()],
         };

@@ -59,7 +59,9 @@ pub(crate) fn run(
         ConnectionCommand::ClientSetInfo => set_info(connection, &argv[2], &argv[3]),
         ConnectionCommand::ClientInfo => Reply::Verbatim("txt", connection.describe(context.now.mono) + "\n"),
         ConnectionCommand::ClientList => client_list(connection, argv, context),
-        ConnectionCommand::ClientNoEvict | ConnectionCommand::ClientNoTouch => without_effect(&argv[2]),
+        // Clients are never evicted to free memory for data.
+        ConnectionCommand::ClientNoEvict => switch(&mut false, &argv[2]),
+        ConnectionCommand::ClientNoTouch => switch(&mut connection.session.is_no_touch, &argv[2]),
         ConnectionCommand::ClientReply => return client_reply(connection, &argv[2]),
         ConnectionCommand::ClientKill | ConnectionCommand::ClientUnblock | ConnectionCommand::Tracking(_) => {
             misrouted(row)
@@ -259,10 +261,12 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
     Reply::Verbatim("txt", text)
 }
 
-/// CLIENT NO-EVICT and CLIENT NO-TOUCH have no effect: clients are never evicted to free memory for
-/// data, and key accesses are not tracked.
-fn without_effect(mode: &Bytes) -> Reply {
-    if is(mode, "ON") || is(mode, "OFF") { Reply::OK } else { Reply::error("ERR syntax error") }
+fn switch(is_on: &mut bool, mode: &Bytes) -> Reply {
+    if !is(mode, "ON") && !is(mode, "OFF") {
+        return Reply::error("ERR syntax error");
+    }
+    *is_on = is(mode, "ON");
+    Reply::OK
 }
 
 fn client_reply(connection: &mut Connection, mode: &Bytes) -> Dispatch {

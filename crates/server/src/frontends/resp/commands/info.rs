@@ -5,6 +5,7 @@
 //! Redis replicas, no fork, no RDB file). All other fields are measured, and describe only this
 //! node (`node::core::inspect::info_stats`).
 
+use super::cluster_settings;
 use super::connection_commands::REDIS_VERSION;
 use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
@@ -82,7 +83,7 @@ fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context
             field("blocked_clients", figures.waiting_clients),
             field("tracking_clients", tracking(context)[0]),
         ],
-        "memory" => memory(status),
+        "memory" => memory(status, cluster_settings::eviction_policy(context.core)),
         "persistence" => vec![
             field("loading", 0),
             field("async_loading", 0),
@@ -155,7 +156,7 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
     ]
 }
 
-fn memory(status: &Status) -> Vec<Field> {
+fn memory(status: &Status, policy: &str) -> Vec<Field> {
     let Resident { now_bytes: now, peak_bytes: peak } = resident();
     let human = |bytes: u64| format!("{:.2}M", bytes as f64 / 1_048_576.0);
     vec![
@@ -167,7 +168,7 @@ fn memory(status: &Status) -> Vec<Field> {
         field("used_memory_dataset", status.data_bytes),
         field("used_memory_lua", 0),
         field("maxmemory", status.memory_limit_bytes.unwrap_or(0)),
-        field("maxmemory_policy", "noeviction"),
+        field("maxmemory_policy", policy),
         field("mem_fragmentation_ratio", "1.00"),
         field("mem_allocator", "mimalloc"),
         field("lazyfree_pending_objects", 0),
@@ -210,7 +211,7 @@ fn stats(figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
         field("total_net_output_bytes", counts.output_bytes),
         field("rejected_connections", counts.connections_refused),
         field("expired_keys", figures.expired_keys - before.expired_keys),
-        field("evicted_keys", 0),
+        field("evicted_keys", figures.evicted_keys - before.evicted_keys),
         field("keyspace_hits", figures.lookups.hits - before.lookups.hits),
         field("keyspace_misses", figures.lookups.misses - before.lookups.misses),
         field("pubsub_channels", figures.subscriptions.0),

@@ -2,7 +2,7 @@
 //! `execution` dispatches to these modules. Commands on keys are parsed in `proto::commands`.
 //!
 //! * Connections: `connection_commands`, `client_kill`, `tracking`, `monitor`.
-//! * The server: `server_commands`, `info`, `cluster`, `standalone`, `keyspace_notifications`.
+//! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`.
 //! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`, `restored_stream`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
@@ -12,12 +12,12 @@ pub(super) mod admin;
 pub(super) mod backup;
 pub(super) mod client_kill;
 pub(super) mod cluster;
+pub(super) mod cluster_settings;
 pub(super) mod connection_commands;
 pub(super) mod dump_restore;
 pub(super) mod faults;
 pub(super) mod functions;
 pub(super) mod info;
-pub(super) mod keyspace_notifications;
 pub(crate) mod members;
 pub(super) mod monitor;
 pub(super) mod pubsub;

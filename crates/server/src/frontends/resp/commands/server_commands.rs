@@ -1,7 +1,7 @@
 //! Commands about the server: COMMAND, CONFIG, SLOWLOG, TIME, QUARTET. INFO is in `info`,
 //! QUARTET FAULT in `faults`.
 
-use super::{backup, info, keyspace_notifications, members, recovery, standalone};
+use super::{backup, cluster_settings, info, members, recovery, standalone};
 use crate::faults::StatusWithFaults;
 use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
@@ -32,7 +32,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::CommandGetKeys => command_getkeys(rest),
         ServerCommand::CommandGetKeysAndFlags => command_getkeysandflags(rest),
         ServerCommand::ConfigGet => {
-            context.shared.settings.set_keyspace_events(keyspace_notifications::current(context.core));
+            context.shared.settings.show_cluster_settings(cluster_settings::current(context.core));
             standalone::settings(context.port, context.shared.settings.get(rest))
         }
         ServerCommand::ConfigSet => context.shared.set(rest),

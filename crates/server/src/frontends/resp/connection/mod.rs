@@ -73,6 +73,8 @@ pub(crate) struct Session {
     pub version: Version,
     /// Its user; `None` until it has logged in, if it must.
     pub account: Option<Arc<Account>>,
+    /// CLIENT NO-TOUCH.
+    pub is_no_touch: bool,
     /// CLIENT SETNAME.
     pub name: Bytes,
     /// CLIENT SETINFO LIB-NAME.

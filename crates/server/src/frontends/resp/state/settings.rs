@@ -2,8 +2,8 @@
 //!
 //! * Most parameters are Redis tuning options that do not apply here. They can be set and keep
 //!   their value until the node stops, but have no effect. Their initial values describe this node.
-//! * Read-only parameters describe this node. Setting one to another value fails with a reason: a
-//!   client that asks for eviction must not assume that it is enabled.
+//! * Read-only parameters describe this node. Setting one to another value fails with a reason.
+//! * `commands::cluster_settings` has those that apply to the whole cluster.
 //! * `script-budget` is shared with the interpreters of all workers.
 //! * For any other name, GET returns nothing and SET returns an error.
 
@@ -12,7 +12,6 @@ use crate::security::users::log::MAX_LEN_SETTING;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::glob;
-use proto::key_events;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_SCRIPT_BUDGET, MAX_VALUE_BYTES, MIN_SCRIPT_BUDGET};
 use proto::reply::Reply;
 use scripts::BudgetSetting;
@@ -58,7 +57,6 @@ const WRITABLE: &[(&str, &str)] = &[
     ("min-replicas-max-lag", "10"),
     ("min-replicas-to-write", "0"),
     ("no-appendfsync-on-rewrite", "no"),
-    (key_events::SETTING, ""),
     ("rdb-key-save-delay", "0"),
     ("rdbcompression", "yes"),
     ("repl-backlog-size", "1048576"),
@@ -108,11 +106,6 @@ const FIXED: &[(&str, &str, &str)] = &[
     ("appendonly", "yes", ALWAYS_DURABLE),
     ("cluster-enabled", "yes", "the mode depends on the port; start the node with --standalone-port"),
     ("databases", "16", "there are 16 databases, 0 to 15"),
-    (
-        "maxmemory-policy",
-        "noeviction",
-        "eviction is not supported: at the memory limit, writes that need more memory are rejected; set an expiry on keys",
-    ),
 ];
 
 /// The value of a read-only parameter, and why it cannot be set.
@@ -131,18 +124,11 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// The initial settings. `memory_limit_bytes` is shown as `maxmemory`.
-    pub(crate) fn new(
-        bind: String,
-        port: u16,
-        memory_limit_bytes: Option<u64>,
-        has_password: bool,
-        max_clients: usize,
-    ) -> Settings {
+    /// The initial settings.
+    pub(crate) fn new(bind: String, port: u16, has_password: bool, max_clients: usize) -> Settings {
         let read_only = [
             ("bind", bind, STARTUP_ONLY),
             ("maxclients", max_clients.to_string(), STARTUP_ONLY),
-            ("maxmemory", memory_limit_bytes.unwrap_or(0).to_string(), STARTUP_ONLY),
             ("port", port.to_string(), STARTUP_ONLY),
             // Clients may see that there is a password, but not the password.
             (
@@ -185,9 +171,12 @@ impl Settings {
         self.writable[name].parse().unwrap_or(-1) // `set` accepts only numbers
     }
 
-    /// Stores the cluster's current value of `notify-keyspace-events`.
-    pub(crate) fn set_keyspace_events(&mut self, value: &str) {
-        self.writable.insert(key_events::SETTING, value.to_owned());
+    /// Stores the current values of the cluster's settings, for CONFIG GET.
+    pub(crate) fn show_cluster_settings(
+        &mut self,
+        settings: impl IntoIterator<Item = (&'static str, String)>,
+    ) {
+        self.writable.extend(settings);
     }
 
     /// One setting; empty if there is none of this name.
@@ -280,7 +269,7 @@ mod tests {
 
     #[test]
     fn only_writable_parameters_change() {
-        let mut settings = Settings::new("127.0.0.1".into(), 7001, None, true, 10_000);
+        let mut settings = Settings::new("127.0.0.1".into(), 7001, true, 10_000);
         assert_eq!(settings.set(&words(&["HZ", "50", "save", "900 1"])), Reply::OK);
         assert_eq!(settings.get(&words(&["hz"])), Reply::Map(vec![(Reply::bulk("hz"), Reply::bulk("50"))]));
         assert!(settings.set(&words(&["hz", "1", "port", "1"])).is_error());
@@ -294,7 +283,7 @@ mod tests {
 
     #[test]
     fn durations_are_applied_and_must_be_numbers() {
-        let mut settings = Settings::new("127.0.0.1".into(), 7001, None, false, 10_000);
+        let mut settings = Settings::new("127.0.0.1".into(), 7001, false, 10_000);
         let seconds = |settings: &Settings| DURATIONS.map(|name| settings.seconds(name).as_secs());
         assert_eq!(seconds(&settings), [300, 0]);
         assert_eq!(settings.set(&words(&["timeout", "7", "tcp-keepalive", "0"])), Reply::OK);
@@ -307,13 +296,8 @@ mod tests {
 
     #[test]
     fn a_read_only_parameter_accepts_only_its_current_value() {
-        let mut settings = Settings::new("127.0.0.1".into(), 7001, None, false, 10_000);
-        for (name, value) in [
-            ("databases", "32"),
-            ("maxmemory-policy", "allkeys-lru"),
-            ("appendfsync", "everysec"),
-            ("maxmemory", "1"),
-        ] {
+        let mut settings = Settings::new("127.0.0.1".into(), 7001, false, 10_000);
+        for (name, value) in [("databases", "32"), ("appendfsync", "everysec"), ("maxclients", "1")] {
             let before = settings.value(name).to_owned();
             let reply = settings.set(&words(&["hz", "77", name, value]));
             assert!(reply.is_error(), "{name}");
@@ -325,7 +309,7 @@ mod tests {
     /// The first release accepted each of these, and applications set them at startup.
     #[test]
     fn common_startup_parameters_are_writable_and_start_with_actual_values() {
-        let mut settings = Settings::new("127.0.0.1".into(), 7001, None, false, 10_000);
+        let mut settings = Settings::new("127.0.0.1".into(), 7001, false, 10_000);
         for (name, truth, value) in [
             ("client-query-buffer-limit", "33554432", "1073741824"),
             ("cluster-allow-reads-when-down", "no", "yes"),
@@ -343,7 +327,7 @@ mod tests {
     #[test]
     fn each_name_is_there_once_and_in_lower_case() {
         assert!(WRITABLE.is_sorted_by(|a, b| a.0 < b.0) && FIXED.is_sorted_by(|a, b| a.0 < b.0));
-        let settings = Settings::new(String::new(), 1, None, false, 10_000);
+        let settings = Settings::new(String::new(), 1, false, 10_000);
         assert!(settings.writable.keys().all(|name| !settings.read_only.contains_key(name)));
         assert!(
             settings

@@ -1,0 +1,206 @@
+//! Eviction: a node near its memory limit chooses *victims* among all its replicas, and asks their
+//! leaders to log their removal (`docs/internals/decisions/0067-eviction.md`).
+//!
+//! * `accesses` reports the keys that clients use to their replicas.
+//! * `sampling` chooses the victims.
+//! * This file tracks them until the local replica has lost or changed them.
+//!
+//! Invariant: a worker has at most one set of victims for each shard, and repeats it until then. So
+//! a replica that lags or is partitioned does not evict more and more.
+
+mod accesses;
+mod sampling;
+
+use crate::by_group::GroupMap;
+use crate::group::Group;
+use crate::resources::memory::Memory;
+use crate::resources::outbox::Outbox;
+use crate::siblings::messages::WorkerMessage;
+use crate::state_machine::StateMachine;
+use crate::state_machine::access_table::AccessTable;
+use metadata::routing::Routing;
+use proto::eviction::{EvictionSettings, Victims};
+use proto::ids::{GroupId, LogIndex};
+use proto::limits::MAX_VICTIMS;
+use proto::peer::Message;
+use proto::time::{Mono, Now};
+use sampling::Sampler;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Victims are sent again after this long, and no longer hold back those of other shards.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The time between two samples while the search for victims goes on.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(2);
+/// Without progress for this long, writes at the limit are rejected. This outlasts a failover, but
+/// not a request's default deadline.
+const STALL_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// The state that eviction may use.
+pub(crate) struct EvictionContext<'a> {
+    pub(crate) now: Now,
+    pub(crate) groups: &'a mut GroupMap<Group>,
+    pub(crate) routing: &'a Routing,
+    pub(crate) memory: &'a mut Memory,
+    pub(crate) outbox: &'a mut Outbox,
+}
+
+/// Victims that the local replica still has.
+#[derive(Debug, Default)]
+struct Chosen {
+    victims: Victims,
+    /// The memory that they needed when they were chosen.
+    bytes: u64,
+    since: Mono,
+    next_send: Mono,
+    /// The entry as of which the replica has them all.
+    checked_at: LogIndex,
+}
+
+/// One worker's part in eviction.
+pub(crate) struct Eviction {
+    settings: EvictionSettings,
+    sampler: Sampler,
+    chosen: BTreeMap<GroupId, Chosen>,
+    /// Since when memory has been short without a victim being removed.
+    stalled_since: Option<Mono>,
+    /// When to sample again, if the last sample had no victim.
+    next_sample: Option<Mono>,
+    /// The hashes of the keys that this worker's clients have used since the last tick.
+    accessed: Vec<(GroupId, u32)>,
+}
+
+impl Eviction {
+    pub(crate) fn new(seed: u64) -> Eviction {
+        Eviction {
+            settings: EvictionSettings::default(),
+            sampler: Sampler::new(seed),
+            chosen: BTreeMap::new(),
+            stalled_since: None,
+            next_sample: None,
+            accessed: Vec::new(),
+        }
+    }
+
+    /// Whether the policy is any other than `noeviction`.
+    #[inline]
+    pub(crate) fn is_on(&self) -> bool {
+        self.settings.policy.is_some()
+    }
+
+    /// Adopts the cluster's settings. The node's own limit wins if it is lower.
+    pub(crate) fn configure(
+        &mut self,
+        settings: EvictionSettings,
+        own_limit_bytes: Option<u64>,
+        ctx: &mut EvictionContext<'_>,
+    ) {
+        if settings != self.settings {
+            ctx.memory.set_limit(settings.limit_bytes.into_iter().chain(own_limit_bytes).min());
+            self.settings = settings;
+            self.rest(ctx);
+            self.tick(ctx);
+        }
+    }
+
+    /// Gives each replica the table that the policy needs, and reports accesses.
+    pub(crate) fn tick(&mut self, ctx: &mut EvictionContext<'_>) {
+        let order = self.settings.policy.map(|policy| policy.order);
+        for group in ctx.groups.values_mut() {
+            let StateMachine::Shard(shard) = &mut group.machine else { continue };
+            match (&mut shard.accesses, order) {
+                (Some(table), Some(order)) => table.set_order(order),
+                (table, order) => *table = order.map(AccessTable::new),
+            }
+        }
+        self.report_accesses(ctx);
+    }
+
+    /// When `advance` must run next, if before the next tick.
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+        self.next_sample
+    }
+
+    /// Chooses and sends victims if memory is short. Returns whether it has sent any.
+    pub(crate) fn advance(&mut self, ctx: &mut EvictionContext<'_>) -> bool {
+        let now = ctx.now.mono;
+        if ctx.memory.bytes_to_evict(0) == 0 {
+            self.rest(ctx);
+            return false;
+        }
+        self.forget_removed(ctx.groups);
+        let is_stalled = now - *self.stalled_since.get_or_insert(now) >= STALL_TIMEOUT;
+        let younger_than =
+            |age: Duration| self.chosen.values().filter(move |chosen| now - chosen.since < age);
+        let wanted_bytes =
+            ctx.memory.bytes_to_evict(younger_than(STALL_TIMEOUT).map(|chosen| chosen.bytes).sum());
+        let is_waiting = younger_than(RETRY_INTERVAL).next().is_some();
+        self.next_sample.take_if(|due| *due <= now);
+        if wanted_bytes > 0 && !is_waiting && self.next_sample.is_none() {
+            let found = self.sampler.choose(&self.settings, wanted_bytes, &self.chosen, ctx);
+            let is_urgent = ctx.memory.is_short() && !is_stalled && !self.sampler.is_exhausted();
+            let pause = if is_urgent { SEARCH_INTERVAL } else { RETRY_INTERVAL };
+            self.next_sample = found.is_empty().then_some(now + pause);
+            self.chosen.extend(found);
+        }
+        let has_victims = !self.chosen.is_empty() || !self.sampler.is_exhausted();
+        set_evicts(has_victims && !is_stalled, ctx);
+        self.send(ctx)
+    }
+
+    /// Ends a period in which memory was short.
+    fn rest(&mut self, ctx: &mut EvictionContext<'_>) {
+        self.chosen.clear();
+        self.sampler.restart();
+        (self.stalled_since, self.next_sample) = (None, None);
+        set_evicts(self.is_on(), ctx);
+    }
+
+    fn forget_removed(&mut self, groups: &GroupMap<Group>) {
+        self.chosen.retain(|id, Chosen { victims, checked_at, .. }| {
+            let Some(group) = groups.get(id) else { return false };
+            let Some(shard) = group.machine.as_shard() else { return false };
+            if std::mem::replace(checked_at, group.applied()) != group.applied() {
+                let before = victims.keys.len();
+                victims.keys.retain(|(key, version)| {
+                    shard.state.get(key).is_some_and(|item| item.version == *version)
+                });
+                if victims.keys.len() < before {
+                    (self.stalled_since, self.next_sample) = (None, None);
+                    self.sampler.restart();
+                }
+            }
+            !victims.keys.is_empty()
+        });
+    }
+
+    fn send(&mut self, ctx: &mut EvictionContext<'_>) -> bool {
+        let (now, mut has_sent) = (ctx.now.mono, false);
+        for (&group, chosen) in self.chosen.iter_mut().filter(|(_, chosen)| chosen.next_send <= now) {
+            if let Some((_, leader)) = ctx.routing.group_leader(group) {
+                ctx.outbox.send(leader, Message::Evict { group, victims: chosen.victims.clone() });
+                (chosen.next_send, has_sent) = (now + RETRY_INTERVAL, true);
+            }
+        }
+        has_sent
+    }
+
+    /// Proposes a node's victims at their leader. That node may have older settings than this one.
+    pub(crate) fn propose(&self, group: &mut Group, mut victims: Victims) {
+        let Some(shard) = group.machine.as_shard().filter(|_| group.view().serves) else { return };
+        victims.keys.truncate(MAX_VICTIMS);
+        victims.keys.retain(|(key, version)| {
+            let item = shard.state.get(key).filter(|item| item.version == *version);
+            item.is_some_and(|item| self.settings.allows(key, item.expires_at_ms().is_some()))
+        });
+        if !victims.keys.is_empty() {
+            group.leader_state.propose_eviction(victims);
+        }
+    }
+}
+
+fn set_evicts(evicts: bool, ctx: &mut EvictionContext<'_>) {
+    if ctx.memory.set_evicts(evicts) {
+        ctx.outbox.post_to_all(|| WorkerMessage::Evicts(evicts));
+    }
+}

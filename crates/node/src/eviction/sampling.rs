@@ -1,0 +1,148 @@
+//! Chooses victims: the least valuable keys of a sample that is spread evenly over a worker's keys.
+//!
+//! A sample takes every nth key, and the next sample takes their successors. So a search for rare
+//! evictable keys ends after n samples, each of bounded size.
+
+use super::{Chosen, EvictionContext};
+use crate::state_machine::ShardMachine;
+use crate::state_machine::types::random::SeededRandom;
+use bytes::Bytes;
+use proto::database::Database;
+use proto::eviction::{EvictionSettings, Order};
+use proto::ids::GroupId;
+use proto::limits::{MAX_VICTIM_NAME_BYTES, MAX_VICTIMS};
+use std::collections::BTreeMap;
+use storage::state::Item;
+
+const CANDIDATES_PER_VICTIM: usize = 8;
+const MIN_SAMPLE_KEYS: usize = 64;
+const MAX_SAMPLE_KEYS: usize = CANDIDATES_PER_VICTIM * MAX_VICTIMS;
+/// Key histories may need a third as much memory as the data. They accumulate while a node is
+/// unreachable, and each eviction then adds one.
+const DATA_PER_HISTORY_BYTE: u64 = 3;
+
+struct Candidate<'a> {
+    /// The lowest is evicted first.
+    rank: (u8, u64),
+    group: GroupId,
+    shard: &'a ShardMachine,
+    key: &'a [u8],
+    item: &'a Item,
+}
+
+/// The state that lasts from one sample to the next.
+pub(super) struct Sampler {
+    random: SeededRandom,
+    /// The size of the next sample. It adapts to the keys' sizes, and to the share that is evictable.
+    keys: usize,
+    offset: usize,
+    /// The number of consecutive samples of full size without an evictable key.
+    empty_samples: usize,
+    is_exhausted: bool,
+}
+
+impl Sampler {
+    pub(super) fn new(seed: u64) -> Sampler {
+        let random = SeededRandom::new(seed);
+        Sampler { random, keys: MAX_SAMPLE_KEYS, offset: 0, empty_samples: 0, is_exhausted: false }
+    }
+
+    /// Whether the search has seen all keys, and none is evictable.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.is_exhausted
+    }
+
+    pub(super) fn restart(&mut self) {
+        (self.empty_samples, self.is_exhausted) = (0, false);
+    }
+
+    /// Chooses victims of up to about `wanted_bytes`, in the shards that have none yet.
+    pub(super) fn choose(
+        &mut self,
+        settings: &EvictionSettings,
+        wanted_bytes: u64,
+        busy: &BTreeMap<GroupId, Chosen>,
+        ctx: &EvictionContext<'_>,
+    ) -> BTreeMap<GroupId, Chosen> {
+        let all = ctx.groups.iter().filter_map(|(id, group)| Some((*id, group.machine.as_shard()?)));
+        let eligible =
+            all.clone().filter(|(id, shard)| !busy.contains_key(id) && may_have_victims(settings, shard));
+        let has_leader = |id: &GroupId| ctx.groups.get(id).is_some_and(|group| group.view().leader.0 != 0);
+        let (shards, leaderless): (Vec<_>, Vec<_>) = eligible.partition(|(id, _)| has_leader(id));
+        let mut candidates = self.sample(settings, &shards);
+        self.is_exhausted &= leaderless.is_empty();
+        // While writes wait, speed matters more than the choice.
+        let per_victim = if ctx.memory.is_short() { 2 } else { CANDIDATES_PER_VICTIM };
+        let most = candidates.len().div_ceil(per_victim).min(MAX_VICTIMS);
+        let by_rank = |a: &Candidate<'_>, b: &Candidate<'_>| (a.rank, a.key).cmp(&(b.rank, b.key));
+        if most < candidates.len() {
+            candidates.select_nth_unstable_by(most, by_rank);
+        }
+        candidates[..most].sort_unstable_by(by_rank);
+
+        let history_bytes: u64 = all.clone().map(|(_, shard)| shard.arbitration.bytes()).sum();
+        let data_bytes: u64 = all.map(|(_, shard)| shard.state.bytes()).sum();
+        let has_many_histories = history_bytes > data_bytes / DATA_PER_HISTORY_BYTE;
+        let mut found: BTreeMap<GroupId, Chosen> = BTreeMap::new();
+        let (mut count, mut bytes, mut name_bytes) = (0, 0, 0);
+        while count < most && bytes < wanted_bytes && name_bytes < MAX_VICTIM_NAME_BYTES {
+            let Candidate { group, shard, key, item, .. } = candidates[count];
+            let item_bytes = shard.state.bytes_of(key).unwrap_or(0);
+            let chosen =
+                found.entry(group).or_insert_with(|| Chosen { since: ctx.now.mono, ..Chosen::default() });
+            chosen.victims.keys.push((Bytes::copy_from_slice(key), item.version));
+            chosen.victims.max_history_bytes =
+                has_many_histories.then(|| shard.state.bytes() / DATA_PER_HISTORY_BYTE);
+            chosen.bytes += item_bytes;
+            (count, bytes, name_bytes) = (count + 1, bytes + item_bytes, name_bytes + key.len());
+        }
+        self.keys = match bytes.checked_div(count as u64) {
+            None => MAX_SAMPLE_KEYS,
+            Some(mean_bytes) => {
+                let victims = wanted_bytes.div_ceil(mean_bytes.max(1)).min(MAX_VICTIMS as u64) as usize;
+                (self.keys * victims * CANDIDATES_PER_VICTIM / candidates.len())
+                    .clamp(MIN_SAMPLE_KEYS, MAX_SAMPLE_KEYS)
+            }
+        };
+        found
+    }
+
+    fn sample<'a>(
+        &mut self,
+        settings: &EvictionSettings,
+        shards: &[(GroupId, &'a ShardMachine)],
+    ) -> Vec<Candidate<'a>> {
+        let total: usize = shards.iter().map(|(_, shard)| shard.state.len()).sum();
+        let stride = total.div_ceil(self.keys).max(1);
+        self.offset = if self.empty_samples == 0 { self.random.below(stride) } else { self.offset + 1 };
+        let (mut skip, mut candidates) = (self.offset % stride, Vec::new());
+        for &(group, shard) in shards {
+            skip = shard.state.sample(skip, stride, |key, item| {
+                if !settings.allows(key, item.expires_at_ms().is_some()) {
+                    return;
+                }
+                let unused = (0, item.version.wall_ms());
+                let usage = || shard.accesses.as_ref().map_or(unused, |table| table.usage(key, item));
+                let rank = match settings.policy.map(|policy| policy.order) {
+                    Some(Order::Lfu) => usage(),
+                    Some(Order::Lru) => (0, usage().1),
+                    Some(Order::Ttl) => (0, item.expires_at_ms().unwrap_or(u64::MAX)),
+                    Some(Order::Random) | None => (0, self.random.below(usize::MAX) as u64),
+                };
+                candidates.push(Candidate { rank, group, shard, key, item });
+            });
+        }
+        let is_empty = candidates.is_empty() && self.keys == MAX_SAMPLE_KEYS;
+        self.empty_samples = if is_empty { self.empty_samples + 1 } else { 0 };
+        self.is_exhausted = self.empty_samples >= stride;
+        candidates
+    }
+}
+
+fn may_have_victims(settings: &EvictionSettings, shard: &ShardMachine) -> bool {
+    let has_keys = |database: &Database| shard.state.len_in(*database) > 0;
+    let has_expiries = shard.state.expiries().0 > 0;
+    !shard.state.is_empty()
+        && settings.policy.is_some_and(|policy| has_expiries || !policy.is_volatile)
+        && settings.only_databases().is_none_or(|databases| databases.iter().any(has_keys))
+}

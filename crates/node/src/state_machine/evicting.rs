@@ -1,0 +1,47 @@
+//! Applies an eviction. `eviction` has chosen its keys.
+//!
+//! For the consistency levels an eviction is like an expiry, not like a strong write.
+
+use super::{ShardMachine, StateMachine, arbitration};
+use crate::marks::{Mark, reached};
+use proto::eviction::Victims;
+use proto::hlc::Timestamp;
+use proto::key_events::KeyEvents;
+use storage::state::Expired;
+
+impl ShardMachine {
+    /// Removes the victims that are neither changed nor locked.
+    pub(super) fn evict(&mut self, at: Timestamp, victims: &Victims) {
+        let mut evicted = Vec::new();
+        for (key, version) in &victims.keys {
+            let is_locked = self.two_phase.prepared().is_some()
+                || self.batches.prepared().is_some_and(|prepared| prepared.locks.cover(Some([key])));
+            if is_locked || self.state.get(key).is_none_or(|item| item.version != *version) {
+                reached(Mark::VictimSpared);
+                continue;
+            }
+            reached(Mark::KeyEvicted);
+            self.state.remove(key, at);
+            self.notify(KeyEvents::EVICTED, "evicted", key);
+            if let Some(touched) = &mut self.touched {
+                touched.expired.push(key.clone());
+            }
+            evicted.push(Expired { key: key.to_vec(), version: *version, at });
+        }
+        self.evicted_keys += evicted.len() as u64;
+        arbitration::note_expired(&mut self.arbitration, evicted);
+        if let Some(bytes) = victims.max_history_bytes {
+            self.arbitration.shrink_marks(bytes);
+        }
+    }
+}
+
+impl StateMachine {
+    /// The number of keys that were evicted since the last call.
+    pub(crate) fn take_evicted(&mut self) -> u64 {
+        match self {
+            StateMachine::Shard(shard) => std::mem::take(&mut shard.evicted_keys),
+            StateMachine::Metadata(_) => 0,
+        }
+    }
+}

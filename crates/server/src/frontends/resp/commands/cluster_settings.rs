@@ -1,0 +1,177 @@
+//! CONFIG for the settings that apply to the whole cluster: keyspace notifications and eviction.
+//!
+//! They are stored in the cluster metadata, and those of one command change in one step. The client
+//! gets its reply once every reachable node has them.
+
+use crate::frontends::resp::RespFrontend;
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
+use crate::frontends::resp::connection::pipeline::Pending;
+use crate::frontends::resp::connection::{Awaited, Connection};
+use bytes::Bytes;
+use metadata::state::Change;
+use node::core::Core;
+use node::io::Input;
+use proto::eviction;
+use proto::ids::{ConnectionId, RequestId};
+use proto::key_events::{self, KeyEvents};
+use proto::outcome::{Achieved, Certificate, Outcome};
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use std::time::Duration;
+
+/// After this time the client gets `UNKNOWN`.
+const SETTING_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often the change is proposed again, in case the metadata leader has changed.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The settings, with their defaults. The metadata stores only other values.
+const SETTINGS: [(&str, &str); 5] = [
+    (eviction::MAXMEMORY, "0"),
+    (eviction::DATABASES, ""),
+    (eviction::POLICY, eviction::NO_EVICTION),
+    (eviction::PREFIXES, ""),
+    (key_events::SETTING, ""),
+];
+
+const INVALID_FLAGS: &str = "Invalid event class character. Use 'Ag$lshzxetdnKE'.";
+const TIMED_OUT: &str = "UNKNOWN not all nodes applied the setting in time, but they may still do so; check with CONFIG GET, or set it again";
+
+/// A client that waits for its setting.
+#[derive(Debug)]
+pub(crate) struct PendingSetting {
+    connection: ConnectionId,
+    request: RequestId,
+    settings: Vec<(String, String)>,
+    until: Mono,
+    proposed_at: Mono,
+}
+
+fn stored<'a>(core: &'a Core, name: &str) -> &'a str {
+    core.metadata().settings.get(name).map_or("", String::as_str)
+}
+
+fn are_stored(core: &Core, settings: &[(String, String)]) -> bool {
+    settings.iter().all(|(name, value)| stored(core, name) == value)
+}
+
+/// The settings as CONFIG GET shows them. `maxmemory` is the limit in force at this node.
+pub(crate) fn current(core: &Core) -> [(&'static str, String); SETTINGS.len()] {
+    SETTINGS.map(|(name, default)| match (name, stored(core, name)) {
+        (eviction::MAXMEMORY, _) => (name, core.memory_limit_bytes().unwrap_or(0).to_string()),
+        (_, "") => (name, default.to_owned()),
+        (_, value) => (name, value.to_owned()),
+    })
+}
+
+/// The name of the eviction policy.
+pub(crate) fn eviction_policy(core: &Core) -> &str {
+    Some(stored(core, eviction::POLICY)).filter(|name| !name.is_empty()).unwrap_or(eviction::NO_EVICTION)
+}
+
+fn setting_named(name: &[u8]) -> Option<&'static str> {
+    SETTINGS.into_iter().map(|(known, _)| known).find(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+}
+
+/// Whether CONFIG SET names one of these settings.
+pub(crate) fn is_named(argv: &[Bytes]) -> bool {
+    argv.iter().skip(2).step_by(2).any(|name| setting_named(name).is_some())
+}
+
+/// The cluster settings among the arguments of CONFIG SET, in their stored form.
+fn parse(pairs: &[Bytes], core: &Core) -> Result<Vec<(String, String)>, Reply> {
+    let (pairs, []) = pairs.as_chunks::<2>() else {
+        return Err(Reply::error("ERR wrong number of arguments for 'config|set' command"));
+    };
+    let mut settings: Vec<(String, String)> = Vec::new();
+    for [name, value] in pairs {
+        let Some(name) = setting_named(name) else { continue };
+        let value = if name == key_events::SETTING {
+            KeyEvents::parse(value).map(|events| events.to_string()).ok_or_else(|| INVALID_FLAGS.to_owned())
+        } else if core.metadata().protocol() >= Versions::EVICTION {
+            eviction::stored_form(name, value)
+        } else if current(core)
+            .iter()
+            .any(|now| now.0 == name && value.eq_ignore_ascii_case(now.1.as_bytes()))
+        {
+            continue;
+        } else {
+            return Err(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
+        };
+        let value = value.map_err(|why| {
+            Reply::error(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"))
+        })?;
+        settings.retain(|(earlier, _)| earlier != name);
+        settings.push((name.to_owned(), value));
+    }
+    Ok(settings)
+}
+
+impl RespFrontend {
+    /// CONFIG SET that includes cluster settings. Others in the command are applied only if these
+    /// are valid.
+    pub(crate) fn set_cluster_settings(
+        &mut self,
+        connection: &mut Connection,
+        argv: &[Bytes],
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        let settings = match parse(&argv[2..], core) {
+            Ok(settings) => settings,
+            Err(rejection) => return Dispatch::Reply(rejection),
+        };
+        let others = argv[2..].chunks(2).filter(|pair| setting_named(&pair[0]).is_none());
+        let reply = self.shared.set(&others.flatten().cloned().collect::<Vec<_>>());
+        if reply.is_error() || are_stored(core, &settings) && core.is_metadata_everywhere() {
+            return Dispatch::Reply(reply);
+        }
+        let shape = Connection::shape(false, false);
+        let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, meta.arrived);
+        pending.is_silent = meta.is_silent;
+        let request = connection.pipeline.push(pending);
+        // Later commands do not start until it completes.
+        connection.awaited = Some((request, Awaited::Element));
+        let (id, until) = (connection.id, now.mono + SETTING_TIMEOUT);
+        self.pending_settings.push(PendingSetting {
+            connection: id,
+            request,
+            settings,
+            until,
+            proposed_at: Mono::default(),
+        });
+        self.poll_pending_settings(core, now);
+        Dispatch::NoReply
+    }
+
+    /// Replies to clients whose setting has reached all nodes or timed out, and retries the rest.
+    pub(crate) fn poll_pending_settings(&mut self, core: &mut Core, now: Now) {
+        if self.pending_settings.is_empty() {
+            return;
+        }
+        let is_everywhere = core.is_metadata_everywhere();
+        for mut waiting in std::mem::take(&mut self.pending_settings) {
+            let has_it = are_stored(core, &waiting.settings);
+            if has_it && is_everywhere || now.mono >= waiting.until {
+                let reply = if has_it && is_everywhere { Reply::OK } else { Reply::error(TIMED_OUT) };
+                let outcome = Outcome::Done { reply, certificate: Certificate::default() };
+                self.complete(waiting.connection, waiting.request, outcome, Achieved::default(), now.mono);
+                continue;
+            }
+            if !has_it
+                && (waiting.proposed_at == Mono::default()
+                    || now.mono - waiting.proposed_at >= RETRY_INTERVAL)
+            {
+                waiting.proposed_at = now.mono;
+                let change = match &waiting.settings[..] {
+                    // Earlier versions know only this form.
+                    [(name, value)] => Change::Setting { name: name.clone(), value: value.clone() },
+                    several => Change::Settings(several.to_vec()),
+                };
+                core.step(now, Input::Change { change });
+            }
+            self.pending_settings.push(waiting);
+        }
+    }
+}
