@@ -225,3 +225,33 @@ fn an_invalid_file_is_named_and_no_data_is_written() {
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("QUARTET_TLS_CERT: --tls-cert needs --tls-key"), "{}", stderr(&output));
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_certificate_that_the_other_end_would_reject_is_not_reloaded() {
+    let files = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| files.path().join(name).display().to_string();
+    for ca in ["own", "other"] {
+        certs(&files.path().join(ca), &["--host", "127.0.0.1", "--user", "ann"]);
+    }
+    std::fs::write(path("secret"), "the secret of this test").unwrap();
+    let peers = [
+        ("cluster-secret-file", "secret"),
+        ("peer-cert", "own/node.crt"),
+        ("peer-key", "own/node.key"),
+        ("peer-ca", "own/ca.crt"),
+    ];
+    let peers = peers.map(|(option, file)| format!("--{option}={}", path(file)));
+    let cluster =
+        start(1, &[["--shards", "2", "--tls", "optional"], peers.each_ref().map(String::as_str)].concat());
+    for (from, to, why) in [
+        ("other/node", files.path().join("own/node"), "--peer-ca would reject"),
+        ("own/ann", cluster.plan().certificates().join("node"), "server authentication"),
+    ] {
+        for extension in ["crt", "key"] {
+            std::fs::copy(path(&format!("{from}.{extension}")), to.with_extension(extension)).unwrap();
+        }
+        until("the files are rejected", || stdout(&cluster.quartet(&["doctor"])).contains(why));
+    }
+    cluster.client().set("k", "v", &SetOptions::new()).unwrap();
+}

@@ -73,6 +73,9 @@ fn users_reach_a_node_that_joins_and_a_restored_cluster() {
     assert!(stderr(&rejected).contains("users.acl: line 2") && !stderr(&rejected).contains("hunter2"));
     std::fs::write(path("users.acl"), "user ann on >sesame +get\nuser default off\n").unwrap();
     assert!(stderr(&users(&["apply", &path("users.acl")])).contains("no enabled user could change"));
+    // Without --tls-client-ca, a user without a password cannot log in.
+    std::fs::write(path("users.acl"), "user ann on ~* &* +@all\nuser default off\n").unwrap();
+    assert!(stderr(&users(&["apply", &path("users.acl")])).contains("no enabled user could change"));
     std::fs::write(path("users.acl"), "user ann on >sesame ~* &* +@all\nuser default off\n").unwrap();
     assert!(stdout(&users(&["apply", &path("users.acl"), "--dry-run"])).contains("create ann"));
     assert_eq!(stdout(&users(&["list"])), "user default on nopass ~* &* +@all\n");

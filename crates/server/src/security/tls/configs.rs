@@ -44,6 +44,16 @@ fn client_verifier(
     builder.build().map_err(|error| ca.error(error.to_string()))
 }
 
+/// Checks that a peer with the same `--peer-ca` would accept this node's certificate.
+pub(super) fn verify_with_own_ca(contents: &Contents) -> Result<(), FileError> {
+    let chain = contents.certificate.certificates()?;
+    let (Some(ca), [own, intermediates @ ..]) = (&contents.ca, &chain[..]) else { return Ok(()) };
+    let verified = client_verifier(Some(ca), false)?.verify_client_cert(own, intermediates, UnixTime::now());
+    verified.map(drop).map_err(|error| {
+        contents.certificate.error(format!("nodes with this --peer-ca would reject it ({error})"))
+    })
+}
+
 /// TLS 1.3 for both ends of a peer link.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerTls {

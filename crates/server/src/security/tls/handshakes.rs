@@ -17,6 +17,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
@@ -77,6 +78,11 @@ impl Handshakes {
             Ok(Ok(_)) if first == [HANDSHAKE_RECORD] => {}
             // A connection pool may connect long before its first command. A TLS client does not.
             _ => return Some(Negotiated::Plain(stream)),
+        }
+        // After a burst, many clients have given up. Their handshakes would delay their next attempts.
+        if stream.ready(Interest::READABLE).await.ok()?.is_read_closed() {
+            self.certificates.metrics.security.tls_handshake_failures.inc();
+            return None;
         }
         let accepting = TlsAcceptor::from(self.certificates.for_clients()?).accept(stream);
         match timeout_at(deadline, accepting).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {

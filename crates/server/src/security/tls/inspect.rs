@@ -38,6 +38,18 @@ pub(super) fn is_valid_for(file: &PemFile, host: &str) -> bool {
         .is_ok()
 }
 
+/// Checks that the file's first certificate may identify a server.
+pub(super) fn check_server_use(file: &PemFile) -> Result<(), FileError> {
+    let chain = file.certificates()?;
+    let Ok((_, certificate)) = parse_x509_certificate(&chain[0]) else { return Ok(()) };
+    match certificate.extended_key_usage() {
+        Ok(Some(usage)) if !usage.value.server_auth => {
+            Err(file.error("the certificate does not allow server authentication"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The users that a client certificate can name: its URI names, then its common name.
 pub(super) fn user_names(der: &[u8]) -> Vec<String> {
     let Ok((_, certificate)) = parse_x509_certificate(der) else { return Vec::new() };

@@ -76,12 +76,9 @@ impl Contents {
     }
 }
 
-/// A configuration that is built from files.
+/// A configuration that follows its files.
 struct Reloading<T> {
     files: TlsFiles,
-    /// The options that name the certificate and the CA bundle.
-    options: [&'static str; 2],
-    build: fn(&Contents) -> Result<T, FileError>,
     state: Mutex<Loaded<T>>,
 }
 
@@ -100,35 +97,66 @@ struct Loaded<T> {
     error: Option<FileError>,
 }
 
-impl<T> Loaded<T> {
-    fn new(contents: Contents, build: fn(&Contents) -> Result<T, FileError>) -> Result<Loaded<T>, FileError> {
-        let config = build(&contents)?;
+impl<T: FromFiles> Loaded<T> {
+    fn new(contents: Contents) -> Result<Loaded<T>, FileError> {
+        let config = T::build(&contents)?;
         let mut validities = vec![inspect::validity_of_chain(&contents.certificate)?];
         validities.extend(contents.ca.as_ref().map(inspect::validity_of_bundle).transpose()?);
         Ok(Loaded { contents, config, validities, error: None })
     }
 
-    fn has_expired(&self) -> bool {
-        self.validities[0].end <= (crate::os::clock::wall_us() / 1_000_000) as i64
+    /// Why the other end would reject the certificate now.
+    fn defect(&self) -> Option<FileError> {
+        if self.validities[0].end <= (crate::os::clock::wall_us() / 1_000_000) as i64 {
+            return Some(self.contents.certificate.error("the certificate has expired"));
+        }
+        T::verify(&self.contents).err()
     }
 }
 
-impl<T: Clone> Reloading<T> {
-    fn load(
-        files: &TlsFiles,
-        options: [&'static str; 2],
-        build: fn(&Contents) -> Result<T, FileError>,
-    ) -> Result<Reloading<T>, ServerError> {
-        let loaded = Contents::read(files).and_then(|contents| Loaded::new(contents, build));
+/// A configuration that is built from a certificate, its key and a CA bundle.
+trait FromFiles: Clone {
+    /// The options that name the certificate and the CA bundle.
+    const OPTIONS: [&'static str; 2];
+
+    fn build(contents: &Contents) -> Result<Self, FileError>;
+
+    /// Checks the certificate as the other end will.
+    fn verify(contents: &Contents) -> Result<(), FileError> {
+        inspect::check_server_use(&contents.certificate)
+    }
+}
+
+impl FromFiles for Arc<ServerConfig> {
+    const OPTIONS: [&'static str; 2] = ["tls-cert", "tls-client-ca"];
+
+    fn build(contents: &Contents) -> Result<Self, FileError> {
+        configs::for_clients(contents)
+    }
+}
+
+impl FromFiles for PeerTls {
+    const OPTIONS: [&'static str; 2] = ["peer-cert", "peer-ca"];
+
+    fn build(contents: &Contents) -> Result<Self, FileError> {
+        PeerTls::from_files(contents)
+    }
+
+    fn verify(contents: &Contents) -> Result<(), FileError> {
+        inspect::check_server_use(&contents.certificate)?;
+        configs::verify_with_own_ca(contents)
+    }
+}
+
+impl<T: FromFiles> Reloading<T> {
+    fn load(files: &TlsFiles) -> Result<Reloading<T>, ServerError> {
+        let loaded = Contents::read(files).and_then(Loaded::new);
         let loaded = loaded.map_err(|error| ServerError::new(error.to_string()))?;
-        if loaded.has_expired() {
-            tracing::warn!(
-                "the certificate in {} has expired; replace the file",
-                files.certificate.display()
-            );
+        if let Some(defect) = loaded.defect() {
+            tracing::warn!("{defect}; replace the file");
         }
         let state = Mutex::new(loaded);
-        Ok(Reloading { files: files.clone(), options, build, state })
+        Ok(Reloading { files: files.clone(), state })
     }
 
     fn config(&self) -> T {
@@ -139,24 +167,22 @@ impl<T: Clone> Reloading<T> {
     fn reload(&self, metrics: &Metrics) -> bool {
         let before = locked(&self.state).contents.clone();
         let loaded = Contents::read(&self.files)
-            .and_then(|contents| (contents != before).then(|| Loaded::new(contents, self.build)).transpose());
+            .and_then(|contents| (contents != before).then(|| Loaded::<T>::new(contents)).transpose());
         let mut state = locked(&self.state);
-        let loaded = loaded.and_then(|loaded| match &loaded {
-            Some(new) if new.has_expired() && !state.has_expired() => {
-                Err(new.contents.certificate.error("the certificate has expired"))
-            }
+        let loaded = loaded.and_then(|loaded| match loaded.as_ref().and_then(Loaded::defect) {
+            Some(defect) if state.defect().is_none() => Err(defect),
             _ => Ok(loaded),
         });
         match loaded {
             Ok(Some(loaded)) => {
                 *state = loaded;
-                tracing::info!("reloaded the TLS files of --{}", self.options[0]);
+                tracing::info!("reloaded the TLS files of --{}", T::OPTIONS[0]);
                 return true;
             }
             Ok(None) => state.error = None,
             Err(error) if state.error.as_ref() == Some(&error) => {}
             Err(error) => {
-                tracing::warn!("{error}; keeping the previous TLS files of --{}", self.options[0]);
+                tracing::warn!("{error}; keeping the previous TLS files of --{}", T::OPTIONS[0]);
                 metrics.security.tls_reload_failures.inc();
                 state.error = Some(error);
             }
@@ -166,7 +192,7 @@ impl<T: Clone> Reloading<T> {
 
     fn report(&self, certificates: &mut Vec<CertificateStatus>, errors: &mut Vec<String>) {
         let (state, now_s) = (locked(&self.state), (crate::os::clock::wall_us() / 1_000_000) as i64);
-        certificates.extend(self.options.iter().zip(&state.validities).map(|(option, validity)| {
+        certificates.extend(T::OPTIONS.iter().zip(&state.validities).map(|(option, validity)| {
             CertificateStatus {
                 option,
                 expires_at: validity.end,
@@ -181,16 +207,9 @@ impl<T: Clone> Reloading<T> {
 impl Certificates {
     /// Loads the files and starts the thread that follows them.
     pub(crate) fn start(config: &Config, metrics: &Arc<Metrics>) -> Result<Arc<Certificates>, ServerError> {
-        let clients = config
-            .tls
-            .as_ref()
-            .map(|files| Reloading::load(files, ["tls-cert", "tls-client-ca"], configs::for_clients));
+        let clients = config.tls.as_ref().map(Reloading::load);
         let peers = match (&config.peer_tls, &config.secret) {
-            (Some(files), _) => Peers::FromFiles(Box::new(Reloading::load(
-                files,
-                ["peer-cert", "peer-ca"],
-                PeerTls::from_files,
-            )?)),
+            (Some(files), _) => Peers::FromFiles(Box::new(Reloading::load(files)?)),
             (None, Some(_)) => Peers::Generated(PeerTls::generated()),
             (None, None) => Peers::Plain,
         };
@@ -217,6 +236,11 @@ impl Certificates {
     /// Whether the client ports use TLS.
     pub(crate) fn client_mode(&self) -> Option<TlsMode> {
         self.clients.as_ref().map(|(mode, _)| *mode)
+    }
+
+    /// Whether clients can log in with certificates.
+    pub(crate) fn has_client_ca(&self) -> bool {
+        self.clients.as_ref().is_some_and(|(_, clients)| clients.files.ca.is_some())
     }
 
     fn for_clients(&self) -> Option<Arc<ServerConfig>> {

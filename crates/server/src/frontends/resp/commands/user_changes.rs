@@ -108,7 +108,9 @@ impl RespFrontend {
             users.is_fixed(user.name()) || user.name() == DEFAULT_USER && !file.contains_key(DEFAULT_USER)
         });
         let row = resolve(&argv).expect("it is in the table");
+        let has_client_ca = self.shared.security.certificates.has_client_ca();
         kept.chain(file.values())
+            .filter(|user| has_client_ca || user.is_open() || user.password_hashes().next().is_some())
             .any(|user| user.is_enabled && user.rights.check(row, &argv, Database::MAIN).is_ok())
     }
 
@@ -142,7 +144,7 @@ impl RespFrontend {
                 let users = file::parse(text).map_err(|error| format!("invalid ACL file: {error}"))?;
                 users.keys().try_for_each(|name| changeable(name).map(drop))?;
                 if !self.keeps_an_administrator(&users) {
-                    return Err("no enabled user could change the users afterwards; add one with +@admin, or start this node with --admin-password-file".to_owned());
+                    return Err("no enabled user could change the users afterwards; add one with +@admin and a password, or start this node with --admin-password-file".to_owned());
                 }
                 Ok(Edit::Replace(users))
             }
