@@ -252,7 +252,6 @@ spec:
               memory: 2Gi
             requests:
               cpu: 500m
-              memory: 2Gi
           volumeMounts:
             - name: data
               mountPath: /var/lib/quartet

@@ -28,6 +28,8 @@ VARIANTS = [
     "extraVolumes[0].name=a,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/a,backup.enabled=true",
 ]
 BAD_VALUES = {
+    "ports.http=7001": "same number",
+    "backup.schedule=daily": "schedule",
     "replicas=5": "'replicas' not allowed",
     "replicaCount=0": "replicaCount",
     "memoryLimitPercent=100": "memoryLimitPercent",

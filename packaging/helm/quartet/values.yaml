@@ -27,8 +27,8 @@ memoryLimitPercent: 50
 resources:
   requests:
     cpu: 500m
-    memory: 2Gi
   limits:
+    # Kubernetes also uses this as the request, unless one is given.
     memory: 2Gi
 
 # Kubernetes does not allow changing these after the installation.

@@ -11,6 +11,12 @@ empty volumes. The list does not grow beyond three, so scaling does not restart 
 {{- if lt (sub .Values.terminationGracePeriodSeconds .Values.stopDelaySeconds) 30 }}
 {{- fail "a node needs time to transfer its leaderships; set terminationGracePeriodSeconds at least 30 above stopDelaySeconds" }}
 {{- end }}
+{{- if ne (len .Values.ports) (values .Values.ports | toStrings | uniq | len) }}
+{{- fail "two ports have the same number" }}
+{{- end }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
+{{- fail "the name must start with a letter and contain no dot, because it names a Service" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
