@@ -358,7 +358,7 @@ pub const MAX_REPLACE_AFTER_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
 pub const MAX_ZONE_BYTES: usize = 64;
 
 /// A command that a node relays to another (`QUARTET RELAY`), with one byte for each space.
-pub const MAX_RELAYED_COMMAND_BYTES: usize = 4 * 1024;
+pub const MAX_RELAYED_COMMAND_BYTES: usize = MAX_KEY_BYTES + 4 * 1024;
 /// Commands in flight that a node has relayed to one member. Further commands get TRYAGAIN.
 pub const MAX_RELAYED_COMMANDS: usize = 8;
 /// How long a node waits for the reply to a relayed command, in milliseconds.

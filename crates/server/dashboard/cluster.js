@@ -16,8 +16,12 @@ const [health, links, nodes, activity, slow] =
 const slowly = () => 10_000 * slowdown();
 const activityMs = () => 2000 * Math.max(1, members().length / 6);
 
+const healthPoll =
+  new Poll(() => request('admin/doctor'), (data) => health.show(findings(data.findings)), health, slowly);
+let nodeStates = '';
+
 const polls = [
-  new Poll(() => request('admin/doctor'), (data) => health.show(findings(data.findings)), health, slowly),
+  healthPoll,
   new Poll(() => request('admin/slowlog'), (data) => slow.show(slowLog(data.nodes)), slow, slowly),
   new Poll(
     () => request('admin/activity'),
@@ -35,6 +39,9 @@ export const cluster = {
   open: () => polls.forEach((poll) => poll.start()),
   status: {
     show(status) {
+      const states = status.nodes.map((node) => node.state).join();
+      if (nodeStates && states !== nodeStates) healthPoll.refresh();
+      nodeStates = states;
       links.show(diagram(status));
       nodes.show(nodeTable(status));
       showShards();

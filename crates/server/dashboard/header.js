@@ -20,7 +20,7 @@ function banner() {
       h('p', h('strong', 'Login required. '), 'The user or password is missing or no longer valid.'),
       button('Log in', () => statusPoll.refresh()));
   }
-  const others = members().filter((node) => node.id !== status?.node).slice(0, 5);
+  const others = members().filter((node) => node.id !== status?.node && node.state === 'up').slice(0, 5);
   return h('div.banner.bad',
     h('p', h('strong', 'This node does not respond. '),
       `The data below is from before ${time(Date.now())}. Retrying automatically.`),

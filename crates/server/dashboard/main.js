@@ -12,7 +12,7 @@ const VIEWS = [cluster, keys, playground];
 let current;
 
 function route() {
-  const [path, query = ''] = location.hash.split('?');
+  const [path, query = ''] = location.hash.split(/\?(.*)/);
   const view = VIEWS.find(({ id }) => path === `#/${id}`) ?? cluster;
   if (view !== current) {
     current?.polls.forEach((poll) => poll.stop());

@@ -51,7 +51,8 @@ function valueBox(label, value, reference) {
     const cells = row.map((cell) => h(expected.has(own[index]) ? 'span' : 'mark', text(cell)));
     if (isString) return cells;
     const [first, ...rest] = value.type === 'list' ? [h('small', index), ...cells] : cells;
-    return h('tr', h('td', first), rest.length > 0 && h('td', rest.map((cell) => [cell, ' '])));
+    return h('tr', h('td', first), rest.length > 0 && h('td',
+      rest.map((cell, at) => [at > 0 && (at % 2 ? h('small', ' = ') : h('br')), cell])));
   });
   const lacking = !isString && reference?.type === value.type ? reference.length - value.length : 0;
   return h('div.value',

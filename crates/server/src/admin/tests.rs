@@ -140,7 +140,7 @@ fn nothing_is_sent_to_an_unknown_node_a_silent_member_or_an_old_cluster() {
 #[test]
 fn both_ends_reject_commands_that_are_not_listed_or_too_long() {
     let mut test = Test::new();
-    let long = format!("QUARTET TRACE {}", "1".repeat(5_000));
+    let long = format!("QUARTET TRACE {}", "1".repeat(70_000));
     let relay = "QUARTET RELAY 3 QUARTET STATUS";
     for line in
         ["", "FLUSHALL", "CONFIG SET a b", "QUARTET DOCTOR", "QUARTET FAULT HEAL", "QUARTET", relay, &long]
