@@ -86,5 +86,10 @@ fn info_counts_the_commands_and_errors_of_all_workers() {
     assert!(text("INFO").contains("errorstat_") && !text("INFO").contains("cmdstat_"));
     assert!(text("LATENCY HISTOGRAM set").contains("Bulk(b\"calls\"), Int(3)"));
     clients[2].ok("CONFIG RESETSTAT");
+    for line in ["SET", "MULTI", "SET k v", "EXEC"] {
+        clients[0].call(line);
+    }
+    let counted = format!("{:?}", clients[0].call("INFO COMMANDSTATS"));
+    assert!(counted.contains("set:calls=1,usec=0,usec_per_call=0.00,rejected_calls=1"), "{counted}");
     assert_eq!(clients[0].call("LATENCY HISTOGRAM set"), Reply::Array(Vec::new()));
 }

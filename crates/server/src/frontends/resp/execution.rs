@@ -21,7 +21,7 @@ use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
 use proto::commands::{
     AclCommand, ConnectionCommand, Family, ParsedRequest, Row, ServerCommand, StoredCall, TransactionCommand,
-    parse_request_in, resolve, table,
+    lookup, parse_request_in, resolve, table,
 };
 use proto::ids::RequestId;
 use proto::reply::Reply;
@@ -85,6 +85,9 @@ impl RespFrontend {
         let mut is_forced = false;
         let reply = match row {
             Err(rejection) => {
+                if let Some(row) = lookup(&head.argv[0]).filter(|row| row.subcommands().is_empty()) {
+                    self.shared.command_stats.rejected(row_number(row));
+                }
                 connection.session.transaction.abort();
                 standalone::rejection_of_unsupported(connection.port, &head.argv).or(Some(rejection))
             }
@@ -133,7 +136,9 @@ impl RespFrontend {
                         | Dispatch::ReplyAndClose(reply) => Some(reply.is_error()),
                         Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(false),
                     };
-                    if let Some(has_failed) = has_failed {
+                    if matches!(dispatch, Dispatch::Reply(Reply::Simple("QUEUED"))) {
+                        self.shared.command_stats.queued(meta.row);
+                    } else if let Some(has_failed) = has_failed {
                         self.shared.command_stats.executed(meta.row, Duration::ZERO, has_failed);
                     }
                     match dispatch {

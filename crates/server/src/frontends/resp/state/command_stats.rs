@@ -94,8 +94,13 @@ impl Calls {
         })
     }
 
+    /// The number of calls with a time of their own.
+    fn timed(&self) -> u64 {
+        self.buckets.iter().sum()
+    }
+
     fn percentile_us(&self, percent: f64) -> u64 {
-        let rank = self.executed as f64 * percent / 100.0;
+        let rank = self.timed() as f64 * percent / 100.0;
         self.cumulative().find(|(_, count)| *count as f64 >= rank).map_or(0, |(bound, _)| bound)
     }
 }
@@ -109,6 +114,11 @@ impl CommandStats {
         calls.failed += u64::from(has_failed);
         calls.total_us += us;
         *slot(&mut calls.buckets, bucket_of(us)) += 1;
+    }
+
+    /// Counts a command in a transaction. Its time is part of that of EXEC.
+    pub(crate) fn queued(&mut self, row: usize) {
+        slot(&mut self.calls, row).executed += 1;
     }
 
     /// Counts a command that was not allowed to run.
@@ -149,7 +159,7 @@ impl CommandStats {
         };
         match section {
             "commandstats" => self.used().map(command).collect(),
-            "latencystats" => self.used().filter(|(_, calls)| calls.executed > 0).map(latency).collect(),
+            "latencystats" => self.used().filter(|(_, calls)| calls.timed() > 0).map(latency).collect(),
             "errorstats" => {
                 self.errors.0.iter().map(|(code, count)| format!("errorstat_{code}:count={count}")).collect()
             }
@@ -171,14 +181,12 @@ impl CommandStats {
             let pairs =
                 doubling.into_iter().map(|(us, count)| (Reply::Int(us as i64), Reply::Int(count as i64)));
             let fields = vec![
-                (Reply::bulk("calls"), Reply::Int(calls.executed as i64)),
+                (Reply::bulk("calls"), Reply::Int(calls.timed() as i64)),
                 (Reply::bulk("histogram_usec"), Reply::Map(pairs.collect())),
             ];
             (Reply::bulk(row.name), Reply::Map(fields))
         };
-        Reply::Map(
-            self.used().filter(|(row, calls)| calls.executed > 0 && is_named(row)).map(entry).collect(),
-        )
+        Reply::Map(self.used().filter(|(row, calls)| calls.timed() > 0 && is_named(row)).map(entry).collect())
     }
 }
 
