@@ -1,5 +1,8 @@
 """A cache beside other data: its settings, events and statistics."""
 
+import os
+import subprocess
+
 import redis
 from cluster import Cluster
 from expect import holds, refused, same
@@ -33,6 +36,7 @@ def test_a_cache_is_evicted_and_a_queue_and_a_lock_are_not(cluster: Cluster) -> 
             return first.execute_command("OBJECT@eventual", "FREQ", "lock")
 
         uses = uses_after("PING")
+        subprocess.run([os.environ["QUARTET_BIN"], "export", "--at", cluster.nodes[0]["resp"]], check=True, capture_output=True)
         same(uses_after("EXISTS", "lock"), uses)
         same(uses_after("GET", "lock"), uses + 1)
         first.client_no_touch("on")

@@ -40,7 +40,7 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     if let Err(error) = restrict_new_file() {
         progress.eprint(format_args!("quartet: cannot make the file readable by its owner only: {error}"));
     }
-    let client = connect::client(&arguments.access)?;
+    let client = connect::client(&arguments.access)?.without_touch();
     let protocol = protocol(&arguments.access)?;
     let has_databases = protocol >= Versions::TOGETHER;
     let databases: Vec<u8> = match arguments.db {

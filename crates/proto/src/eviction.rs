@@ -122,8 +122,8 @@ pub fn stored_form(name: &str, value: &[u8]) -> Result<String, String> {
         PREFIXES if words.len() > MAX_EVICTION_PREFIXES => {
             Err(format!("argument must have at most {MAX_EVICTION_PREFIXES} prefixes"))
         }
-        PREFIXES if words.iter().any(|prefix| prefix.ends_with(['*', ','])) => {
-            Err("argument must be prefixes separated by spaces, without a final '*' or ','".to_owned())
+        PREFIXES if words.iter().any(|prefix| prefix.contains(['*', ','])) => {
+            Err("argument must be prefixes separated by spaces, without '*' or ','".to_owned())
         }
         _ => Ok(words.join(" ")),
     }

@@ -108,7 +108,7 @@ pub(crate) struct Start {
     /// spread across zones
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
-    /// Reject writes that would grow the data beyond this size, such as 512m or 2Gi [default: no
+    /// Evict keys or reject writes when the data reaches this size, such as 512m or 2Gi [default: no
     /// limit]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) memory_limit: Option<u64>,

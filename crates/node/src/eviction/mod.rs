@@ -15,7 +15,6 @@ use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
-use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::StateMachine;
 use crate::state_machine::access_table::AccessTable;
 use metadata::routing::Routing;
@@ -144,7 +143,7 @@ impl Eviction {
             self.chosen.extend(found);
         }
         let has_victims = !self.chosen.is_empty() || !self.sampler.is_exhausted();
-        set_evicts(has_victims && !is_stalled, ctx);
+        ctx.memory.set_evicts(has_victims && !is_stalled);
         self.send(ctx)
     }
 
@@ -153,7 +152,7 @@ impl Eviction {
         self.chosen.clear();
         self.sampler.restart();
         (self.stalled_since, self.next_sample) = (None, None);
-        set_evicts(self.is_on(), ctx);
+        ctx.memory.set_evicts(self.is_on());
     }
 
     fn forget_removed(&mut self, groups: &GroupMap<Group>) {
@@ -196,11 +195,5 @@ impl Eviction {
         if !victims.keys.is_empty() {
             group.leader_state.propose_eviction(victims);
         }
-    }
-}
-
-fn set_evicts(evicts: bool, ctx: &mut EvictionContext<'_>) {
-    if ctx.memory.set_evicts(evicts) {
-        ctx.outbox.post_to_all(|| WorkerMessage::Evicts(evicts));
     }
 }

@@ -23,7 +23,7 @@ use bytes::Bytes;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::{MAX_MEMORY_MARGIN_BYTES, MAX_REPLICAS};
 use proto::ops::Write;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use storage::state::{LazyFree, ShardState};
 
 /// If there are more pairs of keys to compare than this, the write waits.
@@ -52,6 +52,15 @@ pub enum Room {
     Unknown,
 }
 
+/// What the workers of a node need to know about each other for eviction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EvictionState {
+    /// Whether the worker expects to free memory by eviction when that is needed.
+    evicts: bool,
+    /// How far the data must be below the limit for the worker's largest waiting write.
+    wanted_bytes: u64,
+}
+
 /// The memory of all groups together.
 #[derive(Debug, Default)]
 pub struct Memory {
@@ -74,12 +83,11 @@ pub struct Memory {
     is_new: bool,
     /// Whether the limit was reached at the end of the last count.
     was_full: bool,
-    /// Whether this worker expects to free memory by eviction when that is needed.
-    evicts: bool,
-    /// The other workers that do.
-    evicting_siblings: BTreeSet<CoreId>,
-    /// The growth of the largest write that waits for eviction.
-    wanted_bytes: u64,
+    eviction: EvictionState,
+    /// The one that this worker last reported to its siblings.
+    reported_eviction: EvictionState,
+    /// The one that each of them last reported.
+    eviction_elsewhere: BTreeMap<CoreId, EvictionState>,
     /// Keys that were evicted in shards while this worker led them.
     pub(crate) evicted_keys: u64,
 }
@@ -98,7 +106,22 @@ impl Memory {
 
     /// Whether writes may be waiting for eviction.
     pub(crate) fn is_short(&self) -> bool {
-        self.wanted_bytes > 0 || self.is_full()
+        self.limit_bytes.is_some() && (self.is_full() || self.wanted_bytes() > 0)
+    }
+
+    fn eviction_states(&self) -> impl Iterator<Item = &EvictionState> {
+        self.eviction_elsewhere.values().chain([&self.eviction])
+    }
+
+    fn wanted_bytes(&self) -> u64 {
+        self.eviction_states().map(|state| state.wanted_bytes).max().unwrap_or(0)
+    }
+
+    /// The limit within which new replicas must fit. A cache is always nearly full, and makes room
+    /// for them.
+    pub(crate) fn capacity_bytes(&self) -> Option<u64> {
+        let used = self.used_bytes + self.elsewhere_bytes;
+        self.limit_bytes.filter(|limit| used < limit - limit / 10 || !self.can_evict())
     }
 
     /// The limit in force.
@@ -112,21 +135,22 @@ impl Memory {
 
     /// Whether some worker expects to free memory by eviction.
     pub(crate) fn can_evict(&self) -> bool {
-        self.evicts || !self.evicting_siblings.is_empty()
+        self.eviction_states().any(|state| state.evicts)
     }
 
-    /// Records whether this worker does. Returns whether that has changed.
-    pub(crate) fn set_evicts(&mut self, evicts: bool) -> bool {
-        std::mem::replace(&mut self.evicts, evicts) != evicts
+    /// Records whether this worker does.
+    pub(crate) fn set_evicts(&mut self, evicts: bool) {
+        self.eviction.evicts = evicts;
     }
 
-    /// Records whether a sibling does.
-    pub(crate) fn set_sibling_evicts(&mut self, core: CoreId, evicts: bool) {
-        if evicts {
-            self.evicting_siblings.insert(core);
-        } else {
-            self.evicting_siblings.remove(&core);
-        }
+    pub(crate) fn set_eviction_elsewhere(&mut self, core: CoreId, state: EvictionState) {
+        self.eviction_elsewhere.insert(core, state);
+    }
+
+    /// This worker's state, if it has changed since the last call.
+    pub(crate) fn eviction_for_siblings(&mut self) -> Option<EvictionState> {
+        (std::mem::replace(&mut self.reported_eviction, self.eviction) != self.eviction)
+            .then_some(self.eviction)
     }
 
     /// How many bytes this worker should evict next, beyond the `chosen_bytes` that are in flight.
@@ -136,12 +160,13 @@ impl Memory {
     pub(crate) fn bytes_to_evict(&self, chosen_bytes: u64) -> u64 {
         let Some(limit) = self.limit_bytes else { return 0 };
         let used = (self.used_bytes + self.elsewhere_bytes).saturating_sub(chosen_bytes);
-        let needed = used + self.wanted_bytes.saturating_sub(margin(limit));
+        let needed = used + self.wanted_bytes();
         if used < limit - limit / 100 * (100 - EVICTION_PERCENT) && needed <= limit {
             return 0;
         }
         let of_node = (limit / 200).max(needed.saturating_sub(limit) / MAX_REPLICAS as u64);
-        of_node / (self.evicting_siblings.len() as u64 + 1) + 1
+        let siblings = self.eviction_elsewhere.values().filter(|state| state.evicts).count();
+        of_node / (siblings as u64 + 1) + 1
     }
 
     /// Records a sibling's data size.
@@ -156,7 +181,8 @@ impl Memory {
     pub(crate) fn usage_for_siblings(&mut self) -> Option<u64> {
         let (limit, used) = (self.limit_bytes?, self.used_bytes);
         let is_new = self.reported_bytes.is_none_or(|reported| {
-            let is_near = reported.max(used) + self.elsewhere_bytes + 2 * margin(limit) >= limit;
+            let is_near =
+                reported.max(used) + self.elsewhere_bytes + self.wanted_bytes() + 2 * margin(limit) >= limit;
             reported.abs_diff(used) > if is_near { 0 } else { self.share_of_margin(limit) / 4 }
         });
         is_new.then(|| *self.reported_bytes.insert(used))
@@ -168,7 +194,7 @@ impl Memory {
 
     /// Starts a recount. Waiting groups queue again.
     pub fn begin_count(&mut self) {
-        (self.used_bytes, self.in_flight_bytes, self.wanted_bytes) = (0, 0, 0);
+        (self.used_bytes, self.in_flight_bytes, self.eviction.wanted_bytes) = (0, 0, 0);
         self.turns.clear();
     }
 
@@ -198,13 +224,11 @@ impl Memory {
         let margin = margin(limit);
         let used_bytes = self.used_bytes + self.elsewhere_bytes;
         if used_bytes >= limit || used_bytes.saturating_add(growth_bytes) > limit + margin {
-            // Siblings do not know of this write, and so make no room for it below the limit.
-            let will_evict = self.evicts || used_bytes >= limit && self.can_evict();
-            if !will_evict || growth_bytes > limit / 2 {
+            if !self.can_evict() || growth_bytes > limit / 2 {
                 self.leave(group);
                 return Room::Exhausted;
             }
-            self.wanted_bytes = self.wanted_bytes.max(growth_bytes);
+            self.eviction.wanted_bytes = self.eviction.wanted_bytes.max(growth_bytes.saturating_sub(margin));
         }
         let busy_bytes = used_bytes + self.in_flight_bytes + self.remains_bytes;
         let fits = busy_bytes < limit
@@ -214,7 +238,7 @@ impl Memory {
         if fits && self.turns.front().is_none_or(|first| *first == group) {
             self.leave(group);
             self.in_flight_bytes += growth_bytes;
-            self.wanted_bytes = 0;
+            self.eviction.wanted_bytes = 0;
             return Room::Available;
         }
         if !self.turns.contains(&group) {
@@ -394,6 +418,20 @@ mod tests {
         assert_eq!(growing.room_for(GROUP, &state, [&far("e")], &mut memory), Room::Available);
         growing.applied(None, &mut memory);
         assert_eq!((memory.in_flight_bytes, growing.argument_bytes), (0, 0));
+    }
+
+    #[test]
+    fn a_sibling_evicts_for_a_large_write_of_a_worker_without_evictable_keys() {
+        let (mut writer, mut cache) = (Memory::new(Some(100 * MIB)), Memory::new(Some(100 * MIB)));
+        GroupGrowth::default().count(90 * MIB, &mut cache);
+        cache.set_evicts(true);
+        writer.set_elsewhere(CoreId(1), 90 * MIB);
+        writer.set_eviction_elsewhere(CoreId(1), cache.eviction_for_siblings().unwrap());
+        assert_eq!((writer.room(GROUP, 30 * MIB), cache.bytes_to_evict(0)), (Room::Unknown, 0));
+        cache.set_eviction_elsewhere(CoreId(0), writer.eviction_for_siblings().unwrap());
+        assert!(cache.bytes_to_evict(0) > 0);
+        writer.set_elsewhere(CoreId(1), 75 * MIB);
+        assert_eq!(writer.room(GROUP, 30 * MIB), Room::Available);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::cluster_time::ClusterTime;
 use crate::coordinator::transactions::legacy::optimistic::ProgramLetter;
 use crate::io::{Input, Output};
 use crate::resources::disk_health::DiskHealth;
+use crate::resources::memory::EvictionState;
 use crate::resources::outbox::{Routes, weight_bytes};
 use crate::resources::peers::Peers;
 use crate::sequencer::lending::LendingMessage;
@@ -81,8 +82,8 @@ pub(crate) enum WorkerMessage {
     Leader(GroupId, Term, NodeId),
     /// The sender's shards have this many bytes of data.
     Memory(u64),
-    /// Whether the sender expects to free memory by eviction.
-    Evicts(bool),
+    /// The sender's part in eviction has changed.
+    Eviction(EvictionState),
     /// A backup needs a point-in-time snapshot at this time.
     KeepPointInTime(Timestamp),
     /// The backup no longer needs the snapshot.

@@ -94,6 +94,12 @@ impl Connection {
         }
     }
 
+    /// Sends `CLIENT NO-TOUCH ON` on a new connection. A rejection is ignored.
+    pub(crate) fn without_touch(mut self, until: Instant) -> Result<Connection, (Failed, String)> {
+        self.exchange(&[["CLIENT", "NO-TOUCH", "ON"].map(Bytes::from).into()], until).map_err(not_sent)?;
+        Ok(self)
+    }
+
     pub(crate) fn exchange(
         &mut self,
         commands: &[Vec<Bytes>],

@@ -48,17 +48,24 @@ const MAX_IDLE_CONNECTIONS: usize = 32;
 /// A handle to a cluster.
 ///
 /// Clones are cheap and share the connections, the slot map and the session. `at`, `max_staleness`,
-/// `acks`, `with_deadline`, `in_session` and `in_database` each return a clone with one setting
-/// changed.
+/// `acks`, `with_deadline`, `in_session`, `in_database` and `without_touch` each return a clone
+/// with one setting changed.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
     settings: Settings,
-    database: u8,
+    state: ConnectionState,
 }
 
-/// The address of a node, and the database that a connection to it has selected.
-type Endpoint = (Arc<str>, u8);
+/// What a handle has set on its connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct ConnectionState {
+    database: u8,
+    is_no_touch: bool,
+}
+
+/// The address of a node, and the state of a connection to it.
+type Endpoint = (Arc<str>, ConnectionState);
 
 #[derive(Debug)]
 struct Shared {
@@ -121,7 +128,7 @@ impl Client {
         let settings = Settings::new(options.deadline);
         let shared =
             Shared { core, idle: Mutex::new(HashMap::new()), options, connector, created_at: Instant::now() };
-        Ok(Client { shared: Arc::new(shared), settings, database: 0 })
+        Ok(Client { shared: Arc::new(shared), settings, state: ConnectionState::default() })
     }
 
     /// Restricts this client and its clones to the addresses known so far, ignoring those that
@@ -182,7 +189,14 @@ impl Client {
     /// fails with [`Invalid`](crate::ErrorKind::Invalid).
     #[must_use]
     pub fn in_database(&self, database: u8) -> Client {
-        Client { database, ..self.clone() }
+        Client { state: ConnectionState { database, ..self.state }, ..self.clone() }
+    }
+
+    /// Returns a handle whose reads do not count as uses of their keys for eviction. This has no
+    /// effect if the user may not run `CLIENT NO-TOUCH`.
+    #[must_use]
+    pub fn without_touch(&self) -> Client {
+        Client { state: ConnectionState { is_no_touch: true, ..self.state }, ..self.clone() }
     }
 
     /// The session that the operations of this handle belong to.
@@ -376,7 +390,7 @@ impl Client {
                 }
                 Step::Wait(until) => std::thread::sleep(until - shared.now()),
                 Step::Attempt(attempt) => {
-                    let outcome = shared.attempt(&attempt, self.database);
+                    let outcome = shared.attempt(&attempt, self.state);
                     let mut core = locked(&shared.core);
                     match outcome {
                         Ok(replies) => running.call.answered(shared.now(), core.routing(), replies),
@@ -405,12 +419,16 @@ impl Shared {
         Mono(0) + self.created_at.elapsed()
     }
 
-    fn attempt(&self, attempt: &Attempt, database: u8) -> Result<Vec<Reply>, (Failed, String)> {
+    fn attempt(&self, attempt: &Attempt, state: ConnectionState) -> Result<Vec<Reply>, (Failed, String)> {
         let until = self.created_at + (attempt.until - Mono(0));
-        let endpoint = (attempt.to.clone(), database);
+        let endpoint = (attempt.to.clone(), state);
         let mut connection = match self.idle_connection(&endpoint) {
             Some(connection) => connection,
-            None => Connection::open_until(&attempt.to, &self.connector, until)?.select(database, until)?,
+            None => {
+                let opened = Connection::open_until(&attempt.to, &self.connector, until)?
+                    .select(state.database, until)?;
+                if state.is_no_touch { opened.without_touch(until)? } else { opened }
+            }
         };
         match connection.exchange(&attempt.commands, until) {
             Ok(replies) => {

@@ -17,8 +17,7 @@ impl Core {
         }
         let above_reserve = |free: u64| free.saturating_sub(self.config.disk_reserve_bytes);
         let usage = Usage {
-            // A cache is always nearly full, and makes room for a replica.
-            memory_limit_bytes: self.memory.limit_bytes().filter(|_| !self.memory.can_evict()),
+            memory_limit_bytes: self.memory.capacity_bytes(),
             spare_disk_bytes: match self.disk_health.is_low() {
                 true => Some(0),
                 false => self.disk_health.free_bytes().map(above_reserve),

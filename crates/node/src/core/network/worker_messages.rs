@@ -60,7 +60,7 @@ impl Core {
                 WorkerMessage::Watermark(watermark) => {
                     self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
                 }
-                WorkerMessage::Evicts(evicts) => self.memory.set_sibling_evicts(from, evicts),
+                WorkerMessage::Eviction(state) => self.memory.set_eviction_elsewhere(from, state),
                 WorkerMessage::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
                 WorkerMessage::KeepPointInTime(at) => self.keep_point_in_time(at),
                 WorkerMessage::ReleasePointInTime(at) => self.release_point_in_time(at),
@@ -162,6 +162,9 @@ impl Core {
     /// Emits this flush's worker messages. They precede all replies, so they are delivered before a
     /// client's next request.
     pub(in crate::core) fn send_worker_batches(&mut self) {
+        if let Some(state) = self.memory.eviction_for_siblings() {
+            self.outbox.post_to_all(|| WorkerMessage::Eviction(state));
+        }
         if let Some(bytes) = self.memory.usage_for_siblings() {
             self.outbox.post_to_all(|| WorkerMessage::Memory(bytes));
         }
