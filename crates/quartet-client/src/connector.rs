@@ -1,6 +1,7 @@
 //! The user, password and TLS settings of a client, and addresses in the form of URLs.
 
 use crate::core::Failed;
+use crate::core::routing::split;
 use crate::error::Error;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
@@ -106,6 +107,8 @@ impl Connector {
                 _ if host.contains(['/', '?', '#']) || login.contains("?password=") => {
                     Err(invalid("a database, query or fragment is not supported"))
                 }
+                // Without `@HOST`, this may be a password, which only the whole URL lets us hide.
+                true if split(host).is_none() => Err(invalid("expected HOST:PORT after the scheme or the @")),
                 true => Ok(host.to_owned()),
                 false => Ok(format!("{host}:{DEFAULT_PORT}")),
             }

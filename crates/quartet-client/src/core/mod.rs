@@ -21,7 +21,7 @@ mod command;
 mod handshake;
 mod lanes;
 mod pinned;
-mod routing;
+pub(crate) mod routing;
 mod verdict;
 
 pub use call::{Attempt, Call, Failed, Step};

@@ -223,7 +223,7 @@ impl Routing {
 }
 
 /// Host and port of `HOST:PORT`. The host of an IPv6 address keeps its brackets.
-fn split(address: &str) -> Option<(&str, u16)> {
+pub(crate) fn split(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     let port = port.parse().ok().filter(|&port| port != 0)?;
     let plain = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
