@@ -2,7 +2,7 @@
 
 import re
 
-from expect import holds, same
+from expect import holds, refusal, same
 from wire import Error, Wire, encode
 
 TABLE = "../../docs/reference/commands.md"
@@ -54,8 +54,8 @@ def test_command_finds_the_keys(cluster):
 
 
 def test_no_other_command_of_redis_is_half_there(cluster):
-    names = ["VADD", "HGETEX", "DEBUG", "SWAPDB", "MOVE", "MIGRATE", "WAITAOF", "HSETEX", "MSETEX"]
+    names = ["VADD", "ARGET", "DEBUG", "SWAPDB", "MIGRATE", "XNACK"]
     with Wire(cluster.resp(0)) as wire:
         wire.raw(b"".join(encode([name, "a", "b", "c"]) for name in names))
         for name in names:
-            same(wire.reply(), Error(f"ERR not supported yet: {name} (see docs/guide/redis-compatibility.md)"))
+            refusal(wire.reply(), f"ERR not supported yet: {name}; ")

@@ -96,7 +96,7 @@ def test_reset_and_quit(cluster):
 def test_what_is_not_here_says_so(cluster):
     with Wire(cluster.resp(1)) as wire:
         same(wire.do("NOSUCH", "a"), Error("ERR unknown command 'NOSUCH', with args beginning with: 'a' "))
-        same(wire.do("SWAPDB", "0", "1"), Error("ERR not supported yet: SWAPDB (see docs/guide/redis-compatibility.md)"))
+        same(wire.do("SWAPDB", "0", "1"), Error("ERR not supported yet: SWAPDB; a swap would move all keys between shards; use MOVE or RENAME in a transaction"))
         same(wire.do("GET"), Error("ERR wrong number of arguments for 'get' command"))
         same(wire.do("SELECT", "0"), Simple("OK"))
         refusal(wire.do("SELECT", "16"), "ERR DB index is out of range")

@@ -22,6 +22,7 @@ from templates import FAMILIES
 # Accepted differences: a pattern for the request, and the reason. An entry that matches nothing fails the test.
 EXCEPTIONS = {
     r"COMMAND GETKEYSANDFLAGS SET \S+ .+ IF(EQ|NE) .*": "the reply reveals the old value, so Quartet also requires `access`",
+    r"COMMAND GETKEYSANDFLAGS DELEX .+ IF(EQ|NE) .*": "likewise",
     r"COMMAND GETKEYSANDFLAGS GEORADIUS .* STORE b STORE(DIST)? c": "only the last target is written, but Redis names the first",
     r"COMMAND GETKEYSANDFLAGS S(PUBLISH|SUBSCRIBE|UNSUBSCRIBE) .*": "Quartet lists channels as `not_key`, Redis returns an error",
 }
@@ -31,6 +32,7 @@ EXPANSIONS = 40
 EXAMPLES = (
     *(f"{name} body 2 a b c" for name in ("EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "FCALL", "FCALL_RO")),
     "EVAL body 0 a",
+    "MOVE a 1",
     "RESTORE a 0 payload REPLACE",
     "SSUBSCRIBE a b",
     "SUNSUBSCRIBE a b",
@@ -98,6 +100,10 @@ def compare(redis: Connection, quartet: Connection) -> Iterator[Comparison]:
         yield "categories", name, asked, strings(theirs[name].items[6]), strings(ours[name].items[6])
         yield "categories", name, f"ACL CAT, for {name}", listed[0].get(name), listed[1].get(name)
         yield "key specs", name, asked, key_specs(theirs[name]), key_specs(ours[name])
+
+    for name in sorted(theirs.keys() - ours.keys()):
+        reply = quartet.call(*name.split("|"))
+        yield "alternative", name, name, True, re.fullmatch(rb"ERR not supported yet: [A-Z -]+; .+", reply.data) is not None
 
     sampled = set()
     for argv in samples():

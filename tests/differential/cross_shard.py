@@ -6,7 +6,7 @@ In database 0 without a hash tag, their keys are in different shards. Elsewhere 
 from batches import INTERPRETER, interpret, transaction
 from clients import Client, settles
 from command import Command, command
-from episode import Episode
+from episode import DATABASES, Episode
 from pubsub import drain
 from resp import Reply, words
 
@@ -49,6 +49,13 @@ SEVERAL_KEYS = (
     "RPOPLPUSH list list",
     "SORT (set | zset) [BY weights] STORE list",
     "PFMERGE hll hll hll",
+    "MSETEX 2 str value num number [NX | XX] [EX seconds | KEEPTTL]",
+)
+# Their events depend on their options.
+FIELD_EXPIRIES = (
+    "HSETEX hash [EX seconds | KEEPTTL] FIELDS 2 'a value 'b value",
+    "HGETEX hash (EX seconds | EXAT pastat | PERSIST) FIELDS 1 'a",
+    "HGETDEL hash FIELDS 1 'b",
 )
 # The first command gives a key a few milliseconds to live, and the second changes the key.
 SHORT_LIVED = (
@@ -87,6 +94,20 @@ def atomic(episode: Episode) -> None:
     episode.random.shuffle(commands)
     run_atomically(episode, commands)
     episode.check_keys(*commands)
+
+
+def databases(episode: Episode) -> None:
+    """A key moves or is copied between the databases. Only a script of database 0 may do that."""
+    fill(episode)
+    each = episode.generator.expand("(MOVE key | COPY key key [REPLACE] DB) (0 | 0 | 0 | 1 | 1 | 1 | 16 | junk)")
+    if episode.random.random() < 0.5:
+        episode.run(episode.client(), each)
+    elif episode.database == 0:
+        run_atomically(episode, [each])
+    else:
+        transaction(episode, episode.client(), [each], ())
+    for episode.database in DATABASES:
+        episode.check_keys(each)
 
 
 def expiry(episode: Episode) -> None:
@@ -135,7 +156,7 @@ def notifications(episode: Episode) -> None:
         connection.require("PSUBSCRIBE", f"__keyspace@{episode.database}__:*")
     set_notifications(episode, "KA")
     try:
-        commands = draw(episode, SEVERAL_KEYS, 6)
+        commands = draw(episode, SEVERAL_KEYS, 6) + [episode.generator.expand(template) for template in FIELD_EXPIRIES]
         for each in commands:
             if episode.random.random() < 0.5:
                 episode.run(episode.client(), each)

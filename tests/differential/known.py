@@ -311,14 +311,14 @@ def script_cache_is_local(command: Command) -> bool:
 @effect
 def watch_of_absent_key(case: Case) -> bool:
     """A command that deletes a watched key, or removes from it, aborts the transaction even if the key is absent."""
-    removes = any(re.fullmatch("DEL|UNLINK|HDEL|[SZ]REM|[SZ].*STORE", each.name) for each in case.context.since_watch)
+    removes = any(re.fullmatch("DEL|DELEX|UNLINK|HDEL|[SZ]REM|[SZ].*STORE", each.name) for each in case.context.since_watch)
     return case.named("EXEC") and removes and case.context.watches_absent_key and case.quartet.is_nil and case.redis.kind == "*"
 
 
 @effect
 def watch_sees_consumer_groups(case: Case) -> bool:
     """A change to a consumer group counts as a change to the watched stream; in Redis it does not."""
-    groups = any(re.fullmatch("XGROUP .*|XREADGROUP|XACK|X(AUTO)?CLAIM|XSETID", each.name) for each in case.context.since_watch)
+    groups = any(re.fullmatch("XGROUP .*|XREADGROUP|XACK(DEL)?|XDELEX|X(AUTO)?CLAIM|XSETID", each.name) for each in case.context.since_watch)
     return case.named("EXEC") and groups and case.quartet.is_nil and case.redis.kind == "*"
 
 
@@ -475,21 +475,24 @@ def arguments_checked_first(case: Case) -> bool:
 
     This excuses only replies about a missing or unsuitable key. With a suitable one, both must reject the arguments alike.
     """
-    returns_early = "GETEX|LINDEX|[SHZ]SCAN|XACK|XDEL|GEORADIUSBYMEMBER(_RO)?"
+    returns_early = "GETEX|LINDEX|[SHZ]SCAN|XACK|XDEL|XACKDEL|XDELEX|DELEX|GEORADIUSBYMEMBER(_RO)?"
     checks_key_first = (
-        "LCS|LSET|RESTORE|Z(DIFF|INTER|UNION)(STORE|CARD)?|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST"
+        "LCS|LSET|RESTORE|Z(DIFF|INTER|UNION)(STORE|CARD)?|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST|HGET(EX|DEL)"
         "|X(CLAIM|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
     )
-    key_errors = "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode|must contain string"
+    key_errors = "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode|must contain string|should be of string"
     argument_errors = (
         "^ERR (syntax error|value is not|invalid (expire|cursor|longitude)|Invalid|Unrecognized|unsupported unit"
         "|COUNT must|need numeric|If you want both|weight value|LIMIT can|.* cannot be negative|Mandatory"
-        "|The `numfields`|Number of fields|unknown subcommand or wrong)"
+        "|The `numfields`|Number of fields|unknown subcommand or wrong|The `numids`|Number of IDs|unknown argument"
+        "|invalid number of fields|wrong number of arguments( for .hgetex|$)|Only one of|FIELDS keyword|missing expire)"
     )
     if not error(case.quartet, argument_errors):
         return False
     if case.redis.is_error:
         return case.named(f"{returns_early}|{checks_key_first}") and error(case.redis, key_errors)
+    if case.named("XACKDEL|XDELEX"):
+        return set(case.redis.leaves()) == {b"-1"}
     return case.named(returns_early) and case.redis.leaves() in ([], [b"0"])
 
 

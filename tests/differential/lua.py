@@ -162,3 +162,17 @@ def management(episode: Episode) -> None:
         ]
         episode.run(episode.client(), random.choice(choices))
         episode.resynchronize()
+
+
+def dump(episode: Episode) -> None:
+    """Each server must restore the other's libraries. Only one name can conflict, because the order of a payload is unspecified."""
+    random, client = episode.random, episode.client()
+    loads = [command("FUNCTION", "LOAD", library(name, "return 1", False)) for name in ("one", "two")]
+    episode.run(client, command("FUNCTION", "FLUSH"), *loads)
+    (ours,) = episode.run(client, command("FUNCTION", "DUMP"))
+    payload = random.choice((ours.data, ours.data, ours.data[:-1], client.redis.require("FUNCTION", "DUMP").data))
+    other = library(random.choice(("two", "three")), "return 2", True)
+    episode.run(client, command("FUNCTION", "FLUSH"), command("FUNCTION", "LOAD", random.choice((other, other.replace("name=t", "name=other_t")))))
+    policy = episode.generator.expand("[FLUSH | APPEND | REPLACE | REPLACE | 'x]").argv
+    episode.run(client, command("FUNCTION", "RESTORE", payload, *policy))
+    episode.run(episode.client(), command("FUNCTION", "LIST", "WITHCODE"), command("FCALL", "two_f", 0), command("FUNCTION", "FLUSH"))

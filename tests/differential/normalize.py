@@ -102,8 +102,8 @@ def normalize(command: Command, reply: Reply) -> Reply:
             reply = with_items(reply, stream_info)
         case "MEMORY USAGE" if reply.kind == ":" and reply.data.isdigit() and int(reply.data) > 0:
             reply = Reply(":", b"positive")
-        case "DUMP" if reply.kind == "$":
-            # The `dump` scenario checks payloads by restoring them.
+        case "DUMP" | "FUNCTION DUMP" if reply.kind == "$":
+            # The `dump` scenarios check payloads by restoring them.
             reply = Reply("$", b"payload")
     return sort_unordered_types(reply)
 

@@ -37,6 +37,7 @@ SCENARIOS = {
     "script": Scenario(batches.script, 10, "EVAL, EVALSHA, FCALL"),
     "script-resp3": Scenario(batches.script_resp3, 4),
     "cross-shard": Scenario(cross_shard.atomic, 5),
+    "databases": Scenario(cross_shard.databases, 3, "MOVE"),
     "expiry": Scenario(cross_shard.expiry, 2),
     "notifications": Scenario(cross_shard.notifications, 1),
     "blocked": Scenario(blocking.served, 2),
@@ -51,6 +52,7 @@ SCENARIOS = {
     "pubsub-nodes": Scenario(pubsub.exchange, 2),
     "scan": Scenario(keyspace.scan, 2),
     "dump": Scenario(keyspace.dump, 2, "RESTORE"),
+    "function-dump": Scenario(lua.dump, 1, "FUNCTION DUMP, FUNCTION RESTORE"),
     "lua": Scenario(lua.values, 4, "EVAL_RO"),
     "script-management": Scenario(
         lua.management,

@@ -39,6 +39,7 @@ FAMILIES = {
         APPEND (str | num) value
         DECR num
         DECRBY num integer
+        DELEX str [IFEQ member | IFNE member]
         DELIFEQ str member
         GETDEL str
         GETEX str [{EXPIRY} | PERSIST]
@@ -50,6 +51,7 @@ FAMILIES = {
         LCS str str [LEN] [IDX] [MINMATCHLEN signed] [WITHMATCHLEN]
         MGET (str | num)...
         MSET (str value)...
+        2* MSETEX (1 str value | 2 str value num number | 3 str value str value str value) [NX | XX] [{EXPIRY} | KEEPTTL]
         MSETNX (str value)...
         PSETEX str millis value
         SETEX str (seconds | past) value
@@ -198,6 +200,9 @@ FAMILIES = {
         HTTL hash FIELDS #field
         HPTTL hash FIELDS #field
         HPERSIST hash FIELDS #field
+        HGETDEL hash FIELDS #field
+        2* HGETEX hash [{EXPIRY} | PERSIST] FIELDS #field
+        3* HSETEX hash [FNX | FXX] [{EXPIRY} | KEEPTTL] FIELDS (1 field value | 2 field value field number)
     """,
     ),
     "streams": family(
@@ -220,6 +225,8 @@ FAMILIES = {
         XGROUP SETID stream group (0 | id | $) [ENTRIESREAD count]
         4* XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS stream (> | > | > | 0 | id)
         XACK stream group id...
+        2* XACKDEL stream group [KEEPREF | DELREF | ACKED] IDS #id
+        XDELEX stream [KEEPREF | DELREF | ACKED] IDS #id
         XAUTOCLAIM stream group consumer minidle start [COUNT positive] [JUSTID]
         2* XCLAIM stream group consumer minidle id... [IDLE idle | TIME pastat] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]
         XINFO CONSUMERS stream group

@@ -162,6 +162,7 @@ scenarios! {
     a_conditional_set_that_does_not_hold_changes_nothing
     a_key_is_gone_at_its_expiry_and_counts_as_deleted_then
     a_renamed_key_takes_its_expiry_along
+    an_acked_deletion_waits_for_every_group
     an_emptied_collection_deletes_its_key
     an_expiry_in_the_past_deletes_the_key
     appending_and_overwriting_parts_is_bounded
@@ -170,8 +171,10 @@ scenarios! {
     expire_obeys_its_conditions
     getex_and_getdel_return_the_old_value
     hash_fields_hold_values_and_numbers
+    hsetex_and_hgetex_change_fields_together_with_their_expiries
     keys_of_every_type_are_copied_renamed_and_distinguished
     lists_are_pushed_trimmed_and_searched_from_both_ends
+    msetex_delex_and_move_change_nothing_unless_their_condition_holds
     object_reports_encodings_as_redis_would
     scan_keys_and_randomkey_see_the_whole_key_space
     sets_change_only_when_members_are_added_or_removed

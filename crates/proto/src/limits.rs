@@ -142,6 +142,8 @@ const _: () = assert!(3 * MAX_SCRIPT_LINE_BYTES < MAX_INLINE_BYTES);
 
 /// Bytes of scripts that a node caches by SHA-1.
 pub const MAX_KNOWN_SCRIPT_BYTES: usize = 16 * 1024 * 1024;
+/// Libraries in one FUNCTION RESTORE. The node runs the top-level code of each.
+pub const MAX_RESTORED_LIBRARIES: usize = 256;
 
 /// Client connections of one node. HTTP gets an additional tenth, so that it stays available when
 /// Redis clients have used up the rest.
@@ -309,6 +311,8 @@ pub const MAX_CONFLICT_BYTES: usize = 1024 * 1024;
 pub const DEFAULT_DEADLINE_MS: u64 = 2_000;
 /// The longest deadline that a request may name, in milliseconds.
 pub const MAX_DEADLINE_MS: u64 = 600_000;
+/// The longest CLIENT PAUSE, in milliseconds.
+pub const MAX_CLIENT_PAUSE_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How long a worker thread may stay in one turn of its loop, in milliseconds. Until then its node
 /// keeps its leaderships, and default deadlines are extended. Afterwards the worker counts as
 /// stuck.

@@ -227,7 +227,15 @@ PFADD k a
 PFMERGE {k} {k}2
 GEOSEARCHSTORE {z} {z}2 FROMLONLAT 13 38 BYBOX 2 3 km ASC COUNT 5 ANY STOREDIST
 GEORADIUSBYMEMBER {z}2 m 7 mi DESC STORE {z}
-SORT {l} BY {l}w_* LIMIT 1 2 GET # DESC ALPHA STORE {l}2";
+SORT {l} BY {l}w_* LIMIT 1 2 GET # DESC ALPHA STORE {l}2
+HSETEX h FNX PX 5 FIELDS 1 f v
+HGETEX h PERSIST FIELDS 1 f
+HGETDEL h FIELDS 1 f
+MSETEX 1 k v XX KEEPTTL
+DELEX k IFNE v
+XDELEX s DELREF IDS 1 5-1
+XACKDEL s g ACKED IDS 1 5-1
+MOVE k 1";
 
 fn parsed(line: &str) -> Write {
     let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();

@@ -8,6 +8,10 @@ use crate::crc;
 
 /// The RDB version of most payloads.
 const VERSION: u16 = 9;
+/// The opcode before the source of a function library.
+pub const LIBRARY: u8 = 245;
+/// The RDB version of function libraries.
+const VERSION_OF_LIBRARIES: u16 = 10;
 /// The RDB version of a stream.
 const VERSION_OF_STREAMS: u16 = 10;
 /// The RDB version of a hash with field TTLs.
@@ -60,6 +64,16 @@ impl Payload {
     /// Starts a stream of `nodes` nodes. Each is a text with an ID and a text with a [`Listpack`].
     pub fn stream(nodes: usize) -> Payload {
         Payload { version: VERSION_OF_STREAMS, ..Payload::collection(19, nodes) }
+    }
+
+    /// The payload of `FUNCTION DUMP`, from the source of each library.
+    pub fn libraries(sources: impl Iterator<Item = impl AsRef<[u8]>>) -> Payload {
+        let mut payload = Payload { bytes: Vec::new(), version: VERSION_OF_LIBRARIES };
+        for source in sources {
+            payload.raw(&[LIBRARY]);
+            payload.text(source.as_ref());
+        }
+        payload
     }
 
     fn collection(kind: u8, len: usize) -> Payload {

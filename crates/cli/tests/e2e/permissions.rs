@@ -183,3 +183,19 @@ fn keys_that_a_command_does_not_name_are_protected_too() {
         assert!(event.contains("mine:{t}"), "{event}");
     }
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn move_and_copy_need_access_to_the_target_database() {
+    let cluster = TestCluster::start(1);
+    let mut admin = Socket::connect(&cluster.node(1).resp);
+    admin.ok("ACL SETUSER ann on >sesame allkeys +@all db=0,1");
+    let mut user = Socket::log_in(&cluster.node(1).resp, "ann", "sesame");
+    user.ok("SET k v");
+    for call in ["MOVE k 2", "COPY k k DB 2", "COPY k k DB 1 REPLACE DB 2"] {
+        assert!(user.error(call).contains("database 2"), "{call}");
+        assert!(user.error(&format!("WITH k linearizable DO {call}")).contains("database 2"), "{call}");
+        assert!(user.error(&format!("EVAL {SCRIPT} 0 {call}")).contains("'2' database"), "{call}");
+    }
+    assert_eq!(user.call(&format!("EVAL {SCRIPT} 0 MOVE k 1")), Reply::Int(1));
+}

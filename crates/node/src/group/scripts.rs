@@ -45,7 +45,9 @@ pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard,
 /// The error for a command that does not name its keys, in a sandbox that lacks some shards.
 const KEY_SPACE: &str = "this command reads all shards and cannot run in a script; send it outside the script, or use a numbered database (SELECT 1)";
 /// The error for a command on all keys of a numbered database, in a program that spans shards.
-const OTHER_KEY_SPACE: &str = "ERR a command on all keys of a numbered database cannot share a transaction with a script of another database; send it separately";
+const OTHER_KEY_SPACE: &str = "ERR a command on all keys of a numbered database cannot run in a script or transaction that also uses another database; send it separately";
+/// The error for a script of a numbered database that leaves its shard.
+const OTHER_DATABASE: &str = "ERR a script that starts in databases 1 to 15 cannot use another database; run it in database 0, or use MULTI";
 
 /// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
@@ -176,6 +178,7 @@ impl Sandbox {
             sandbox: self,
             originals,
             is_elsewhere: false,
+            has_flushed_all: false,
             uses_unnamed_keys: false,
             is_too_large: false,
             split_bytes: 0,
@@ -248,6 +251,8 @@ struct Run<'a> {
     originals: Option<&'a mut dyn Originals>,
     /// Whether it has accessed a key of another shard.
     is_elsewhere: bool,
+    /// Whether it has run FLUSHALL, which also deletes the keys that are not loaded yet.
+    has_flushed_all: bool,
     uses_unnamed_keys: bool,
     /// Whether a command would pass more data between shards than is allowed.
     is_too_large: bool,
@@ -329,6 +334,9 @@ impl Run<'_> {
                 continue;
             }
             self.key_bytes += key.len() + 16;
+            if self.has_flushed_all && Database::of(key) != Database::SCRIPTS {
+                continue;
+            }
             if let Some(item) = self.originals.as_mut().and_then(|originals| originals.load(key)) {
                 self.sandbox.state.load(key, item);
             }
@@ -390,6 +398,7 @@ impl Run<'_> {
                 if self.originals.as_ref().is_some_and(|originals| spans_shards(&write, *originals)) {
                     return self.execute_split(&write);
                 }
+                self.has_flushed_all |= matches!(write, Write::Key(KeyWrite::Flush));
                 let reply = self.sandbox.write(&write);
                 if !reply.is_error() {
                     self.steps.push(Step::Write(with_assigned_id(write, &reply)));
@@ -471,6 +480,9 @@ impl ScriptData<'_, '_> {
                 self.run.sandbox.protocol >= Versions::BATCHES && self.script.database == Database::MAIN;
             if command.slots().is_none() && !may_move {
                 return Reply::error(format!("ERR {KEY_SPACE}"));
+            }
+            if self.script.database != Database::MAIN {
+                return Reply::error(OTHER_DATABASE);
             }
             self.run.is_elsewhere = true;
             return Reply::error(ELSEWHERE);

@@ -328,7 +328,7 @@ fn needs_only_excerpts(program: &Program) -> Option<&Write> {
         write,
         Write::List(ListWrite::Move { .. })
             | Write::Set(SetWrite::Move { .. })
-            | Write::String(StringWrite::MSetNx { .. })
+            | Write::String(StringWrite::MSetNx { .. } | StringWrite::MSetEx { .. })
     );
     is_small.then_some(write)
 }

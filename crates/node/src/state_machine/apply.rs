@@ -64,11 +64,20 @@ pub fn grows(write: &Write) -> bool {
     match write {
         Write::String(write) => !matches!(
             write,
-            StringWrite::GetEx { .. } | StringWrite::GetDel { .. } | StringWrite::DelIfEq { .. }
+            StringWrite::GetEx { .. }
+                | StringWrite::GetDel { .. }
+                | StringWrite::DelIfEq { .. }
+                | StringWrite::DelEx { .. }
         ),
         Write::Key(write) => matches!(write, KeyWrite::Copy { .. } | KeyWrite::Restore { .. }),
         Write::Set(write) => matches!(write, SetWrite::Add { .. } | SetWrite::Store { .. }),
-        Write::Hash(write) => !matches!(write, HashWrite::Delete { .. } | HashWrite::Persist { .. }),
+        Write::Hash(write) => !matches!(
+            write,
+            HashWrite::Delete { .. }
+                | HashWrite::Persist { .. }
+                | HashWrite::GetDel { .. }
+                | HashWrite::GetEx { .. }
+        ),
         Write::SortedSet(write) => matches!(
             write,
             SortedSetWrite::Add { .. } | SortedSetWrite::StoreRange { .. } | SortedSetWrite::Store { .. }
@@ -97,11 +106,14 @@ pub(crate) fn single_key(write: &Write) -> Option<&Bytes> {
             | StringWrite::GetEx { key, .. }
             | StringWrite::GetDel { key }
             | StringWrite::DelIfEq { key, .. }
+            | StringWrite::DelEx { key, .. }
             | StringWrite::Append { key, .. }
             | StringWrite::SetRange { key, .. }
             | StringWrite::IncrBy { key, .. }
             | StringWrite::IncrByFloat { key, .. } => Some(key),
-            StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs } => match &pairs[..] {
+            StringWrite::MSet { pairs }
+            | StringWrite::MSetNx { pairs }
+            | StringWrite::MSetEx { pairs, .. } => match &pairs[..] {
                 [(key, _)] => Some(key),
                 _ => None,
             },
@@ -117,6 +129,7 @@ pub(crate) fn single_key(write: &Write) -> Option<&Bytes> {
                 _ => None,
             },
             KeyWrite::Rename { .. }
+            | KeyWrite::Move { .. }
             | KeyWrite::Copy { .. }
             | KeyWrite::Flush
             | KeyWrite::FlushDatabase { .. } => None,
@@ -128,6 +141,9 @@ pub(crate) fn single_key(write: &Write) -> Option<&Bytes> {
         Write::Hash(write) => match write {
             HashWrite::Set { key, .. }
             | HashWrite::SetNx { key, .. }
+            | HashWrite::SetEx { key, .. }
+            | HashWrite::GetEx { key, .. }
+            | HashWrite::GetDel { key, .. }
             | HashWrite::Expire { key, .. }
             | HashWrite::Persist { key, .. }
             | HashWrite::Delete { key, .. }

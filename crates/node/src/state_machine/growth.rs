@@ -38,6 +38,9 @@ const MAX_DELIVERED_ENTRIES: u64 = 1_000;
 fn argument_bytes(write: &Write) -> u64 {
     let things = match write {
         Write::String(StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs }) => pairs.len(),
+        // Each may also get an expiry.
+        Write::String(StringWrite::MSetEx { pairs, .. })
+        | Write::Hash(HashWrite::SetEx { fields: pairs, .. }) => 2 * pairs.len(),
         Write::Set(SetWrite::Add { members, .. }) => members.len(),
         Write::Hash(HashWrite::Set { fields, .. }) => fields.len(),
         Write::Hash(HashWrite::Expire { fields, .. }) => fields.len(),
@@ -131,7 +134,7 @@ pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
             let names = sorted_sets::selected_names(state, from, query);
             made(names.map(|name_bytes| name_bytes as u64 + ELEMENT_BYTES).sum(), one(from), to)
         }
-        Write::Key(KeyWrite::Rename { to, .. })
+        Write::Key(KeyWrite::Rename { to, .. } | KeyWrite::Move { to, .. })
         | Write::Set(SetWrite::Move { to, .. })
         | Write::List(ListWrite::Move { to, .. }) => Growth::Moved { to },
         other if crate::state_machine::apply::grows(other) => Growth::Arguments(argument_bytes(other)),

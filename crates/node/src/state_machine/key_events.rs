@@ -67,7 +67,10 @@ impl ShardMachine {
                 self.notify(KeyEvents::NEW, "new", &key);
             }
             let Some((class, event)) = name(write, &key, before, after) else { continue };
-            let is_moved = event == "rename_from";
+            let is_moved = matches!(event, "rename_from" | "move_from");
+            if let Some((class, event)) = leading_event(write, after) {
+                self.notify(class, event, &key);
+            }
             if after.is_some() || is_moved || removes_elements(event) {
                 self.notify(class, event, &key);
             }
@@ -179,6 +182,18 @@ fn consumer(write: &Write) -> Option<(&Bytes, &Bytes)> {
     }
 }
 
+/// The event that precedes the one that `name` returns.
+fn leading_event(write: &Write, after: Option<KeyState>) -> Option<(KeyEvents, &'static str)> {
+    let is_time = |expiry: &SetExpiry| matches!(expiry, SetExpiry::AfterMs(_) | SetExpiry::AtMs(_));
+    match write {
+        Write::Hash(HashWrite::SetEx { expiry, .. }) if is_time(expiry) => Some((KeyEvents::HASH, "hset")),
+        Write::String(StringWrite::MSetEx { expiry, .. }) if is_time(expiry) => {
+            after.map(|_| (KeyEvents::GENERIC, "expire"))
+        }
+        _ => None,
+    }
+}
+
 /// SET with an expiry is two events.
 fn sets_expiry(write: &Write) -> bool {
     matches!(
@@ -206,12 +221,16 @@ fn name(
     Some(match write {
         Write::String(write) => match write {
             StringWrite::Set { .. } | StringWrite::Put { .. } => (KeyEvents::STRING, "set"),
-            StringWrite::MSet { .. } | StringWrite::MSetNx { .. } => (KeyEvents::STRING, "set"),
+            StringWrite::MSet { .. } | StringWrite::MSetNx { .. } | StringWrite::MSetEx { .. } => {
+                (KeyEvents::STRING, "set")
+            }
             StringWrite::GetEx { .. } if after.is_some_and(|after| after.expires_at_ms.is_none()) => {
                 (KeyEvents::GENERIC, "persist")
             }
             StringWrite::GetEx { .. } => (KeyEvents::GENERIC, "expire"),
-            StringWrite::GetDel { .. } | StringWrite::DelIfEq { .. } => (KeyEvents::GENERIC, "del"),
+            StringWrite::GetDel { .. } | StringWrite::DelIfEq { .. } | StringWrite::DelEx { .. } => {
+                (KeyEvents::GENERIC, "del")
+            }
             StringWrite::Append { .. } => (KeyEvents::STRING, "append"),
             StringWrite::SetRange { .. } => (KeyEvents::STRING, "setrange"),
             StringWrite::IncrBy { .. } => (KeyEvents::STRING, "incrby"),
@@ -223,6 +242,8 @@ fn name(
                 KeyWrite::Persist { .. } => "persist",
                 KeyWrite::Rename { from, .. } if from == key => "rename_from",
                 KeyWrite::Rename { .. } => "rename_to",
+                KeyWrite::Move { from, .. } if from == key => "move_from",
+                KeyWrite::Move { .. } => "move_to",
                 KeyWrite::Copy { .. } => "copy_to",
                 KeyWrite::Restore { .. } => "restore",
                 KeyWrite::Del { .. }
@@ -245,21 +266,7 @@ fn name(
             };
             (KeyEvents::SET, event)
         }
-        Write::Hash(write) => {
-            let event = match write {
-                HashWrite::Set { .. } | HashWrite::SetNx { .. } => "hset",
-                HashWrite::Delete { .. } => "hdel",
-                HashWrite::Expire { ms, is_relative, .. } => {
-                    let is_ahead =
-                        |after: KeyState| *ms > if *is_relative { 0 } else { after.version.wall_ms() };
-                    if after.is_some_and(is_ahead) { "hexpire" } else { "hdel" }
-                }
-                HashWrite::Persist { .. } => "hpersist",
-                HashWrite::IncrBy { .. } => "hincrby",
-                HashWrite::IncrByFloat { .. } => "hincrbyfloat",
-            };
-            (KeyEvents::HASH, event)
-        }
+        Write::Hash(write) => (KeyEvents::HASH, hash(write, after)),
         Write::List(write) => (KeyEvents::LIST, list(write, key)),
         Write::SortedSet(write) => (KeyEvents::SORTED_SET, sorted_set(write)),
         Write::Stream(write) => (KeyEvents::STREAM, stream(write, before, after)?),
@@ -274,6 +281,26 @@ fn name(
         Write::Selection(SelectionWrite::GeoSearch { .. }) => (KeyEvents::SORTED_SET, "geosearchstore"),
         Write::Selection(SelectionWrite::Sorted { .. }) => (KeyEvents::LIST, "sortstore"),
     })
+}
+
+fn hash(write: &HashWrite, after: Option<KeyState>) -> &'static str {
+    let of_expiry = |expiry: SetExpiry, otherwise| match expiry {
+        SetExpiry::Never | SetExpiry::Keep => otherwise,
+        SetExpiry::AfterMs(1..) => "hexpire",
+        SetExpiry::AtMs(ms) if after.is_some_and(|after| ms > after.version.wall_ms()) => "hexpire",
+        SetExpiry::AfterMs(0) | SetExpiry::AtMs(_) => "hdel",
+    };
+    match write {
+        HashWrite::Set { .. } | HashWrite::SetNx { .. } => "hset",
+        HashWrite::Delete { .. } | HashWrite::GetDel { .. } => "hdel",
+        HashWrite::Expire { ms, is_relative: true, .. } => of_expiry(SetExpiry::AfterMs(*ms), "hexpire"),
+        HashWrite::Expire { ms, .. } => of_expiry(SetExpiry::AtMs(*ms), "hexpire"),
+        HashWrite::SetEx { expiry, .. } => of_expiry(*expiry, "hset"),
+        HashWrite::GetEx { expiry, .. } => of_expiry(*expiry, "hpersist"),
+        HashWrite::Persist { .. } => "hpersist",
+        HashWrite::IncrBy { .. } => "hincrby",
+        HashWrite::IncrByFloat { .. } => "hincrbyfloat",
+    }
 }
 
 fn pop(end: End) -> &'static str {
@@ -324,6 +351,7 @@ fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>
     Some(match write {
         StreamWrite::Add { .. } => "xadd",
         StreamWrite::Delete { .. } => "xdel",
+        StreamWrite::DeleteEx { .. } if after?.entries < before?.entries => "xdel",
         StreamWrite::Trim { .. } => "xtrim",
         StreamWrite::SetId { .. } => "xsetid",
         StreamWrite::CreateGroup { .. } => "xgroup-create",
@@ -334,6 +362,7 @@ fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>
         _ if had(after) && !had(before) => "xgroup-createconsumer",
         StreamWrite::ReadGroup { .. }
         | StreamWrite::Acknowledge { .. }
+        | StreamWrite::DeleteEx { .. }
         | StreamWrite::Claim { .. }
         | StreamWrite::AutoClaim { .. } => return None,
     })

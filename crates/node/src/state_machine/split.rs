@@ -8,7 +8,9 @@ use proto::batch::{BatchPart, Effect};
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COPIED_BYTES;
-use proto::ops::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write};
+use proto::ops::{
+    KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
+};
 use proto::reply::Reply;
 use std::collections::BTreeMap;
 use storage::state::{ShardState, encode_item};
@@ -43,7 +45,12 @@ pub(crate) fn apply_split(
         }
         (Write::List(ListWrite::Move { .. }), Reply::Bulk(_)) => vec![write.clone()],
         (Write::List(ListWrite::Move { .. }) | Write::Set(SetWrite::Move { .. }), _) => Vec::new(),
-        (Write::String(StringWrite::MSetNx { .. }), Reply::Int(0)) => Vec::new(),
+        (Write::String(StringWrite::MSetNx { .. } | StringWrite::MSetEx { .. }), Reply::Int(0)) => Vec::new(),
+        (Write::String(StringWrite::MSetEx { pairs, expiry, .. }), _) => {
+            let one =
+                |pair| StringWrite::MSetEx { pairs: vec![pair], expiry: *expiry, presence: Presence::Any };
+            pairs.iter().cloned().map(one).map(Write::String).collect()
+        }
         (Write::String(StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs }), _) => {
             pairs.iter().map(|pair| Write::String(StringWrite::MSet { pairs: vec![pair.clone()] })).collect()
         }

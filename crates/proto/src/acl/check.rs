@@ -158,7 +158,7 @@ fn databases_of(row: &Row, argv: &[Bytes], selected: Database) -> impl Iterator<
         _ => None,
     };
     let all = (row.name == "flushall").then(|| (0..).map_while(Database::selected));
-    one.into_iter().chain(all.into_iter().flatten())
+    one.into_iter().chain(row.target_database(argv)).chain(all.into_iter().flatten())
 }
 
 fn channels_of<'a>(row: &Row, argv: &'a [Bytes]) -> &'a [Bytes] {

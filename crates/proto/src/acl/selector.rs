@@ -5,7 +5,7 @@
 //! covers the commands that a later release adds to it.
 
 use super::rule::SYNTAX;
-use crate::commands::{Categories, Row, UNSUPPORTED, lookup};
+use crate::commands::{Categories, Row, alternative_to, lookup};
 use crate::database::Database;
 use crate::glob::Pattern;
 use crate::limits::MAX_PATTERN_BYTES;
@@ -298,14 +298,14 @@ impl Target {
         }
         // ACL files that were written for Redis name commands that Quartet lacks.
         let is_known = |name: &str| {
-            let is_lacking = UNSUPPORTED.contains(&name) || name == "script|debug";
+            let is_lacking = alternative_to(name).is_some();
             !name.contains('@') && (lookup(name.as_bytes()).is_some() || is_lacking)
         };
         let has_subcommands =
             |name: &str| lookup(name.as_bytes()).is_some_and(|row| !row.subcommands().is_empty());
         match name.rsplit_once('|') {
             _ if is_known(name) => Ok(Target::Command(name.to_owned())),
-            Some(("module", _)) => Ok(Target::Command(name.to_owned())),
+            Some(("module" | "hotkeys", _)) => Ok(Target::Command(name.to_owned())),
             Some((command, _)) if allows && is_known(command) && command.contains('|') => {
                 Err("Allowing first-arg of a subcommand is not supported".to_owned())
             }

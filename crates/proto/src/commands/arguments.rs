@@ -28,6 +28,10 @@ pub(crate) fn not_an_integer() -> Reply {
     Reply::error("ERR value is not an integer or out of range")
 }
 
+pub(crate) fn not_between(min: i32, max: i32) -> Reply {
+    Reply::error(format!("ERR value is out of range, value must between {min} and {max}"))
+}
+
 pub(crate) fn invalid_expire(name: &str) -> Reply {
     Reply::error(format!("ERR invalid expire time in '{name}' command"))
 }

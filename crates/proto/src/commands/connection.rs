@@ -96,6 +96,21 @@ pub(super) const ROWS: &[Row] = &[
     .docs("connection", "7.2.0", "Sets whether the connection's reads count as uses for eviction.")
     .syntax("(ON | OFF)"),
     Row::new(
+        "client|pause",
+        -3,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Connection(ConnectionCommand::ClientPause),
+    )
+    .docs("connection", "3.0.0", "Delays the commands of this node's Redis clients.")
+    .syntax("timeout [WRITE | ALL]"),
+    Row::new(
+        "client|unpause",
+        2,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Connection(ConnectionCommand::ClientUnpause),
+    )
+    .docs("connection", "6.2.0", "Ends CLIENT PAUSE."),
+    Row::new(
         "client|reply",
         3,
         &["noscript", "loading", "stale"],

@@ -51,6 +51,8 @@ pub enum ConnectionCommand {
     ClientNoEvict,
     /// `CLIENT NO-TOUCH`.
     ClientNoTouch,
+    /// `CLIENT PAUSE`.
+    ClientPause,
     /// `CLIENT REPLY`.
     ClientReply,
     /// `CLIENT SETINFO`.
@@ -59,6 +61,8 @@ pub enum ConnectionCommand {
     ClientSetName,
     /// `CLIENT UNBLOCK`.
     ClientUnblock,
+    /// `CLIENT UNPAUSE`.
+    ClientUnpause,
     /// `CONSISTENCY`.
     Consistency,
     /// `ECHO`.
@@ -99,6 +103,10 @@ pub enum TrackingCommand {
 /// A command about the node or the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerCommand {
+    /// `BGREWRITEAOF`.
+    BgRewriteAof,
+    /// `BGSAVE`.
+    BgSave,
     /// `COMMAND`.
     Command,
     /// `COMMAND COUNT`.
@@ -123,6 +131,8 @@ pub enum ServerCommand {
     Help,
     /// `INFO`.
     Info,
+    /// `LASTSAVE`.
+    LastSave,
     /// `LATENCY DOCTOR`.
     LatencyDoctor,
     /// `LATENCY HISTOGRAM`.
@@ -133,6 +143,10 @@ pub enum ServerCommand {
     LatencyLatest,
     /// `LATENCY RESET`.
     LatencyReset,
+    /// `MEMORY STATS`.
+    MemoryStats,
+    /// `MODULE LIST`.
+    ModuleList,
     /// `MONITOR`.
     Monitor,
     /// `QUARTET BACKUP`.
@@ -165,6 +179,8 @@ pub enum ServerCommand {
     QuartetReplica,
     /// `ROLE`.
     Role,
+    /// `SAVE`.
+    Save,
     /// `SLOWLOG GET`.
     SlowlogGet,
     /// `SLOWLOG LEN`.
@@ -262,6 +278,8 @@ pub enum ScriptCommand {
 pub enum FunctionCommand {
     /// `FUNCTION DELETE`.
     Delete,
+    /// `FUNCTION DUMP`.
+    Dump,
     /// `FUNCTION FLUSH`.
     Flush,
     /// `FUNCTION HELP`.
@@ -272,6 +290,8 @@ pub enum FunctionCommand {
     List,
     /// `FUNCTION LOAD`.
     Load,
+    /// `FUNCTION RESTORE`.
+    Restore,
     /// `FUNCTION STATS`.
     Stats,
 }

@@ -38,6 +38,11 @@ impl Row {
         }
     }
 
+    /// The distance between the keys that follow `numkeys`.
+    pub(super) fn movable_key_step(&self) -> usize {
+        if self.name == "msetex" { 2 } else { 1 }
+    }
+
     /// The positions of all keys among these arguments, fixed and movable.
     pub fn key_positions(&self, argv: &[Bytes]) -> Vec<usize> {
         let mut positions: Vec<usize> = self.keys.positions(argv.len()).collect();
@@ -53,9 +58,10 @@ impl Row {
         } else if self.has_movable_keys() {
             let number_at = self.numkeys_position();
             let count = argv.get(number_at).and_then(|number| parse_u64(number)).unwrap_or(0);
-            let left = argv.len().saturating_sub(number_at + 1);
+            let step = self.movable_key_step();
+            let left = argv.len().saturating_sub(number_at + 1) / step;
             if let Some(count) = usize::try_from(count).ok().filter(|&count| count <= left) {
-                positions.extend(number_at + 1..=number_at + count);
+                positions.extend((number_at + 1..).step_by(step).take(count));
             }
         }
         positions

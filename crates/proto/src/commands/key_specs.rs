@@ -22,6 +22,8 @@ impl Row {
         match self.name {
             "set" if has(3, &["GET", "IFEQ", "IFNE"]) => "RW access update",
             "set" => "OW update",
+            "delex" if argv.len() > 2 => "RW access delete",
+            "delex" => "RM delete",
             "bitfield" if has(2, &["SET", "INCRBY"]) => "RW access update",
             "bitfield" => "RO access",
             "sort" if nth > 0 => "OW update",
@@ -45,7 +47,10 @@ pub(super) fn shown(row: &Row) -> Vec<Reply> {
             found_by("range", &[("lastkey", -1), ("keystep", 1), ("limit", 2)])
         } else if is_last && row.has_movable_keys() {
             // The key count is at the start position, and the keys follow it.
-            found_by("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)])
+            found_by(
+                "keynum",
+                &[("keynumidx", 0), ("firstkey", 1), ("keystep", row.movable_key_step() as i32)],
+            )
         } else {
             let last_from_index = match last {
                 _ if !is_last => 0,

@@ -5,7 +5,7 @@ use super::number::parse_u64;
 use super::strings::LAST_WALL_MS;
 use super::{Family, Levels, PayloadCommand, Row, ServerCommand};
 use crate::command::Command;
-use crate::database::Database;
+use crate::database::{Database, plain};
 use crate::ids::Slot;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SCAN_COUNT, SLOT_COUNT};
 use crate::ops::{ExpireCondition, KeyRead, KeyWrite, Read, Step, TtlUnit, TypeFilter, Write};
@@ -88,6 +88,11 @@ pub(super) const ROWS: &[Row] = &[
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All)
         .acl(&[]),
+    Row::new("move", 3, &["write", "fast"], Family::Data(move_key))
+        .docs("generic", "1.0.0", "Moves a key to another database, unless it exists there.")
+        .syntax("key db")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::Strong),
     Row::new("object", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "generic",
         "2.2.3",
@@ -309,31 +314,63 @@ fn renamenx(_: &Row, argv: &[Bytes]) -> ParseResult {
     rename_to(argv, true)
 }
 
-fn copy(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let mut replace = false;
-    let mut rest = argv[3..].iter();
+fn database(argument: &[u8]) -> Result<Database, Reply> {
+    let number = integer(argument)?;
+    if i32::try_from(number).is_err() {
+        return Err(super::arguments::not_between(i32::MIN, i32::MAX));
+    }
+    Database::selected(number).ok_or_else(|| Reply::error("ERR DB index is out of range"))
+}
+
+/// The DB and REPLACE options of COPY.
+fn copy_options(argv: &[Bytes]) -> Result<(Option<Database>, bool), Reply> {
+    let (mut target, mut replace, mut rest) = (None, false, argv[3..].iter());
     while let Some(word) = rest.next() {
         if is(word, "REPLACE") {
             replace = true;
         } else if is(word, "DB") {
-            let to = Database::selected(integer(rest.next().ok_or_else(syntax)?)?);
-            if to.is_none() {
-                return Err(Reply::error("ERR DB index is out of range"));
-            }
-            if to != Some(Database::of(&argv[1])) {
-                return Err(Reply::error(
-                    "ERR COPY to another database is not supported; use DUMP and RESTORE",
-                ));
-            }
+            target = Some(database(rest.next().ok_or_else(syntax)?)?);
         } else {
             return Err(syntax());
         }
     }
-    let (from, to) = (argv[1].clone(), argv[2].clone());
-    if from == to {
+    Ok((target, replace))
+}
+
+impl Row {
+    /// The database that a valid MOVE or COPY names.
+    pub(crate) fn target_database(&self, argv: &[Bytes]) -> Option<Database> {
+        match self.name {
+            "move" => database(&argv[2]).ok(),
+            "copy" => copy_options(argv).ok()?.0,
+            _ => None,
+        }
+    }
+}
+
+/// The stored name that `key` has in `target`. It must differ from `source`.
+fn destination(source: &Bytes, key: &Bytes, target: Database) -> Result<Bytes, Reply> {
+    let key = key.slice_ref(plain(key));
+    super::check_key(&key, target)?;
+    let stored = target.stored(&key);
+    if stored == source {
         return Err(Reply::error("ERR source and destination objects are the same"));
     }
-    Ok(of_keys(argv[1..3].iter(), Step::Write(Write::Key(KeyWrite::Copy { from, to, replace }))))
+    Ok(stored)
+}
+
+fn copy(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let (from, (target, replace)) = (argv[1].clone(), copy_options(argv)?);
+    let to = destination(&from, &argv[2], target.unwrap_or(Database::of(&from)))?;
+    let keys = vec![from.clone(), to.clone()];
+    Ok(Command::of_keys(keys, Step::Write(Write::Key(KeyWrite::Copy { from, to, replace }))))
+}
+
+fn move_key(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let from = argv[1].clone();
+    let to = destination(&from, &from, database(&argv[2])?)?;
+    let keys = vec![from.clone(), to.clone()];
+    Ok(Command::of_keys(keys, Step::Write(Write::Key(KeyWrite::Move { from, to }))))
 }
 
 fn bounded_pattern(argument: &Bytes) -> Result<Bytes, Reply> {

@@ -67,7 +67,7 @@ pub use family::{
 pub use help::help;
 pub use levels::Levels;
 pub use scripts::StoredCall;
-pub use unsupported::UNSUPPORTED;
+pub use unsupported::{UNSUPPORTED, alternative_to};
 pub use with::{inner_command, parse_request_id};
 
 pub(crate) use key_positions::sort_patterns;
@@ -215,7 +215,7 @@ impl Row {
     /// Whether the core executes it on the connection's state, and so without a level.
     pub fn is_connection_scoped(&self) -> bool {
         self.name.starts_with("session")
-            || matches!(self.name, "wait" | "watch" | "publish" | "spublish")
+            || matches!(self.name, "wait" | "waitaof" | "watch" | "publish" | "spublish")
             || self.name.starts_with("pubsub")
     }
 
@@ -263,21 +263,28 @@ pub fn parse(argv: &[Bytes]) -> Result<Command, Reply> {
     parse_row(resolve(argv)?, argv, Database::MAIN)
 }
 
+/// Checks that a database can have a key of this name.
+#[inline]
+fn check_key(key: &[u8], database: Database) -> Result<(), Reply> {
+    let longest = if database == Database::MAIN { MAX_KEY_BYTES } else { MAX_KEY_BYTES - TAG_BYTES };
+    if key.len() > longest {
+        return Err(Reply::error(format!("ERR key is longer than {longest} bytes")));
+    }
+    if Database::of(key) != Database::MAIN {
+        return Err(Reply::error(
+            "ERR the first five bytes of this key are reserved for another database; use SELECT to access it",
+        ));
+    }
+    Ok(())
+}
+
 fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, Reply> {
     let Family::Data(parser) = row.family else {
         return Err(Reply::error(format!("ERR '{}' is not a data command", row.name)));
     };
     let positions = row.key_positions(argv);
-    let longest = if database == Database::MAIN { MAX_KEY_BYTES } else { MAX_KEY_BYTES - TAG_BYTES };
     for &at in &positions {
-        if argv[at].len() > longest {
-            return Err(Reply::error(format!("ERR key is longer than {longest} bytes")));
-        }
-        if Database::of(&argv[at]) != Database::MAIN {
-            return Err(Reply::error(
-                "ERR the first five bytes of this key are reserved for another database; use SELECT to access it",
-            ));
-        }
+        check_key(&argv[at], database)?;
     }
     if positions.len() > MAX_KEYS_PER_COMMAND {
         return Err(Reply::error(format!("ERR more than {MAX_KEYS_PER_COMMAND} keys in one command")));

@@ -87,6 +87,13 @@ pub(super) const ROWS: &[Row] = &[
     .docs("scripting", "7.0.0", "Unloads a function library.")
     .syntax("library"),
     Row::new(
+        "function|dump",
+        2,
+        &["noscript"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Dump)),
+    )
+    .docs("scripting", "7.0.0", "Serializes all function libraries in RDB format."),
+    Row::new(
         "function|flush",
         -2,
         &["write", "noscript"],
@@ -124,6 +131,14 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("scripting", "7.0.0", "Loads a function library for the whole cluster.")
     .syntax("[REPLACE] text"),
+    Row::new(
+        "function|restore",
+        -3,
+        &["write", "denyoom", "noscript"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Restore)),
+    )
+    .docs("scripting", "7.0.0", "Atomically loads the libraries of a FUNCTION DUMP.")
+    .syntax("payload [FLUSH | APPEND | REPLACE]"),
     Row::new(
         "function|stats",
         2,

@@ -3,6 +3,14 @@
 use super::{Family, Row, ServerCommand};
 
 pub(super) const ROWS: &[Row] = &[
+    Row::new("bgrewriteaof", 1, &["admin", "noscript"], Family::Server(ServerCommand::BgRewriteAof)).docs(
+        "server",
+        "1.0.0",
+        "Has no effect: the log is compacted automatically.",
+    ),
+    Row::new("bgsave", -1, &["admin", "noscript"], Family::Server(ServerCommand::BgSave))
+        .docs("server", "1.0.0", "Has no effect: acknowledged writes are already on disk.")
+        .syntax("[SCHEDULE]"),
     Row::new("command", -1, &["loading", "stale"], Family::Server(ServerCommand::Command))
         .docs("server", "2.8.13", "Describes all commands.")
         .acl(&["@connection"]),
@@ -72,6 +80,9 @@ pub(super) const ROWS: &[Row] = &[
         .docs("server", "1.0.0", "Reports this node's state and statistics.")
         .syntax("[section...]")
         .acl(&["@dangerous"]),
+    Row::new("lastsave", 1, &["loading", "stale", "fast"], Family::Server(ServerCommand::LastSave))
+        .docs("server", "1.0.0", "Returns the current time: acknowledged writes are already on disk.")
+        .acl(&["@admin", "@dangerous"]),
     Row::new("latency", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.8.13",
@@ -126,6 +137,22 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("memory|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
         .docs("server", "4.0.0", "Lists the subcommands.")
         .acl(&[]),
+    Row::new("memory|stats", 2, &[], Family::Server(ServerCommand::MemoryStats))
+        .docs("server", "4.0.0", "Reports this node's memory usage.")
+        .acl(&[]),
+    Row::new("module", -2, &[], Family::Server(ServerCommand::Help)).docs(
+        "server",
+        "4.0.0",
+        "Inspects modules.",
+    ),
+    Row::new("module|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help))
+        .docs("server", "5.0.0", "Lists the subcommands.")
+        .acl(&[]),
+    Row::new("module|list", 2, &["admin", "noscript"], Family::Server(ServerCommand::ModuleList)).docs(
+        "server",
+        "4.0.0",
+        "Returns an empty list: Quartet has no modules.",
+    ),
     Row::new(
         "monitor",
         1,
@@ -136,6 +163,11 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server(ServerCommand::Role))
         .docs("server", "2.8.12", "Returns `master`: every node accepts writes.")
         .acl(&["@admin", "@dangerous"]),
+    Row::new("save", 1, &["admin", "noscript", "no_multi"], Family::Server(ServerCommand::Save)).docs(
+        "server",
+        "1.0.0",
+        "Has no effect: acknowledged writes are already on disk.",
+    ),
     Row::new("slowlog", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.2.12",

@@ -5,7 +5,9 @@ use super::{Family, Levels, Row};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
-use crate::ops::{NewId, Read, Step, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy, Write};
+use crate::ops::{
+    NewId, Read, References, Step, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy, Write,
+};
 use crate::reply::Reply;
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;
@@ -14,6 +16,11 @@ use bytes::Bytes;
 type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
+    Row::new("xackdel", -6, &["write", "fast"], Family::Data(xdelex))
+        .docs("stream", "8.2.0", "Acknowledges stream entries and deletes them.")
+        .syntax("key group [KEEPREF | DELREF | ACKED] IDS numids id...")
+        .keys(1, 1, 1, &["RW update delete"])
+        .levels(Levels::Strong),
     Row::new("xadd", -5, &["write", "denyoom", "fast"], Family::Data(xadd))
         .docs("stream", "5.0.0", "Appends an entry to a stream, and can trim it.")
         .syntax("key [NOMKSTREAM] [(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] id (field value)...")
@@ -22,6 +29,11 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("xdel", -3, &["write", "fast"], Family::Data(xdel))
         .docs("stream", "5.0.0", "Deletes stream entries by ID.")
         .syntax("key id...")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("xdelex", -5, &["write", "fast"], Family::Data(xdelex))
+        .docs("stream", "8.2.0", "Deletes stream entries, with a rule for consumer groups.")
+        .syntax("key [KEEPREF | DELREF | ACKED] IDS numids id...")
         .keys(1, 1, 1, &["RW delete"])
         .levels(Levels::Strong),
     Row::new("xinfo|stream", -3, &["readonly"], Family::Data(xinfo_stream))
@@ -229,6 +241,34 @@ fn xtrim(_: &Row, argv: &[Bytes]) -> ParseResult {
 fn xdel(_: &Row, argv: &[Bytes]) -> ParseResult {
     let ids = argv[2..].iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
     write(&argv[1], Write::Stream(StreamWrite::Delete { key: argv[1].clone(), ids }))
+}
+
+/// XDELEX and XACKDEL.
+fn xdelex(row: &Row, argv: &[Bytes]) -> ParseResult {
+    const RULES: [(&str, References); 3] =
+        [("KEEPREF", References::Keep), ("DELREF", References::Delete), ("ACKED", References::Respect)];
+    let group = (row.name == "xackdel").then(|| argv[2].clone());
+    let (mut references, mut ids, mut rest) = (None, None, &argv[2 + usize::from(group.is_some())..]);
+    while let Some(word) = rest.split_off_first() {
+        if let Some((_, rule)) = RULES.iter().find(|(name, _)| is(word, name))
+            && references.is_none()
+        {
+            references = Some(*rule);
+        } else if is(word, "IDS")
+            && let Some(number) = rest.split_off_first()
+        {
+            let Ok(number @ 1..) = count(number) else {
+                return Err(Reply::error("ERR Number of IDs must be a positive integer"));
+            };
+            let too_few = || Reply::error("ERR The `numids` parameter must match the number of arguments");
+            ids = Some(rest.split_off(..number as usize).ok_or_else(too_few)?);
+        } else {
+            return Err(syntax());
+        }
+    }
+    let ids = ids.ok_or_else(syntax)?.iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
+    let (key, references) = (argv[1].clone(), references.unwrap_or(References::Keep));
+    write(&argv[1], Write::Stream(StreamWrite::DeleteEx { key, group, ids, references }))
 }
 
 fn xsetid(_: &Row, argv: &[Bytes]) -> ParseResult {

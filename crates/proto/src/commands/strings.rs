@@ -1,10 +1,10 @@
 //! Rows and parsers of the string commands.
 
 use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syntax, write, wrong_number};
-use super::number::is_float;
+use super::number::{is_float, parse_i64};
 use super::{Family, Levels, Row};
 use crate::command::Command;
-use crate::ops::{Condition, Read, SetExpiry, Step, StringRead, StringWrite, Write};
+use crate::ops::{Condition, KeyWrite, Presence, Read, SetExpiry, Step, StringRead, StringWrite, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
 
@@ -26,6 +26,11 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key decrement")
         .keys(1, 1, 1, &["RW access update"])
         .levels(Levels::All),
+    Row::new("delex", -2, &["write", "fast"], Family::Data(delex))
+        .docs("string", "8.4.0", "Deletes a key, optionally depending on its value.")
+        .syntax("key [IFEQ comparison-value | IFNE comparison-value]")
+        .keys(1, 1, 1, &["RW delete variable_flags"])
+        .levels(Levels::AllWithout(&["IFEQ", "IFNE"])),
     Row::new("delifeq", 3, &["write", "fast"], Family::Data(delifeq))
         .docs("string", "Valkey 9.0.0", "Deletes a key if it holds the given string.")
         .syntax("key value")
@@ -89,6 +94,14 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("(key value)...")
         .keys(1, -1, 2, &["OW update"])
         .levels(Levels::All),
+    Row::new("msetex", -4, &["write", "denyoom", "movablekeys"], Family::Data(msetex))
+        .docs("string", "8.4.0", "Sets several string keys, with an optional condition and TTL.")
+        .syntax(
+            "numkeys (key value)... [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | \
+             PXAT unix-time-milliseconds | KEEPTTL]",
+        )
+        .movable_keys(&["OW update"])
+        .levels(Levels::Strong),
     Row::new("msetnx", -3, &["write", "denyoom"], Family::Data(msetnx))
         .docs("string", "1.0.1", "Sets several string keys if none of them exists.")
         .syntax("(key value)...")
@@ -164,7 +177,7 @@ fn expiry(row: &Row, unit: Unit, argument: &[u8]) -> Result<SetExpiry, Reply> {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Unit {
+pub(super) enum Unit {
     Ex,
     Px,
     ExAt,
@@ -172,17 +185,17 @@ enum Unit {
 }
 
 impl Unit {
-    fn named(word: &[u8]) -> Option<Unit> {
+    pub(super) fn named(word: &[u8]) -> Option<Unit> {
         [("EX", Unit::Ex), ("PX", Unit::Px), ("EXAT", Unit::ExAt), ("PXAT", Unit::PxAt)]
             .into_iter()
             .find_map(|(name, unit)| is(word, name).then_some(unit))
     }
 
-    fn seconds(self) -> bool {
+    pub(super) fn seconds(self) -> bool {
         matches!(self, Unit::Ex | Unit::ExAt)
     }
 
-    fn relative(self) -> bool {
+    pub(super) fn relative(self) -> bool {
         matches!(self, Unit::Ex | Unit::Px)
     }
 }
@@ -291,6 +304,22 @@ fn delifeq(_: &Row, argv: &[Bytes]) -> ParseResult {
     write(&argv[1], Write::String(StringWrite::DelIfEq { key: argv[1].clone(), value: argv[2].clone() }))
 }
 
+fn delex(row: &Row, argv: &[Bytes]) -> ParseResult {
+    let key = argv[1].clone();
+    match &argv[2..] {
+        [] => write(&argv[1], Write::Key(KeyWrite::Del { keys: vec![key] })),
+        [word, value] if is(word, "IFEQ") || is(word, "IFNE") => {
+            let (value, if_equal) = (value.clone(), is(word, "IFEQ"));
+            write(&argv[1], Write::String(StringWrite::DelEx { key, value, if_equal }))
+        }
+        [word, _] if is(word, "IFDEQ") || is(word, "IFDNE") => {
+            Err(Reply::error("ERR not supported yet: DELEX with a digest; use IFEQ or IFNE"))
+        }
+        [_, _] => Err(Reply::error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")),
+        _ => Err(wrong_number(row.name)),
+    }
+}
+
 fn getex(row: &Row, argv: &[Bytes]) -> ParseResult {
     let mut persist = false;
     let mut given: Option<(Unit, &Bytes)> = None;
@@ -386,6 +415,24 @@ fn msetnx(row: &Row, argv: &[Bytes]) -> ParseResult {
     let pairs = pairs(row, argv)?;
     let keys: Vec<Bytes> = pairs.iter().map(|(key, _)| key.clone()).collect();
     Ok(of_keys(keys.iter(), Step::Write(Write::String(StringWrite::MSetNx { pairs }))))
+}
+
+fn msetex(row: &Row, argv: &[Bytes]) -> ParseResult {
+    let count = parse_i64(&argv[1]).filter(|count| (1..=i32::MAX.into()).contains(count));
+    let count = count.ok_or_else(|| Reply::error("ERR invalid numkeys value"))? as usize;
+    let Some((words, options)) = argv[2..].split_at_checked(2 * count) else {
+        return Err(Reply::error("ERR wrong number of key-value pairs"));
+    };
+    let Options { expiry, condition, get } = set_options(row, options)?;
+    let presence = match (condition, get) {
+        (Condition::Always, false) => Presence::Any,
+        (Condition::Absent, false) => Presence::Absent,
+        (Condition::Present, false) => Presence::Present,
+        _ => return Err(syntax()),
+    };
+    let pairs = words.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+    let set = StringWrite::MSetEx { pairs, expiry, presence };
+    Ok(of_keys(words.iter().step_by(2), Step::Write(Write::String(set))))
 }
 
 fn getrange(_: &Row, argv: &[Bytes]) -> ParseResult {

@@ -22,9 +22,8 @@ fn command(line: &str) -> Command {
 #[test]
 fn rows_are_sorted_and_not_listed_as_unsupported() {
     assert!(table().windows(2).all(|pair| pair[0].name < pair[1].name));
-    assert!(UNSUPPORTED.windows(2).all(|pair| pair[0] < pair[1]));
     for row in table() {
-        assert!(!UNSUPPORTED.contains(&row.name), "{}", row.name);
+        assert!(alternative_to(row.name).is_none(), "{}", row.name);
         assert!(row.name.len() < 48 && row.name == row.name.to_ascii_lowercase());
         if let Some(container) = row.container() {
             let subcommands = lookup(container.as_bytes()).expect(container).subcommands();
@@ -65,11 +64,8 @@ fn unknown_commands_get_the_errors_of_redis() {
     assert_eq!(error_of("foo"), "ERR unknown command 'foo', with args beginning with: ");
     assert_eq!(error_of("object|help"), "ERR unknown command 'object|help', with args beginning with: ");
     assert_eq!(error_of("object nosuch k"), "ERR unknown subcommand 'nosuch'. Try OBJECT HELP.");
-    assert_eq!(error_of("VADD s 1 v"), "ERR not supported yet: VADD (see docs/guide/redis-compatibility.md)");
-    assert_eq!(
-        error_of("client pause 1"),
-        "ERR not supported yet: CLIENT PAUSE (see docs/guide/redis-compatibility.md)"
-    );
+    assert_eq!(error_of("Shutdown now"), "ERR not supported yet: SHUTDOWN; send SIGTERM to the node");
+    assert_eq!(error_of("latency graph x"), "ERR not supported yet: LATENCY GRAPH; use LATENCY HISTORY");
     assert!(error_of("cluster meet a 1").starts_with("ERR not supported yet: CLUSTER MEET;"));
     assert!(error_of("get@strong k").starts_with("LEVEL unknown consistency level 'strong'"));
     assert!(error_of("ping@sequential").starts_with("ERR 'ping' does not accept a consistency level"));
@@ -421,4 +417,30 @@ fn newer_commands_require_a_newer_protocol_version() {
     for line in ["set k v", "get k", "lmpop 1 l left", "geoadd g 1 1 a", "dbsize", "scan 0", "flushall"] {
         assert_eq!(command(line).protocol(), Versions::FIRST, "{line}");
     }
+}
+
+#[test]
+fn operations_that_protocol_12_lacks_wait_for_the_upgrade() {
+    for line in [
+        "hsetex h fields 1 f v",
+        "hgetex h persist fields 1 f",
+        "hgetdel h fields 1 f",
+        "msetex 1 a 1",
+        "msetex 2 a 1 b 2",
+        "delex k ifne v",
+        "xdelex s ids 1 1",
+        "xackdel s g ids 1 1",
+        "move k 1",
+    ] {
+        assert_eq!(command(line).protocol(), 13, "{line}");
+    }
+}
+
+#[test]
+fn a_key_must_fit_the_database_that_it_goes_to() {
+    let key = "k".repeat(MAX_KEY_BYTES);
+    for line in [format!("move {key} 1"), format!("copy a {key} db 1")] {
+        assert_eq!(error_of(&line), format!("ERR key is longer than {} bytes", MAX_KEY_BYTES - TAG_BYTES));
+    }
+    assert_eq!(error_of("move k 16"), "ERR DB index is out of range");
 }

@@ -1,49 +1,83 @@
 //! Commands of Redis 7 and later that Quartet does not support, and the errors for unknown
 //! commands.
 //!
-//! An unsupported command is rejected by name, with a reference to
-//! `docs/guide/redis-compatibility.md`, so that users do not mistake the error for a typo.
+//! An unsupported command is rejected by name and with an alternative, so that users do not
+//! mistake the error for a typo. `docs/reference/commands.md` lists them.
 
 use crate::reply::Reply;
 use bytes::Bytes;
 
 use super::Row;
 
-/// The unsupported commands and subcommands, sorted, in lower case.
-#[rustfmt::skip] // several names per line
-pub const UNSUPPORTED: &[&str] = &[
-    "bgrewriteaof", "bgsave", "client|pause", "client|unpause", "cluster|addslots",
-    "cluster|addslotsrange", "cluster|bumpepoch", "cluster|count-failure-reports", "cluster|delslots",
-    "cluster|delslotsrange", "cluster|failover", "cluster|flushslots", "cluster|forget", "cluster|links",
-    "cluster|meet", "cluster|myshardid", "cluster|replicas", "cluster|replicate", "cluster|reset",
-    "cluster|saveconfig", "cluster|set-config-epoch", "cluster|setslot", "cluster|slaves",
-    "cluster|slot-stats", "config|rewrite", "debug", "delex", "digest", "failover", "function|dump",
-    "function|restore", "hgetdel", "hgetex", "hsetex", "increx", "lastsave", "latency|graph",
-    "lolwut", "memory|doctor", "memory|malloc-stats", "memory|purge", "memory|stats",
-    "migrate", "module", "move", "msetex", "pfdebug", "pfselftest", "psync", "replconf", "replicaof",
-    "restore-asking", "save", "shutdown", "slaveof", "swapdb", "sync", "vadd", "vcard", "vdim", "vemb",
-    "vgetattr", "vinfo", "vismember", "vlinks", "vrandmember", "vrange", "vrem", "vsetattr", "vsim",
-    "waitaof", "xackdel", "xdelex",
+/// Groups of unsupported commands: their names, separated by spaces, and the alternative.
+pub const UNSUPPORTED: &[(&str, &str)] = &[
+    (
+        "arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget \
+         armset arnext arop arring arscan arseek arset",
+        "use a list, or a hash with the index as its field",
+    ),
+    (
+        "cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|delslots \
+         cluster|delslotsrange cluster|flushslots cluster|migration cluster|saveconfig \
+         cluster|set-config-epoch cluster|setslot cluster|syncslots trimslots",
+        "the cluster places its shards itself, and `quartet status` shows them",
+    ),
+    (
+        "cluster|count-failure-reports cluster|links cluster|myshardid cluster|replicas \
+         cluster|slaves cluster|slot-stats",
+        "use CLUSTER SHARDS or `quartet status`",
+    ),
+    (
+        "cluster|forget cluster|meet cluster|replicate cluster|reset",
+        "use `quartet start --join` or `quartet remove`",
+    ),
+    (
+        "cluster|failover failover replicaof slaveof",
+        "replication and failover are automatic; use `quartet import` to copy data from Redis",
+    ),
+    ("config|rewrite", "edit the configuration file"),
+    ("debug memory|doctor pfdebug pfselftest", "use `quartet doctor`"),
+    ("digest", "compare the value itself, with IFEQ or IFNE"),
+    ("hotkeys", "use MONITOR, or OBJECT FREQ under an LFU policy"),
+    ("increx", "use INCRBY and EXPIRE in a transaction or script"),
+    ("latency|graph", "use LATENCY HISTORY"),
+    ("lolwut", "use INFO server"),
+    (
+        "memory|malloc-stats memory|purge",
+        "the allocator releases memory itself, and MEMORY STATS shows the usage",
+    ),
+    ("migrate restore-asking", "use DUMP and RESTORE, or `quartet export` and `quartet import`"),
+    ("module|load module|loadex module|unload", "use FUNCTION LOAD for server-side code"),
+    ("psync replconf sync", "use `quartet backup` or `quartet export`"),
+    ("script|debug", "use redis.log in the script"),
+    ("shutdown", "send SIGTERM to the node"),
+    ("swapdb", "a swap would move all keys between shards; use MOVE or RENAME in a transaction"),
+    (
+        "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim",
+        "store vectors as strings, and search them in a vector index",
+    ),
+    ("xcfgset xidmprecord", "use a request ID (WITH … ID) for an idempotent XADD"),
+    ("xnack", "use XCLAIM with IDLE, so that other consumers can claim the entry at once"),
 ];
 
-fn is_unsupported(name: &[u8]) -> bool {
-    let lower = name.to_ascii_lowercase();
-    UNSUPPORTED.binary_search_by(|later| later.as_bytes().cmp(&lower)).is_ok()
+/// The alternative to an unsupported `command` or `container|subcommand`, ignoring case.
+pub fn alternative_to(name: &str) -> Option<&'static str> {
+    let has_it = |names: &str| names.split(' ').any(|listed| listed.eq_ignore_ascii_case(name));
+    UNSUPPORTED.iter().find(|(names, _)| has_it(names)).map(|(_, alternative)| *alternative)
 }
 
-fn not_yet(name: &str) -> Reply {
-    Reply::error(format!(
-        "ERR not supported yet: {} (see docs/guide/redis-compatibility.md)",
-        name.to_ascii_uppercase()
-    ))
+fn rejection(name: &str) -> Option<Reply> {
+    let alternative = alternative_to(name)?;
+    let name = name.to_ascii_uppercase().replace('|', " ");
+    Some(Reply::error(format!("ERR not supported yet: {name}; {alternative}")))
 }
 
 /// The error for a command that the table does not list.
 pub(super) fn unknown(argv: &[Bytes]) -> Reply {
     const SHOWN_BYTES: usize = 128;
     let name = shown(&argv[0], SHOWN_BYTES);
-    if is_unsupported(&argv[0]) {
-        return not_yet(&name);
+    if let Some(error) = rejection(&name) {
+        return error;
     }
     if let Some((base, suffix)) = name.split_once('@')
         && super::lookup(base.as_bytes()).is_some()
@@ -64,14 +98,8 @@ pub(super) fn unknown(argv: &[Bytes]) -> Reply {
 pub(super) fn unknown_subcommand(container: &Row, subcommand: &Bytes) -> Reply {
     let subcommand = shown(subcommand, 128);
     let container = container.name;
-    if is_unsupported(format!("{container}|{subcommand}").as_bytes()) {
-        if container == "cluster" {
-            let upper = subcommand.to_ascii_uppercase();
-            return Reply::error(format!(
-                "ERR not supported yet: CLUSTER {upper}; the cluster manages its own topology, see `quartet status` (docs/guide/redis-compatibility.md)"
-            ));
-        }
-        return not_yet(&format!("{container} {subcommand}"));
+    if let Some(error) = rejection(&format!("{container}|{subcommand}")) {
+        return error;
     }
     Reply::error(format!(
         "ERR unknown subcommand '{subcommand}'. Try {} HELP.",

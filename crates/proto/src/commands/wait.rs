@@ -1,7 +1,6 @@
-//! Row and parser of `WAIT numreplicas timeout`. `node::coordinator::wait_command` does the
-//! waiting.
+//! Rows and parsers of WAIT and WAITAOF. `node::coordinator::wait_command` does the waiting.
 
-use super::arguments::integer;
+use super::arguments::{integer, not_between};
 use super::number::parse_i64;
 use super::{Family, Row};
 use crate::command::Command;
@@ -9,10 +8,16 @@ use crate::limits::MAX_DEADLINE_MS;
 use crate::reply::Reply;
 use bytes::Bytes;
 
-pub(super) const ROWS: &[Row] = &[Row::new("wait", 3, &["noscript"], Family::Data(wait))
-    .docs("generic", "3.0.0", "Waits until this connection's writes reach a number of other nodes.")
-    .syntax("numreplicas timeout")
-    .acl(&["@blocking", "@connection"])];
+pub(super) const ROWS: &[Row] = &[
+    Row::new("wait", 3, &["noscript"], Family::Data(wait))
+        .docs("generic", "3.0.0", "Waits until this connection's writes reach a number of other nodes.")
+        .syntax("numreplicas timeout")
+        .acl(&["@blocking", "@connection"]),
+    Row::new("waitaof", 4, &["noscript"], Family::Data(waitaof))
+        .docs("generic", "7.2.0", "Like WAIT, and also counts the node that accepted the writes.")
+        .syntax("numlocal numreplicas timeout")
+        .acl(&["@blocking", "@connection"]),
+];
 
 fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
     // A negative count is satisfied immediately, as in Redis.
@@ -22,6 +27,17 @@ fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
         .and_then(|ms| u64::try_from(ms).map_err(|_| Reply::error("ERR timeout is negative")))?;
     let timeout_ms = if timeout == 0 { MAX_DEADLINE_MS } else { timeout.min(MAX_DEADLINE_MS) };
     Ok(Command::Wait { nodes, timeout_ms })
+}
+
+/// A node has a write on disk before it acknowledges it, so `numlocal` is always satisfied.
+fn waitaof(row: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
+    if !matches!(integer(&argv[1])?, 0 | 1) {
+        return Err(not_between(0, 1));
+    }
+    if parse_i64(&argv[2]).is_none_or(i64::is_negative) {
+        return Err(Reply::error("ERR value is out of range, must be positive"));
+    }
+    wait(row, &argv[1..])
 }
 
 #[cfg(test)]

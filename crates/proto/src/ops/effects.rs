@@ -116,7 +116,12 @@ impl Write {
                 HashWrite::IncrBy { field, .. } | HashWrite::IncrByFloat { field, .. } => {
                     WeakSemantics::AddsToElement(field)
                 }
-                HashWrite::SetNx { .. } | HashWrite::Expire { .. } | HashWrite::Persist { .. } => {
+                HashWrite::SetNx { .. }
+                | HashWrite::Expire { .. }
+                | HashWrite::Persist { .. }
+                | HashWrite::SetEx { .. }
+                | HashWrite::GetEx { .. }
+                | HashWrite::GetDel { .. } => {
                     return None;
                 }
             },

@@ -5,6 +5,7 @@
 
 use super::keys::{ExpireCondition, TtlUnit};
 use super::sets::ElementScan;
+use super::strings::{Presence, SetExpiry};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,12 @@ pub enum HashWrite {
     Expire { key: Bytes, fields: Vec<Bytes>, ms: u64, is_relative: bool, condition: ExpireCondition },
     /// HPERSIST.
     Persist { key: Bytes, fields: Vec<Bytes> },
+    /// HSETEX. The reply is 1 if all fields were set, and 0 if none was.
+    SetEx { key: Bytes, fields: Vec<(Bytes, Bytes)>, expiry: SetExpiry, presence: Presence },
+    /// HGETEX with an option that changes the expiries.
+    GetEx { key: Bytes, fields: Vec<Bytes>, expiry: SetExpiry },
+    /// HGETDEL.
+    GetDel { key: Bytes, fields: Vec<Bytes> },
 }
 
 /// A read of hashes.

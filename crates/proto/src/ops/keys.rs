@@ -63,6 +63,8 @@ pub enum KeyWrite {
     FlushDatabase { database: Database },
     /// Replaces a key with a value and expiry in the encoding of [`KeyRead::Items`].
     Restore { key: Bytes, item: Bytes },
+    /// MOVE. The keys are the stored names in both databases.
+    Move { from: Bytes, to: Bytes },
 }
 
 /// A read of keys of any type.

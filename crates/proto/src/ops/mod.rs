@@ -13,6 +13,7 @@ mod effects;
 mod hashes;
 mod keys;
 mod lists;
+mod revisions;
 mod seed;
 mod selections;
 mod sets;
@@ -34,9 +35,9 @@ pub use sorted_sets::{
     SortedSetWrite,
 };
 pub use streams::{
-    ClaimOptions, Delivered, NewId, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy,
+    ClaimOptions, Delivered, NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy,
 };
-pub use strings::{Condition, SetExpiry, StringRead, StringWrite};
+pub use strings::{Condition, Presence, SetExpiry, StringRead, StringWrite};
 pub use transaction::{ScriptResult, Step, Transaction, Watch};
 
 use bytes::Bytes;

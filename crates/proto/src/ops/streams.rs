@@ -70,6 +70,17 @@ pub struct ClaimOptions {
     pub last: StreamId,
 }
 
+/// How a deletion treats the consumer groups that still need an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum References {
+    /// KEEPREF: the ID stays pending.
+    Keep,
+    /// DELREF: the ID is no longer pending in any group.
+    Delete,
+    /// ACKED: the entry stays until every group has read and acknowledged it.
+    Respect,
+}
+
 /// A write to streams.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StreamWrite {
@@ -122,6 +133,8 @@ pub enum StreamWrite {
         count: u64,
         only_ids: bool,
     },
+    /// XDELEX, or XACKDEL if it has a group.
+    DeleteEx { key: Bytes, group: Option<Bytes>, ids: Vec<StreamId>, references: References },
 }
 
 /// A read of streams.
@@ -163,6 +176,7 @@ impl StreamWrite {
         match self {
             StreamWrite::Add { key, .. }
             | StreamWrite::Delete { key, .. }
+            | StreamWrite::DeleteEx { key, .. }
             | StreamWrite::Trim { key, .. }
             | StreamWrite::SetId { key, .. }
             | StreamWrite::CreateGroup { key, .. }

@@ -43,6 +43,23 @@ pub enum Condition {
     Version { if_absent: bool, among: bool, versions: Vec<Timestamp> },
 }
 
+/// What a write requires of each of its keys or fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Presence {
+    Any,
+    /// NX, FNX.
+    Absent,
+    /// XX, FXX.
+    Present,
+}
+
+impl Presence {
+    /// Whether a key or field meets the requirement.
+    pub fn allows(self, exists: bool) -> bool {
+        self == Presence::Any || exists == (self == Presence::Present)
+    }
+}
+
 /// A write to strings.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StringWrite {
@@ -69,6 +86,10 @@ pub enum StringWrite {
     MSetNx { pairs: Vec<(Bytes, Bytes)> },
     /// DELIFEQ. The reply is 1 if the value was this one and the key is deleted, else 0.
     DelIfEq { key: Bytes, value: Bytes },
+    /// MSETEX; all keys in one shard. The reply is 1 if all keys were set, and 0 if none was.
+    MSetEx { pairs: Vec<(Bytes, Bytes)>, expiry: SetExpiry, presence: Presence },
+    /// DELEX with IFEQ (`if_equal`) or IFNE.
+    DelEx { key: Bytes, value: Bytes, if_equal: bool },
 }
 
 /// A read of strings.

@@ -53,12 +53,15 @@ impl Write {
                     }
                     StringWrite::Append { key, value }
                     | StringWrite::DelIfEq { key, value }
+                    | StringWrite::DelEx { key, value, .. }
                     | StringWrite::SetRange { key, value, .. }
                     | StringWrite::IncrByFloat { key, delta: value } => key.len() + value.len(),
                     StringWrite::GetEx { key, .. }
                     | StringWrite::GetDel { key }
                     | StringWrite::IncrBy { key, .. } => key.len(),
-                    StringWrite::MSet { pairs: many } | StringWrite::MSetNx { pairs: many } => pairs(many),
+                    StringWrite::MSet { pairs: many }
+                    | StringWrite::MSetNx { pairs: many }
+                    | StringWrite::MSetEx { pairs: many, .. } => pairs(many),
                 },
                 Write::Key(write) => match write {
                     KeyWrite::Del { keys } => all(keys),
@@ -66,9 +69,9 @@ impl Write {
                     KeyWrite::ExpireAfter { key, .. }
                     | KeyWrite::ExpireAt { key, .. }
                     | KeyWrite::Persist { key } => key.len(),
-                    KeyWrite::Rename { from, to, .. } | KeyWrite::Copy { from, to, .. } => {
-                        from.len() + to.len()
-                    }
+                    KeyWrite::Rename { from, to, .. }
+                    | KeyWrite::Copy { from, to, .. }
+                    | KeyWrite::Move { from, to } => from.len() + to.len(),
                     KeyWrite::Flush | KeyWrite::FlushDatabase { .. } => 0,
                     KeyWrite::Restore { key, item } => key.len() + item.len(),
                 },
@@ -81,14 +84,18 @@ impl Write {
                     SetWrite::Store { to, keys, .. } => to.len() + all(keys),
                 },
                 Write::Hash(write) => match write {
-                    HashWrite::Set { key, fields, .. } => key.len() + pairs(fields),
+                    HashWrite::Set { key, fields, .. } | HashWrite::SetEx { key, fields, .. } => {
+                        key.len() + pairs(fields)
+                    }
                     HashWrite::SetNx { key, field, value }
                     | HashWrite::IncrByFloat { key, field, delta: value } => {
                         key.len() + field.len() + value.len()
                     }
                     HashWrite::Delete { key, fields }
                     | HashWrite::Expire { key, fields, .. }
-                    | HashWrite::Persist { key, fields } => key.len() + all(fields),
+                    | HashWrite::Persist { key, fields }
+                    | HashWrite::GetEx { key, fields, .. }
+                    | HashWrite::GetDel { key, fields } => key.len() + all(fields),
                     HashWrite::IncrBy { key, field, .. } => key.len() + field.len(),
                 },
                 Write::List(write) => match write {
@@ -135,6 +142,9 @@ fn stream_write(write: &StreamWrite) -> usize {
     let names = match write {
         StreamWrite::Add { fields, .. } => pairs(fields),
         StreamWrite::Delete { ids, .. } => ids.len() * ID_BYTES,
+        StreamWrite::DeleteEx { group, ids, .. } => {
+            group.as_ref().map_or(0, Bytes::len) + ids.len() * ID_BYTES
+        }
         StreamWrite::Trim { .. } | StreamWrite::SetId { .. } => 0,
         StreamWrite::CreateGroup { group, .. }
         | StreamWrite::SetGroup { group, .. }

@@ -275,6 +275,7 @@ fn with_frontends(
         trace: Trace::default(),
         backups: Default::default(),
         core_inputs: Vec::new(),
+        pause: Default::default(),
     };
     let mut listeners = vec![Listener { listener, port: Port::default() }];
     listeners.append(&mut runtime.more_listeners);

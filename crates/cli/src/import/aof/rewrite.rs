@@ -12,7 +12,7 @@ fn is(word: &Bytes, name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }
 
-/// The equivalent of a command of Redis 8 or Valkey 9 that Quartet does not have. These servers
+/// The equivalent of a command of Redis 8 or Valkey 9 in older commands. These servers
 /// also log HINCRBYFLOAT as HSETEX. `None` for every other command, and for a malformed one.
 pub(super) fn newer_command(command: &[Bytes], state: &ShardState) -> Option<Vec<Vec<Bytes>>> {
     match command {
@@ -76,7 +76,10 @@ pub(super) fn count_from(now_ms: u64, write: &mut Write) {
             StringWrite::Set { expiry: SetExpiry::AfterMs(ms), .. }
             | StringWrite::GetEx { expiry: SetExpiry::AfterMs(ms), .. },
         )
-        | Write::Hash(HashWrite::Expire { ms, is_relative: true, .. }) => *ms = ms.saturating_add(now_ms),
+        | Write::Hash(
+            HashWrite::Expire { ms, is_relative: true, .. }
+            | HashWrite::GetEx { expiry: SetExpiry::AfterMs(ms), .. },
+        ) => *ms = ms.saturating_add(now_ms),
         Write::Key(KeyWrite::ExpireAfter { after_ms, .. }) => {
             *after_ms = after_ms.saturating_add_unsigned(now_ms)
         }

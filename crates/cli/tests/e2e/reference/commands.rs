@@ -1,7 +1,7 @@
 //! Generates the command reference from the command table.
 
 use super::{assert_generated, cell};
-use proto::commands::{Levels, Row, table};
+use proto::commands::{Levels, Row, UNSUPPORTED, table};
 use std::fmt::Write as _;
 
 /// The groups of `COMMAND DOCS`, with their headings, in the order of the page.
@@ -63,4 +63,11 @@ fn the_command_reference_matches_the_command_table() {
         .map(|(group, heading)| section(group, heading).expect("writing to a string cannot fail"))
         .collect();
     assert_generated("reference/commands.md", "commands", &sections.join("\n"));
+
+    let mut text = "| Command | Alternative |\n|---|---|\n".to_owned();
+    for (names, alternative) in UNSUPPORTED {
+        let names = names.to_ascii_uppercase().replace(' ', "`, `").replace('|', " ");
+        writeln!(text, "| `{names}` | {} |", cell(alternative)).expect("writing to a string cannot fail");
+    }
+    assert_generated("reference/commands.md", "unsupported", &text);
 }

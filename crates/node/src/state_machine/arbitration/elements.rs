@@ -23,12 +23,16 @@ pub(super) fn named(write: &Write) -> Option<Vec<&Bytes>> {
         | Write::Hash(
             HashWrite::Delete { fields: members, .. }
             | HashWrite::Expire { fields: members, .. }
+            | HashWrite::GetEx { fields: members, .. }
+            | HashWrite::GetDel { fields: members, .. }
             | HashWrite::Persist { fields: members, .. },
         ) => members.iter().collect(),
         Write::SortedSet(SortedSetWrite::Add { members, .. }) => {
             members.iter().map(|(_, member)| member).collect()
         }
-        Write::Hash(HashWrite::Set { fields, .. }) => fields.iter().map(|(field, _)| field).collect(),
+        Write::Hash(HashWrite::Set { fields, .. } | HashWrite::SetEx { fields, .. }) => {
+            fields.iter().map(|(field, _)| field).collect()
+        }
         Write::Hash(
             HashWrite::SetNx { field, .. }
             | HashWrite::IncrBy { field, .. }

@@ -62,11 +62,13 @@ fn touch(write: &Write) -> Touch<'_> {
         Write::String(StringWrite::MSet { pairs }) => {
             Touch::SeveralBlindly(pairs.iter().map(|(key, _)| key).collect())
         }
-        Write::String(StringWrite::MSetNx { pairs }) => {
+        Write::String(StringWrite::MSetNx { pairs } | StringWrite::MSetEx { pairs, .. }) => {
             Touch::Several(pairs.iter().map(|(key, _)| key).collect())
         }
         Write::Key(KeyWrite::Del { keys }) => Touch::SeveralBlindly(keys.iter().collect()),
-        Write::Key(KeyWrite::Rename { from, to, .. } | KeyWrite::Copy { from, to, .. })
+        Write::Key(
+            KeyWrite::Rename { from, to, .. } | KeyWrite::Copy { from, to, .. } | KeyWrite::Move { from, to },
+        )
         | Write::Set(SetWrite::Move { from, to, .. })
         | Write::List(ListWrite::Move { from, to, .. })
         | Write::SortedSet(SortedSetWrite::StoreRange { from, to, .. }) => both(from, to),

@@ -114,11 +114,14 @@ fn depends_on_time(write: &Write) -> bool {
                 KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. } | KeyWrite::Restore { .. }
             )
         }
-        Write::Hash(write) => matches!(write, HashWrite::Expire { .. }),
+        Write::Hash(write) => {
+            matches!(write, HashWrite::Expire { .. } | HashWrite::SetEx { .. } | HashWrite::GetEx { .. })
+        }
         Write::Stream(write) => !matches!(
             write,
             StreamWrite::Add { id: NewId::Given(_), .. }
                 | StreamWrite::Delete { .. }
+                | StreamWrite::DeleteEx { .. }
                 | StreamWrite::Trim { .. }
                 | StreamWrite::Acknowledge { .. }
         ),

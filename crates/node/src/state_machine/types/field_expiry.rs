@@ -1,15 +1,15 @@
-//! Sets and reads the expiry of hash fields. Each command returns one number per field. An expiry
-//! at or before the entry's timestamp deletes the field immediately.
+//! Sets and reads the expiry of hash fields. An expiry at or before the entry's timestamp deletes
+//! the field immediately.
 //!
 //! `state_machine::expiring` removes fields when they are due.
 
-use super::collection::{edit, look};
+use super::collection::{bounded_pops, bulk, edit, look};
 use super::expiry::is_met;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::ops::{ExpireCondition, TtlUnit};
+use proto::ops::{ExpireCondition, Presence, SetExpiry, TtlUnit};
 use proto::reply::Reply;
-use storage::state::{Hash, ShardState};
+use storage::state::{Field, Hash, ShardState};
 
 const NO_FIELD: i64 = -2;
 const NO_EXPIRY: i64 = -1;
@@ -62,6 +62,71 @@ pub(super) fn persist(
     fields: &[Bytes],
 ) -> Result<Reply, Reply> {
     each(state, ts, key, fields, |hash, field| if hash.persist(field) { DONE } else { NO_EXPIRY })
+}
+
+/// Gives an existing field an expiry. Returns whether that is a change.
+fn assign(hash: &mut Hash, ts: Timestamp, field: &[u8], expiry: SetExpiry) -> bool {
+    let at_ms = match expiry {
+        SetExpiry::Keep => return false,
+        SetExpiry::Never => return hash.persist(field),
+        SetExpiry::AfterMs(ms) => ts.wall_ms().saturating_add(ms),
+        SetExpiry::AtMs(ms) => ms,
+    };
+    if at_ms <= ts.wall_ms() {
+        hash.remove(field);
+    } else {
+        hash.expire(field, at_ms);
+    }
+    true
+}
+
+/// HSETEX.
+pub(super) fn set(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    fields: &[(Bytes, Bytes)],
+    expiry: SetExpiry,
+    presence: Presence,
+) -> Result<Reply, Reply> {
+    let old = look::<Hash>(state, key)?;
+    if !fields.iter().all(|(field, _)| presence.allows(old.is_some_and(|hash| hash.contains(field)))) {
+        return Ok(Reply::Int(0));
+    }
+    let existed = old.is_some();
+    Ok(edit(state, ts, key, |hash: &mut Hash| {
+        for (field, value) in fields {
+            hash.update(Field::new(field, value));
+            assign(hash, ts, field, expiry);
+        }
+        (Reply::Int(1), existed || !hash.is_empty())
+    }))
+}
+
+/// HGETEX, and HGETDEL as an expiry in the past.
+pub(super) fn get(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    fields: &[Bytes],
+    expiry: SetExpiry,
+) -> Result<Reply, Reply> {
+    let old = look::<Hash>(state, key)?;
+    let value =
+        |field: &Bytes| old.and_then(|hash| hash.get(field)).map_or(Reply::Nil, |field| bulk(&field.value));
+    let mut values = bounded_pops(fields.iter().map(value))?;
+    Ok(edit(state, ts, key, |hash: &mut Hash| {
+        let mut is_changed = false;
+        for (field, value) in fields.iter().zip(&mut values) {
+            // A repeated field may have just been deleted.
+            if hash.contains(field) {
+                is_changed |= assign(hash, ts, field, expiry);
+            } else {
+                *value = Reply::Nil;
+            }
+        }
+        (Reply::Array(values), is_changed)
+    }))
 }
 
 /// HTTL and related commands. Unlike TTL, they round seconds up.

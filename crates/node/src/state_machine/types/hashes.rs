@@ -7,7 +7,7 @@ use super::random::SeededRandom;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::hlc::Timestamp;
-use proto::ops::{HashRead, HashWrite};
+use proto::ops::{HashRead, HashWrite, SetExpiry};
 use proto::reply::Reply;
 use storage::state::{Blob, Element, Field, Hash, ShardState};
 
@@ -23,6 +23,11 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &HashWrite) ->
             field_expiry::expire(state, ts, key, fields, at_ms, *condition)
         }
         HashWrite::Persist { key, fields } => field_expiry::persist(state, ts, key, fields),
+        HashWrite::SetEx { key, fields, expiry, presence } => {
+            field_expiry::set(state, ts, key, fields, *expiry, *presence)
+        }
+        HashWrite::GetEx { key, fields, expiry } => field_expiry::get(state, ts, key, fields, *expiry),
+        HashWrite::GetDel { key, fields } => field_expiry::get(state, ts, key, fields, SetExpiry::AtMs(0)),
     })
 }
 

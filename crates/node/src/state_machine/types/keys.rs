@@ -54,6 +54,12 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &KeyWrite) -> 
             state.put(to, copy);
             Reply::Int(1)
         }
+        KeyWrite::Move { to, .. } if state.get(to).is_some() => Reply::Int(0),
+        KeyWrite::Move { from, to } => {
+            let Some(item) = state.remove(from, ts) else { return Reply::Int(0) };
+            state.put(to, again(&item, ts));
+            Reply::Int(1)
+        }
         KeyWrite::Restore { key, item } => match decode_item(item) {
             Ok(item) => {
                 state.put(key, again(&item, ts));

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
-use proto::ops::{NewId, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
+use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use storage::state::{Entry, ShardState, Stream};
+use storage::state::{Entry, Group, ShardState, Stream};
 
 /// The number of entries in a Redis stream node. Approximate trimming removes whole nodes.
 pub(super) const NODE_ENTRIES: usize = 100;
@@ -24,6 +24,9 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) 
             add(state, ts, key, *id, fields, *trim, *only_if_present)
         }
         StreamWrite::Delete { key, ids } => delete(state, ts, key, ids),
+        StreamWrite::DeleteEx { key, group, ids, references } => {
+            delete_each(state, ts, key, group.as_deref(), ids, *references)
+        }
         StreamWrite::Trim { key, trim } => cut(state, ts, key, *trim),
         StreamWrite::SetId { key, last, added, newest_deleted } => {
             set_id(state, ts, key, *last, *added, *newest_deleted)
@@ -164,6 +167,49 @@ fn delete(state: &mut ShardState, ts: Timestamp, key: &[u8], ids: &[StreamId]) -
         (deleted, deleted > 0)
     });
     Ok(count(deleted))
+}
+
+/// XDELEX, and XACKDEL, which affects only the IDs that are pending in its group.
+fn delete_each(
+    state: &mut ShardState,
+    ts: Timestamp,
+    key: &[u8],
+    group: Option<&[u8]>,
+    ids: &[StreamId],
+    references: References,
+) -> Result<Reply, Reply> {
+    const NOT_FOUND: Reply = Reply::Int(-1);
+    const DELETED: Reply = Reply::Int(1);
+    const STILL_NEEDED: Reply = Reply::Int(2);
+    look::<Stream>(state, key)?;
+    Ok(edit(state, ts, key, |stream: &mut Stream| {
+        let mut is_changed = false;
+        let one = |&id: &StreamId| {
+            let acknowledge = |stream: &mut Stream, name: &[u8]| {
+                stream.edit_group(name, |group| group.remove_pending(id)).flatten().is_some()
+            };
+            if group.is_some_and(|name| !acknowledge(stream, name)) {
+                return NOT_FOUND;
+            }
+            is_changed |= group.is_some();
+            let holds = |group: &&Group| group.pending_entry(id).is_some();
+            match references {
+                References::Respect if stream.groups().any(|group| group.last < id || holds(&group)) => {
+                    return STILL_NEEDED;
+                }
+                References::Delete => {
+                    let names: Vec<_> = stream.groups().filter(holds).map(Group::name).cloned().collect();
+                    names.iter().for_each(|name| is_changed |= acknowledge(stream, name.as_slice()));
+                }
+                References::Keep | References::Respect => {}
+            }
+            let existed = stream.remove(id);
+            is_changed |= existed;
+            if existed || group.is_some() { DELETED } else { NOT_FOUND }
+        };
+        let replies = ids.iter().map(one).collect();
+        (Reply::Array(replies), is_changed)
+    }))
 }
 
 fn set_id(

@@ -77,6 +77,20 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
             }
             Reply::Int(i64::from(free))
         }
+        StringWrite::MSetEx { pairs, expiry, presence } => {
+            let is_met = pairs.iter().all(|(key, _)| presence.allows(state.get(key).is_some()));
+            if is_met {
+                pairs.iter().for_each(|(key, value)| set(state, ts, key, value, *expiry));
+            }
+            Reply::Int(i64::from(is_met))
+        }
+        StringWrite::DelEx { key, .. } if !holds_string_or_nothing(state, key) => {
+            Reply::error("ERR Key should be of string type if conditions are specified")
+        }
+        StringWrite::DelEx { key, value, if_equal } => {
+            let is_met = state.get(key).is_some_and(|item| (content(item) == value) == *if_equal);
+            Reply::Int(i64::from(is_met && state.remove(key, ts).is_some()))
+        }
         StringWrite::DelIfEq { key, value } => {
             let equals = state.get(key).is_some_and(|item| content(item) == value);
             Reply::Int(i64::from(equals && state.remove(key, ts).is_some()))
@@ -101,7 +115,10 @@ fn reads_a_string(write: &StringWrite) -> Option<&Bytes> {
         StringWrite::Set { .. }
         | StringWrite::Put { .. }
         | StringWrite::MSet { .. }
+        | StringWrite::MSetEx { .. }
         | StringWrite::MSetNx { .. } => None,
+        // It has an error of its own for other types.
+        StringWrite::DelEx { .. } => None,
     }
 }
 

@@ -15,12 +15,12 @@ use super::{geo, sort};
 use bytes::Bytes;
 use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS, MAX_VALUE_BYTES};
 use proto::ops::{
-    BitmapRead, BitmapWrite, GeoQuery, KeyRead, KeySpaceRead, ListRead, ListWrite, Read, SelectionRead,
-    SelectionWrite, SetOperation, SetRead, SetWrite, SortQuery, SortedSetRead, SortedSetWrite, Step,
-    StringRead, StringWrite, Write,
+    BitmapRead, BitmapWrite, GeoQuery, HashWrite, KeyRead, KeySpaceRead, ListRead, ListWrite, Read,
+    References, SelectionRead, SelectionWrite, SetOperation, SetRead, SetWrite, SortQuery, SortedSetRead,
+    SortedSetWrite, Step, StreamWrite, StringRead, StringWrite, Write,
 };
 use proto::reply::Reply;
-use storage::state::{List, ShardState};
+use storage::state::{Hash, List, ShardState, Stream};
 
 /// An element that is looked up in a collection, or whose distance is computed.
 const VISITED: u64 = 400;
@@ -65,6 +65,11 @@ pub(crate) fn of_step(state: &ShardState, step: &Step) -> u64 {
         Step::Read(read) => of_read(state, read),
         // Its reply is kept with the shard's state, and travels with snapshots.
         Step::Write(Write::String(StringWrite::GetEx { key, .. })) => bytes(state, key) * DUPLICATED_BYTE,
+        Step::Write(Write::Hash(HashWrite::GetEx { key, fields, .. })) => {
+            let hash = look::<Hash>(state, key).ok().flatten();
+            let found = fields.iter().filter_map(|field| hash?.get(field));
+            found.map(|field| field.value.as_slice().len() as u64 * DUPLICATED_BYTE).sum()
+        }
         Step::Write(write) => of_write(state, write),
         Step::Publish(_) => 0,
     }
@@ -106,6 +111,12 @@ pub(crate) fn of_write(state: &ShardState, write: &Write) -> u64 {
         Write::Bitmap(BitmapWrite::Combine { keys, .. }) => {
             keys.iter().map(|key| bytes(state, key)).max().unwrap_or(0).saturating_mul(keys.len() as u64)
         }
+        Write::Stream(StreamWrite::DeleteEx { key, ids, references, .. })
+            if *references != References::Keep =>
+        {
+            let groups = look::<Stream>(state, key).ok().flatten().map_or(0, |stream| stream.groups().len());
+            (ids.len() * groups) as u64 * VISITED
+        }
         Write::Bitmap(BitmapWrite::HyperLogLogMerge { keys, .. }) => keys.len() as u64 * SKETCH,
         Write::List(ListWrite::Remove { key, .. } | ListWrite::Insert { key, .. }) => searched(state, key),
         Write::Set(SetWrite::Store { keys, operation, .. }) => combined(state, keys, *operation),
@@ -125,7 +136,9 @@ pub(crate) fn of_write(state: &ShardState, write: &Write) -> u64 {
 pub(crate) fn potential_of_step(step: &Step) -> u64 {
     match step {
         Step::Read(read) => potential_of_read(read),
-        Step::Write(Write::String(StringWrite::GetEx { .. })) => LARGE_STRING * DUPLICATED_BYTE,
+        Step::Write(Write::String(StringWrite::GetEx { .. }) | Write::Hash(HashWrite::GetEx { .. })) => {
+            LARGE_STRING * DUPLICATED_BYTE
+        }
         Step::Write(write) => potential_of_write(write),
         Step::Publish(_) => 0,
     }

@@ -54,6 +54,11 @@ impl RespFrontend {
             let Some(undelayed) = self.delay_login(connection, head, now) else { return };
             head = undelayed;
         }
+        if self.shared.pause.is_active(now.mono)
+            && row.as_ref().is_ok_and(|row| self.shared.pause.delays(connection, row, &head.argv))
+        {
+            return self.hold_paused(connection, head);
+        }
         if others.is_empty() && row.as_ref().is_ok_and(|row| self.must_park(connection, row)) {
             (connection.head, connection.is_parked) = (Some(head), true);
             return self.parked.push((super::index_of(connection.id), connection.id));
@@ -272,6 +277,13 @@ impl RespFrontend {
             Family::Acl(command) => {
                 return Dispatch::Reply(acl::run(connection, command, row, argv, &self.shared.security));
             }
+            Family::Connection(ConnectionCommand::ClientPause) => {
+                return Dispatch::Reply(self.shared.pause.extend(argv, now.mono));
+            }
+            Family::Connection(ConnectionCommand::ClientUnpause) => {
+                self.shared.pause = Default::default();
+                return Dispatch::Reply(Reply::OK);
+            }
             Family::Connection(ConnectionCommand::Reset) => self.stop_tracking(connection.id),
             _ => {}
         }
@@ -346,7 +358,11 @@ impl RespFrontend {
         };
         connection.session.consistency.fill(&mut parsed.request);
         self.shared.trace.record_command(connection.trace_number(), argv);
-        let transform = connection.hiding_keys(&table()[meta.row]);
+        let row = &table()[meta.row];
+        let transform = match parsed.request.command {
+            Command::Wait { .. } if row.name == "waitaof" => ReplyTransform::WaitAof,
+            _ => connection.hiding_keys(row),
+        };
         match self.submit(connection, parsed, meta, transform, core, now) {
             Ok(request) => {
                 connection.awaited = awaited.map(|awaited| (request, awaited));

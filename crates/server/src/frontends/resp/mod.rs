@@ -146,6 +146,8 @@ pub(crate) struct RespFrontend {
     outgoing: Vec<(CoreId, SiblingMessage)>,
     /// Connections whose next command needs all workers.
     parked: Vec<ConnectionRef>,
+    /// Connections whose next command waits for the end of CLIENT PAUSE.
+    paused: Vec<ConnectionRef>,
     /// Other workers that have MONITOR clients.
     monitoring_cores: BTreeSet<CoreId>,
     shared: Shared,
@@ -207,6 +209,7 @@ impl RespFrontend {
             layout: core.layout(),
             outgoing: Vec::new(),
             parked: Vec::new(),
+            paused: Vec::new(),
             monitoring_cores: BTreeSet::new(),
             shared,
             pending_settings: Vec::new(),
@@ -330,6 +333,7 @@ impl RespFrontend {
     /// client to retry on another node. After that, each connection closes once the replies to its
     /// commands in flight are written.
     pub(crate) fn drain(&mut self, core: &mut Core, now: Now) {
+        self.shared.pause = Default::default();
         let until = *self.drains_until.get_or_insert(now.mono + DRAIN_GRACE);
         if now.mono < until {
             return;
@@ -513,6 +517,8 @@ impl RespFrontend {
     fn sweep(&mut self, core: &mut Core, now: Now) {
         self.listeners.retry_all();
         self.forget_monitors();
+        // This finds the paused clients that have disconnected.
+        self.retry_paused(core, now);
         let shared = &mut self.shared;
         let totals =
             [shared.counts.commands_processed, shared.counts.input_bytes, shared.counts.output_bytes];

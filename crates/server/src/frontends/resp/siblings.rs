@@ -81,6 +81,8 @@ pub(super) fn needs_other_workers(row: &Row) -> bool {
             command,
             ConnectionCommand::ClientKill
                 | ConnectionCommand::ClientList
+                | ConnectionCommand::ClientPause
+                | ConnectionCommand::ClientUnpause
                 | ConnectionCommand::ClientUnblock
                 | ConnectionCommand::Tracking(TrackingCommand::Tracking)
         ),

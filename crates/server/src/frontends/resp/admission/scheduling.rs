@@ -39,6 +39,9 @@ impl RespFrontend {
         self.shared.backups.expire(now.mono);
         self.follow_users(core, now);
         self.resume_logins(core, now);
+        if !self.paused.is_empty() && !self.shared.pause.is_active(now.mono) {
+            self.retry_paused(core, now);
+        }
         self.accept(registry, core, now.mono);
         self.poll_pending_settings(core, now);
         self.admission.tick(!self.admission_queue.is_empty(), now.mono);

@@ -63,9 +63,11 @@ pub(crate) fn run(
         ConnectionCommand::ClientNoEvict => switch(&mut false, &argv[2]),
         ConnectionCommand::ClientNoTouch => switch(&mut connection.session.is_no_touch, &argv[2]),
         ConnectionCommand::ClientReply => return client_reply(connection, &argv[2]),
-        ConnectionCommand::ClientKill | ConnectionCommand::ClientUnblock | ConnectionCommand::Tracking(_) => {
-            misrouted(row)
-        }
+        ConnectionCommand::ClientKill
+        | ConnectionCommand::ClientPause
+        | ConnectionCommand::ClientUnpause
+        | ConnectionCommand::ClientUnblock
+        | ConnectionCommand::Tracking(_) => misrouted(row),
     })
 }
 

@@ -15,11 +15,14 @@ use proto::command::Command;
 use proto::commands::{FunctionCommand, StoredCall, help};
 use proto::database::Database;
 use proto::glob;
+use proto::limits::{MAX_RESTORED_LIBRARIES, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{HashRead, Read};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::script::Script;
 use proto::time::Now;
+use rdb::output::{LIBRARY, Payload};
+use rdb::{Damaged, Input, Text};
 use scripts::{Library, load_library};
 
 const UNKNOWN: &str = "ERR Function not found";
@@ -28,54 +31,65 @@ const LIBRARIES: &[u8] = b"libraries";
 /// The hash with a script for each function. Its first byte is `w` if the function may write.
 const FUNCTIONS: &[u8] = b"functions";
 
-/// Changes both hashes together. The arguments are `flush`; `delete` and a library; or `load` or
-/// `replace`, a library, its text, and for each function its name and its script.
+/// Changes both hashes together, after all checks. The first argument is `delete`, `load`,
+/// `replace`, or `flush`, which first deletes all libraries. Each library follows as its name, its
+/// text, the number of its functions, and the name and script of each.
 const CHANGE: &str = r"
-local action, library, text = ARGV[1], ARGV[2], ARGV[3]
-if action == 'flush' then
-  redis.call('del', 'libraries', 'functions', 'owners')
-  return redis.status_reply('OK')
+local action, libraries, is_named, is_taken, at = ARGV[1], {}, {}, {}, 2
+while at <= #ARGV do
+  local name, last = ARGV[at], at + 2 + 2 * ARGV[at + 2]
+  local is_there = redis.call('hexists', 'libraries', name) == 1
+  if action == 'delete' and not is_there then
+    return redis.error_reply('ERR Library not found')
+  elseif is_named[name] or action == 'load' and is_there then
+    return redis.error_reply('ERR Library \'' .. name .. '\' already exists')
+  end
+  table.insert(libraries, {name = name, text = ARGV[at + 1], first = at + 3, last = last})
+  is_named[name], at = true, last + 1
 end
-local is_there = redis.call('hexists', 'libraries', library) == 1
-if action == 'delete' and not is_there then
-  return redis.error_reply('ERR Library not found')
-elseif action == 'load' and is_there then
-  return redis.error_reply('ERR Library \'' .. library .. '\' already exists')
-end
-for at = 4, #ARGV, 2 do
-  local owner = redis.call('hget', 'owners', ARGV[at])
-  if owner and owner ~= library then
-    return redis.error_reply('ERR Function ' .. ARGV[at] .. ' already exists')
+for _, library in ipairs(libraries) do
+  for at = library.first, library.last, 2 do
+    local owner = action ~= 'flush' and redis.call('hget', 'owners', ARGV[at])
+    if is_taken[ARGV[at]] or owner and not is_named[owner] then
+      return redis.error_reply('ERR Function ' .. ARGV[at] .. ' already exists')
+    end
+    is_taken[ARGV[at]] = true
   end
 end
-if is_there then
+if action == 'flush' then
+  redis.call('del', 'libraries', 'functions', 'owners')
+elseif action ~= 'load' then
   local owners = redis.call('hgetall', 'owners')
   for at = 1, #owners, 2 do
-    if owners[at + 1] == library then
+    if is_named[owners[at + 1]] then
       redis.call('hdel', 'owners', owners[at])
       redis.call('hdel', 'functions', owners[at])
     end
   end
-  redis.call('hdel', 'libraries', library)
 end
-if action == 'delete' then
-  return redis.status_reply('OK')
+for _, library in ipairs(libraries) do
+  if action == 'delete' then
+    redis.call('hdel', 'libraries', library.name)
+  else
+    redis.call('hset', 'libraries', library.name, library.text)
+  end
+  for at = library.first, library.last, 2 do
+    redis.call('hset', 'functions', ARGV[at], ARGV[at + 1])
+    redis.call('hset', 'owners', ARGV[at], library.name)
+  end
 end
-redis.call('hset', 'libraries', library, text)
-for at = 4, #ARGV, 2 do
-  redis.call('hset', 'functions', ARGV[at], ARGV[at + 1])
-  redis.call('hset', 'owners', ARGV[at], library)
-end
-return library
+return redis.status_reply('OK')
 ";
 
-/// Builds the reply of FUNCTION LIST or FUNCTION STATS from all libraries.
+/// Builds the reply of FUNCTION LIST, STATS or DUMP from all libraries.
 #[derive(Debug)]
 pub(crate) enum Listing {
     /// The libraries whose names match, optionally with their code.
     Libraries { pattern: Option<Bytes>, with_code: bool },
     /// The numbers of libraries and functions.
     Statistics,
+    /// Their code, in RDB format.
+    Dump,
 }
 
 impl Listing {
@@ -84,6 +98,7 @@ impl Listing {
         let text = |reply: Reply| if let Reply::Bulk(text) = reply { text } else { Bytes::new() };
         let libraries = stored.into_iter().map(|(name, code)| (text(name), text(code)));
         match self {
+            Listing::Dump => Reply::bulk(Payload::libraries(libraries.map(|(_, code)| code)).end()),
             Listing::Statistics => {
                 let functions =
                     libraries.map(|(_, code)| load_library(&code).map_or(0, |found| found.functions.len()));
@@ -155,7 +170,7 @@ pub(crate) fn on_scripts(source: &'static str, arguments: Vec<Bytes>) -> Command
 }
 
 /// FUNCTION LOAD [REPLACE] text
-fn load(argv: &[Bytes]) -> Result<Command, Reply> {
+fn load(argv: &[Bytes]) -> Result<(Command, ReplyTransform), Reply> {
     let (action, text) = match argv {
         [_, _, text] => ("load", text),
         [_, _, word, text] if word.eq_ignore_ascii_case(b"replace") => ("replace", text),
@@ -165,13 +180,62 @@ fn load(argv: &[Bytes]) -> Result<Command, Reply> {
         }
         _ => return Err(Reply::error("ERR wrong number of arguments for 'function|load' command")),
     };
+    let mut arguments = vec![Bytes::from(action)];
+    let name = push_library(&mut arguments, text)?;
+    Ok((on_scripts(CHANGE, arguments), ReplyTransform::Replace(Reply::Bulk(name))))
+}
+
+/// Appends a library to the arguments of `CHANGE`, and returns its name.
+fn push_library(arguments: &mut Vec<Bytes>, text: &Bytes) -> Result<Bytes, Reply> {
     let library = load_library(text)?;
-    let mut arguments =
-        vec![Bytes::from(action), Bytes::from(library.name.clone()), Bytes::copy_from_slice(text)];
+    let name = Bytes::from(library.name.clone());
+    arguments.extend([
+        name.clone(),
+        Bytes::copy_from_slice(text),
+        library.functions.len().to_string().into(),
+    ]);
+    let mut bytes: usize = arguments.iter().map(Bytes::len).sum();
     for function in &library.functions {
         let first = if function.is_read_only() { b'r' } else { b'w' };
-        arguments.push(Bytes::from(function.name.clone()));
-        arguments.push(Bytes::from([&[first], &library.script_of(function)[..]].concat()));
+        let script = Bytes::from([&[first], &library.script_of(function)[..]].concat());
+        bytes += script.len();
+        if bytes > MAX_SCRIPT_EFFECT_BYTES {
+            return Err(Reply::error(format!(
+                "ERR the libraries take more than {MAX_SCRIPT_EFFECT_BYTES} bytes with one copy for each function; load fewer or smaller ones"
+            )));
+        }
+        arguments.extend([Bytes::from(function.name.clone()), script]);
+    }
+    Ok(name)
+}
+
+/// FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]
+fn restore(argv: &[Bytes]) -> Result<Command, Reply> {
+    const WRONG_POLICY: &str =
+        "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
+    let action = match &argv[3..] {
+        [] => "load",
+        [word] if word.eq_ignore_ascii_case(b"append") => "load",
+        [word] if word.eq_ignore_ascii_case(b"replace") => "replace",
+        [word] if word.eq_ignore_ascii_case(b"flush") => "flush",
+        _ => return Err(Reply::error(WRONG_POLICY)),
+    };
+    let (_, body) = rdb::open_payload(&argv[2])
+        .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
+    let invalid = |why: &str| Reply::error(format!("ERR cannot restore the libraries: {why}"));
+    let (mut input, mut arguments, mut count) = (Input::new(body), vec![Bytes::from(action)], 0);
+    while let Ok(opcode) = input.byte() {
+        count += 1;
+        if opcode != LIBRARY {
+            return Err(invalid("the payload is not from FUNCTION DUMP"));
+        }
+        if count > MAX_RESTORED_LIBRARIES {
+            return Err(invalid(&format!("there are more than {MAX_RESTORED_LIBRARIES}; use FUNCTION LOAD")));
+        }
+        match input.string(MAX_VALUE_BYTES).map_err(|Damaged(why)| invalid(&why))? {
+            Text::Whole(text) => push_library(&mut arguments, &text)?,
+            Text::TooLong(_) => return Err(invalid(&format!("one has more than {MAX_VALUE_BYTES} bytes"))),
+        };
     }
     Ok(on_scripts(CHANGE, arguments))
 }
@@ -230,8 +294,10 @@ impl RespFrontend {
             ))
         };
         let planned = match command {
-            FunctionCommand::Load => load(argv).map(|command| (command, ReplyTransform::Unchanged)),
-            FunctionCommand::Delete => change(&[b"delete", &argv[2]]),
+            FunctionCommand::Load => load(argv),
+            FunctionCommand::Dump => Ok((all(), ReplyTransform::Listing(Listing::Dump))),
+            FunctionCommand::Restore => restore(argv).map(|command| (command, ReplyTransform::Unchanged)),
+            FunctionCommand::Delete => change(&[b"delete", &argv[2], b"", b"0"]),
             FunctionCommand::Flush => match &argv[2..] {
                 [] => change(&[b"flush"]),
                 [word] if word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async") => {

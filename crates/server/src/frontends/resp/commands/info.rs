@@ -14,6 +14,7 @@ use bytes::Bytes;
 use node::core::inspect::info_stats::InfoStats;
 use node::resources::status::Status;
 use proto::level::Level;
+use proto::reply::Reply;
 use std::fmt::Write;
 
 const DATABASES: [&str; 16] = [
@@ -89,6 +90,7 @@ fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context
             field("async_loading", 0),
             field("rdb_changes_since_last_save", 0),
             field("rdb_bgsave_in_progress", 0),
+            field("rdb_last_save_time", clock::wall_us() / 1_000_000),
             field("rdb_last_bgsave_status", "ok"),
             field("aof_enabled", 1),
             field("aof_rewrite_in_progress", 0),
@@ -173,6 +175,27 @@ fn memory(status: &Status, policy: &str) -> Vec<Field> {
         field("mem_allocator", "mimalloc"),
         field("lazyfree_pending_objects", 0),
     ]
+}
+
+/// MEMORY STATS: the fields of Redis that this node measures.
+pub(crate) fn memory_stats(context: &Context<'_>) -> Reply {
+    let Resident { now_bytes, peak_bytes } = resident();
+    let Status { keys, data_bytes, .. } = context.node().status(context.now);
+    let buffers = &context.shared.buffers;
+    let number = |number: u64| Reply::Int(number as i64);
+    let percentage = |part: u64, whole: u64| Reply::Double(100.0 * part as f64 / whole.max(1) as f64);
+    let fields = [
+        ("peak.allocated", number(peak_bytes)),
+        ("total.allocated", number(now_bytes)),
+        ("clients.normal", number((buffers.requests.bytes() + buffers.replies.bytes()) as u64)),
+        ("overhead.total", number(now_bytes.saturating_sub(data_bytes))),
+        ("keys.count", number(keys)),
+        ("keys.bytes-per-key", number(data_bytes.checked_div(keys).unwrap_or(0))),
+        ("dataset.bytes", number(data_bytes)),
+        ("dataset.percentage", percentage(data_bytes, now_bytes)),
+        ("peak.percentage", percentage(now_bytes, peak_bytes)),
+    ];
+    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
 /// The field that counts the replies at this level.

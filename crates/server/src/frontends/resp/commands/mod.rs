@@ -1,7 +1,7 @@
 //! The commands that the frontend handles itself, or translates before the core runs them.
 //! `execution` dispatches to these modules. Commands on keys are parsed in `proto::commands`.
 //!
-//! * Connections: `connection_commands`, `client_kill`, `tracking`, `monitor`.
+//! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`.
 //! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`, `restored_stream`.
 //! * Users: `acl`, `user_changes`.
@@ -20,6 +20,7 @@ pub(super) mod functions;
 pub(super) mod info;
 pub(crate) mod members;
 pub(super) mod monitor;
+pub(super) mod pause;
 pub(super) mod pubsub;
 pub(super) mod recovery;
 mod replica;

@@ -18,6 +18,9 @@ use proto::reply::Reply;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+const ALREADY_SAVED: Reply =
+    Reply::Simple("No save needed: acknowledged writes are on disk; use `quartet backup` for a copy");
+
 /// Runs a command of [`proto::commands::Family::Server`].
 pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let rest = argv.get(2..).unwrap_or_default();
@@ -55,6 +58,17 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::Role => {
             Reply::Array(vec![Reply::bulk("master"), Reply::Int(0), Reply::Array(Vec::new())])
         }
+        // The reply follows those of the connection's earlier writes, which are then on disk.
+        ServerCommand::Save => Reply::OK,
+        ServerCommand::BgSave => match &argv[1..] {
+            [] => ALREADY_SAVED,
+            [word] if word.eq_ignore_ascii_case(b"schedule") => ALREADY_SAVED,
+            _ => Reply::error("ERR syntax error"),
+        },
+        ServerCommand::BgRewriteAof => Reply::Simple("No rewrite needed: the log is compacted automatically"),
+        ServerCommand::LastSave => Reply::Int((clock::wall_us() / 1_000_000) as i64),
+        ServerCommand::MemoryStats => info::memory_stats(context),
+        ServerCommand::ModuleList => Reply::Array(Vec::new()),
         ServerCommand::Time => time(clock::wall_us()),
         ServerCommand::QuartetStatus => {
             let (status, faults) = (context.node().status(context.now), &*context.shared.faults);

@@ -8,7 +8,7 @@
 
 use crate::frontends::resp::Port;
 use bytes::Bytes;
-use proto::commands::{Row, UNSUPPORTED};
+use proto::commands::{Row, alternative_to};
 use proto::reply::Reply;
 
 const DISABLED: &str = "ERR This instance has cluster support disabled";
@@ -21,10 +21,10 @@ pub(crate) fn rejection(port: Port, row: &Row) -> Option<Reply> {
 /// The same for the subcommands of CLUSTER that Redis has and the command table lacks.
 pub(crate) fn rejection_of_unsupported(port: Port, argv: &[Bytes]) -> Option<Reply> {
     let [command, subcommand, ..] = argv else { return None };
-    let mut names = UNSUPPORTED.iter().filter_map(|name| name.strip_prefix("cluster|"));
+    let name = || format!("cluster|{}", String::from_utf8_lossy(subcommand));
     (port.standalone.is_some()
         && command.eq_ignore_ascii_case(b"cluster")
-        && names.any(|name| subcommand.eq_ignore_ascii_case(name.as_bytes())))
+        && alternative_to(&name()).is_some())
     .then(|| Reply::error(DISABLED))
 }
 

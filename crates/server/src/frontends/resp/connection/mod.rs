@@ -202,7 +202,7 @@ pub(crate) struct Connection {
     pub head: Option<ParsedCommand>,
     /// When the bytes of the input arrived: pairs of a number of bytes and a time.
     arrivals: VecDeque<(usize, Mono)>,
-    /// `head` waits for the other workers, or is a delayed login.
+    /// `head` waits for the other workers or the end of a pause, or is a delayed login.
     pub is_parked: bool,
     /// It is queued for a turn.
     pub is_queued: bool,

@@ -66,13 +66,15 @@ pub(crate) enum ReplyTransform {
     Replace(Reply),
     /// Inserts the frontend's own replies at these positions of a transaction's reply.
     Insert(Vec<(usize, Reply)>),
+    /// Adds the node that accepted the writes to the reply of WAIT.
+    WaitAof,
     /// Encodes the value as a DUMP payload.
     Dumped,
     /// Reduces a transaction's reply to that of RESTORE.
     Restored,
     /// Returns this error, or `BUSYKEY` if the key exists.
     ErrorUnlessExists(Reply),
-    /// Builds the reply of FUNCTION LIST or FUNCTION STATS from all libraries.
+    /// Builds the reply of FUNCTION LIST, STATS or DUMP from all libraries.
     Listing(Listing),
     /// SCRIPT EXISTS: 1 for each script that is cached here (`true`) or was found, else 0.
     ScriptExists(Vec<bool>),
@@ -112,6 +114,7 @@ impl ReplyTransform {
             (ReplyTransform::Dumped, reply) => dump_restore::dumped(reply),
             (_, reply) if reply.is_error() => reply,
             (ReplyTransform::Replace(reply), _) => reply,
+            (ReplyTransform::WaitAof, others) => Reply::Array(vec![Reply::Int(1), others]),
             (ReplyTransform::HideKeys(hidden), reply) => hidden.apply(reply),
             (ReplyTransform::Insert(own), Reply::Array(mut replies)) => {
                 own.into_iter().for_each(|(at, reply)| replies.insert(at, reply));

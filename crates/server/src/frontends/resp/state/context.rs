@@ -9,6 +9,7 @@ use super::settings::Settings;
 use super::slow_log::SlowLog;
 use crate::faults::FaultView;
 use crate::frontends::resp::commands::backup::Backups;
+use crate::frontends::resp::commands::pause::Pause;
 use crate::frontends::resp::commands::scripts::ScriptCache;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{Buffers, Port, Sentinel, Sibling};
@@ -90,6 +91,8 @@ pub(crate) struct Shared {
     pub faults: Arc<FaultView>,
     /// The script cache.
     pub scripts: ScriptCache,
+    /// CLIENT PAUSE.
+    pub pause: Pause,
     /// SLOWLOG.
     pub slow_log: SlowLog,
     /// LATENCY.
@@ -131,6 +134,7 @@ impl Shared {
         self.slow_log.follow(&self.settings);
         self.latency.follow(&self.settings);
         self.trace.follow(&other.trace);
+        self.pause = other.pause;
         (self.counts_before, self.figures_before) = (other.counts_before, other.figures_before);
     }
 }

@@ -1,0 +1,78 @@
+"""Commands whose behaviour the differential test cannot compare with Redis."""
+
+import select
+import time
+
+from cluster import Cluster
+from expect import holds, refusal, same
+from wire import Simple, Wire
+
+OK = Simple("OK")
+
+
+def are_silent(*wires: Wire) -> bool:
+    return not select.select([wire.socket for wire in wires], [], [], 0.3)[0]
+
+
+def test_a_write_pause_delays_every_kind_of_write_on_its_node(cluster: Cluster) -> None:
+    node = cluster.resp(0)
+    with Wire(node) as admin, Wire(node) as plain, Wire(node) as script, Wire(node) as multi, Wire(cluster.resp(1)) as other:
+        multi.do("MULTI")
+        multi.do("INCR", "paused")
+        same(admin.do("CLIENT", "PAUSE", 60_000, "WRITE"), OK)
+        same(admin.do("CLIENT", "PAUSE", 0, "WRITE"), OK)
+        with Wire(node) as gone:
+            gone_id = gone.do("CLIENT", "ID")
+            gone.send("INCRBY", "paused", 100)
+        plain.send("WITH", "paused", "linearizable", "DO", "INCR", "paused")
+        script.send("EVAL", "return redis.call('INCR', KEYS[1])", 1, "paused")
+        multi.send("EXEC")
+        holds(are_silent(plain, script, multi), "a write ran during the pause")
+        same(other.do("INCR", "paused"), 1)
+        deadline = time.monotonic() + 30
+        while admin.do("CLIENT", "LIST", "ID", gone_id) and time.monotonic() < deadline:
+            time.sleep(0.05)
+        same(admin.do("GET", "paused"), b"1")
+        same(admin.do("CLIENT", "UNPAUSE"), OK)
+        same(sorted([plain.reply(), script.reply(), *multi.reply()]), [2, 3, 4])
+        same(admin.do("GET", "paused"), b"4")
+
+
+def test_a_pause_ends_by_itself_and_may_exceed_the_deadline(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        refusal(wire.do("CLIENT", "PAUSE", 2**63 - 1), "ERR timeout is longer")
+        begun = time.monotonic()
+        same(wire.do("CLIENT", "PAUSE", 2500), OK)
+        same(wire.do("EXISTS", "never-written"), 0)
+        holds(time.monotonic() - begun > 2.4, "a read ran during the pause")
+
+
+def test_persistence_commands_report_that_writes_are_on_disk(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        begun = int(time.time())
+        wire.do("SET", "saved", "v" * 1000)
+        same(wire.do("WAITAOF", 1, 2, 0), [1, 2])
+        refusal(wire.do("WAITAOF", 2, 0, 0), "ERR value is out of range")
+        same(wire.do("SAVE"), OK)
+        holds(wire.do("BGSAVE", "SCHEDULE").startswith("No save needed"), "BGSAVE claims to write a file")
+        holds(begun <= wire.do("LASTSAVE") <= time.time(), "LASTSAVE is not the current time")
+        same(wire.do("MODULE", "LIST"), [])
+        wire.do("HELLO", 3)
+        stats = wire.do("MEMORY", "STATS")
+        holds(1000 < stats[b"dataset.bytes"] < stats[b"total.allocated"], str(stats))
+
+
+def test_move_has_an_event_in_each_database(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as listener:
+        listener.do("PSUBSCRIBE", "__keyspace@*__:moved")
+        wire.do("CONFIG", "SET", "notify-keyspace-events", "Kg")
+        wire.do("SET", "moved", "v")
+        same(wire.do("MOVE", "moved", 3), 1)
+        events = sorted(listener.reply()[2:] for _ in range(2))
+        wire.do("CONFIG", "SET", "notify-keyspace-events", "")
+        same(events, [[b"__keyspace@0__:moved", b"move_from"], [b"__keyspace@3__:moved", b"move_to"]])
+        after_flush = "redis.call('FLUSHALL') redis.call('SET', 'moved', 'new') return redis.call('MOVE', 'moved', 3)"
+        same(wire.do("EVAL", after_flush, 0), 1)
+        wire.do("SELECT", 3)
+        refusal(wire.do("EVAL", "return redis.call('MOVE', 'moved', 9)", 0), "ERR a script that starts in databases 1 to 15")
+        same(wire.do("GETDEL", "moved"), b"new")
