@@ -41,6 +41,11 @@ def test_redis_py_and_ioredis_survive_the_loss_of_their_node(cluster: Cluster) -
         jobs = queue.lrange(f"{name}:waiting", 0, -1) + queue.lrange(f"{name}:taken", 0, -1)
         same({int(job) for job in jobs}, set(range(JOBS)))
 
+    survivor, deadline = redis.Redis(*cluster.resp((ports.index(port) + 1) % 3)), time.monotonic() + LIMIT_S
+    while sum(node["flags"] == "master,fail" and not node["connected"] for node in survivor.cluster("NODES").values()) != 1:
+        holds(time.monotonic() < deadline, "CLUSTER NODES does not show the killed node as failed")
+        time.sleep(0.05)
+
 
 def push_and_take(queue: redis.Redis, job: int) -> None:
     """Retries, as applications do while a failover is in progress."""

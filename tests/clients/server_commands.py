@@ -76,3 +76,18 @@ def test_move_has_an_event_in_each_database(cluster: Cluster) -> None:
         wire.do("SELECT", 3)
         refusal(wire.do("EVAL", "return redis.call('MOVE', 'moved', 9)", 0), "ERR a script that starts in databases 1 to 15")
         same(wire.do("GETDEL", "moved"), b"new")
+
+
+def test_an_approximate_trim_keeps_few_large_entries(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        for _ in range(30):
+            wire.do("XADD", "capped", "MAXLEN", "~", 10, "*", "body", "x" * 2000)
+        holds(10 <= wire.do("XLEN", "capped") <= 12, "the surplus is above 4 kB")
+
+
+def test_a_read_of_the_last_entry_waits_for_the_first(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as reader, Wire(cluster.resp(1)) as writer:
+        reader.send("XREAD", "BLOCK", 0, "STREAMS", "latest", "+")
+        holds(are_silent(reader), "the read did not block")
+        writer.do("XADD", "latest", 1, "f", "v")
+        same(reader.reply(), [[b"latest", [[b"1-0", [b"f", b"v"]]]]])

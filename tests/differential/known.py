@@ -115,69 +115,6 @@ def number(value: Reply) -> float | None:
 # Quartet behaves as Redis 7.0 does, although it reports a later version.
 
 
-@part
-def score_digits(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
-    """Scores and other doubles have 17 significant digits; Redis 7.2 and later print the shortest form."""
-    returns_double = case.named("FCALL") or (case.named("EVAL(_RO)?") and b"{double" in case.command.argv[1])
-    if (case.named("B?Z.*") or returns_double) and (score := number(redis)) is not None:
-        return redis._replace(data=b"%.17g" % score)
-    return None
-
-
-@part
-def coordinate_digits(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
-    """Coordinates have 17 decimals, where Redis 8 prints the shortest form. They are bulk strings in RESP3 too."""
-    if case.named("GEO(POS|SEARCH|RADIUS.*)") and (degrees := number(redis)) is not None:
-        return Reply("$", (b"%.17f" % degrees).rstrip(b"0").rstrip(b"."))
-    return None
-
-
-@reply
-def xread_last_entry(case: Case) -> bool:
-    """XREAD does not accept the ID `+` of Redis 7.4."""
-    return case.named("XREAD") and case.command.has("+") and error(case.quartet, "Invalid stream ID")
-
-
-@effect
-def blocking_command_in_script(case: Case) -> bool:
-    """Scripts cannot call blocking commands; in Redis 7.2 and later these return at once."""
-    return case.context.mode == "script" and (
-        (case.named("B[LRZ].*") and error(case.quartet, "not allowed from script"))
-        or error(case.quartet, "not allowed with BLOCK option")
-    )
-
-
-@hidden
-def idle_consumer_not_created(case: Case) -> PartPredicate | None:
-    """A read or claim that finds nothing does not create its consumer."""
-    streams = len(case.redis.items) // (2 if case.redis.kind == "%" else 1)
-    found_nothing = (
-        (case.named("XREADGROUP") and streams < len(case.command.keys))
-        or (case.named("XCLAIM") and not case.redis.items)
-        or (case.named("XAUTOCLAIM") and len(case.redis.items) == 3 and not case.redis.items[1].items)
-    )
-    if found_nothing and not case.redis.is_error:
-        return lambda redis, quartet: len(redis.items) == len(quartet.items) + 1 and b"seen-time" in redis.leaves()
-    return None
-
-
-@hidden
-def noack_read_is_activity(case: Case) -> PartPredicate | None:
-    """A read with NOACK sets the consumer's active time; in Redis only a change of its pending entries does."""
-    if case.named("XREADGROUP") and case.command.has("NOACK") and case.redis.items:
-        return lambda redis, quartet: (redis.data, quartet.kind) == (b"-1", "~ms")
-    return None
-
-
-@part
-def lag_after_deletion(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
-    """Once entries were trimmed or deleted, `entries-read` and `lag` are estimated by the rules of Redis 7.0."""
-    stream = {name.data: value.data for name, value in case.redis.pairs()}
-    # XINFO GROUPS does not show whether that has happened. The comparison of stored data does.
-    nothing_deleted = case.named("XINFO STREAM") and stream.get(b"length") == stream.get(b"entries-added")
-    return quartet if redis.kind == quartet.kind == "counter " and not nothing_deleted else None
-
-
 @effect
 def xsetid_below_deleted(case: Case) -> bool:
     """XSETID accepts an ID below that of a deleted entry."""
@@ -197,12 +134,6 @@ def old_encoding_names(case: Case) -> bool:
     """OBJECT ENCODING has the names of Redis 7.0, which had no listpack for lists, sets, or hashes with expiries."""
     pairs = {(b"listpack", b"quicklist"), (b"listpack", b"hashtable"), (b"listpackex", b"listpack")}
     return case.named("OBJECT ENCODING") and (case.redis.data, case.quartet.data) in pairs
-
-
-@reply
-def unbalanced_streams_text(case: Case) -> bool:
-    """The error for a missing stream ID has the wording of Redis 7.0."""
-    return error(case.redis, "^ERR Unbalanced 'xread") and error(case.quartet, "^ERR Unbalanced XREAD")
 
 
 # Redis 8 has changed or added these.
@@ -337,24 +268,12 @@ def watch_ignores_writes_without_effect(case: Case) -> bool:
     return case.named("EXEC") and written and case.context.watched_unchanged and case.redis.is_nil and case.quartet.kind == "*"
 
 
-@part
-def function_flag_type(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
-    """FUNCTION LIST returns flags as bulk strings instead of simple strings."""
-    return redis._replace(kind="$") if case.named("FUNCTION LIST") and redis.kind == "+" else None
-
-
 # Streams, sorted sets and geospatial indexes.
-
-
-@reply
-def blocking_move_timeout(case: Case) -> bool:
-    """BLMOVE and BRPOPLPUSH time out with a null string instead of a null array."""
-    return case.named("BLMOVE|BRPOPLPUSH") and (case.redis.kind, case.quartet.kind) == ("*-1", "$-1")
 
 
 @effect
 def approximate_xtrim(case: Case) -> bool:
-    """Trimming with `~` removes whole hundreds of entries, where Redis removes whole nodes of any size."""
+    """Trimming with `~` removes whole hundreds of entries or at least 4 kB, where Redis removes whole nodes of any size."""
     both_counted = case.redis.kind == case.quartet.kind == ":"
     return case.named("XTRIM") and case.command.has("~") and both_counted and int(case.quartet.data) < int(case.redis.data)
 
@@ -365,12 +284,17 @@ def approximate_xadd(case: Case) -> PartPredicate | None:
     return (lambda redis, quartet: True) if case.named("XADD") and case.command.has("~") and case.redis.kind == "$" else None
 
 
-@hidden
-def forced_claim_deliveries(case: Case) -> PartPredicate | None:
-    """XCLAIM with FORCE counts one delivery less than Redis for an entry that was not pending."""
-    if case.named("XCLAIM") and case.command.has("FORCE") and case.redis.items:
-        return lambda redis, quartet: redis.kind == quartet.kind == ":" and int(redis.data) == int(quartet.data) + 1
-    return None
+@part
+def longer_double(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """For a few doubles, Redis's algorithm misses the shortest or the closest digits. Both texts are the same number."""
+    if not case.named("B?Z.*|GEO.*|EVAL.*|FCALL") or redis.kind != quartet.kind or (value := number(redis)) is None:
+        return None
+
+    def digits(text: bytes) -> bytes:
+        return text.partition(b"e")[0].replace(b".", b"").strip(b"-0")
+
+    ours, theirs = digits(quartet.data), digits(redis.data)
+    return quartet if number(quartet) == value and ours != theirs and len(ours) == len(digits(b"%r" % value)) else None
 
 
 @part

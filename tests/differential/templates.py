@@ -240,9 +240,9 @@ FAMILIES = {
         """
         3* XADD stream newid field value
         XGROUP CREATE stream group 0 MKSTREAM
-        XREAD [COUNT count] STREAMS &stream =(0 | id | $)
+        XREAD [COUNT count] STREAMS &stream =(0 | id | $ | +)
         XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS &stream =(> | > | 0)
-        ! XREAD [COUNT count] BLOCK 1 STREAMS &stream =(0 | id | $)
+        ! XREAD [COUNT count] BLOCK 1 STREAMS &stream =(0 | id | $ | +)
         ! XREADGROUP GROUP group consumer [COUNT count] BLOCK 1 STREAMS &stream =(> | > | 0)
     """,
     ),

@@ -4,6 +4,7 @@
 //! A script is a `goldenscript` file. `at 5000` sets the clock to this many milliseconds. Each
 //! command then passes through the real parser, and is applied or read one tick later. `empty`
 //! applies an empty entry. `due` shows whether a read of the key would need one.
+//! `protocol 12` sets the cluster's protocol version.
 //! `UPDATE_GOLDENFILES=1 cargo test -p node` rewrites the expected output; review the diff.
 
 use bytes::Bytes;
@@ -25,11 +26,16 @@ use storage::state::ShardState;
 struct StateMachine {
     state: ShardState,
     now: Timestamp,
+    protocol: u8,
 }
 
 impl StateMachine {
     fn new() -> StateMachine {
-        StateMachine { state: ShardState::new(Slot(0), SLOT_COUNT), now: Timestamp::ZERO }
+        StateMachine {
+            state: ShardState::new(Slot(0), SLOT_COUNT),
+            now: Timestamp::ZERO,
+            protocol: proto::versions::Versions::OURS.newest,
+        }
     }
 
     fn write(&mut self, write: &Write) -> String {
@@ -50,7 +56,8 @@ impl StateMachine {
 
     /// Carries out a command. Those over several shards become plain ones, because one shard has
     /// every slot.
-    fn run(&mut self, command: DataCommand) -> String {
+    fn run(&mut self, mut command: DataCommand) -> String {
+        command.revise(self.protocol);
         let key = |read| Read::Key(read);
         match command {
             DataCommand::Read { read, .. } => self.read(&read),
@@ -130,6 +137,10 @@ impl goldenscript::Runner for StateMachine {
                 self.now = self.now.max(Timestamp::from_wall_ms(ms.parse()?));
                 Ok(String::new())
             }
+            ("protocol", [version]) => {
+                self.protocol = version.parse()?;
+                Ok(String::new())
+            }
             ("empty", []) => {
                 self.now = self.now.next();
                 self.state.advance(self.now);
@@ -176,6 +187,7 @@ scenarios! {
     lists_are_pushed_trimmed_and_searched_from_both_ends
     msetex_delex_and_move_change_nothing_unless_their_condition_holds
     object_reports_encodings_as_redis_would
+    operations_keep_their_released_behaviour_until_the_upgrade
     scan_keys_and_randomkey_see_the_whole_key_space
     sets_change_only_when_members_are_added_or_removed
     sorted_sets_are_read_by_rank_score_and_name

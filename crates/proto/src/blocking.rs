@@ -2,7 +2,7 @@
 
 use crate::ids::{Incarnation, Slot};
 use crate::ops::{ListWrite, Read, SortedSetWrite, Step, StreamCursor, StreamRead, StreamWrite, Write};
-use crate::reply::Reply;
+
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;
 use bytes::Bytes;
@@ -19,14 +19,6 @@ pub struct Blocking {
 }
 
 impl Blocking {
-    /// The reply after a timeout.
-    pub fn nothing(&self) -> Reply {
-        match self.tries.first() {
-            Some((_, Step::Write(Write::List(ListWrite::Move { .. })))) => Reply::Nil,
-            _ => Reply::NilArray,
-        }
-    }
-
     /// The slots of all its keys.
     pub fn slots(&self) -> Vec<Slot> {
         let to = |step: &Step| match step {
@@ -112,6 +104,7 @@ pub fn awaited(step: &Step) -> Vec<(Bytes, Awaited)> {
         Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) => {
             let behind = |place: &StreamCursor| match place {
                 StreamCursor::After(id) => Awaited::Entry(*id),
+                StreamCursor::Last => Awaited::Entry(StreamId::ZERO),
                 StreamCursor::End => Awaited::Entry(StreamId::MAX),
             };
             keys.iter().cloned().zip(after.iter().map(behind)).collect()

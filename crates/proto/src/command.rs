@@ -296,7 +296,11 @@ impl Command {
         };
         let is_later = match self {
             Command::Write { write, .. } if write.needs_redis_8() => return Versions::REDIS_8,
-            Command::Across(across) if across.step.as_write().is_some_and(Write::needs_redis_8) => {
+            Command::Read { read, .. } if read.needs_redis_8() => return Versions::REDIS_8,
+            Command::Blocking(blocking) if blocking.tries.iter().any(|(_, step)| step.needs_redis_8()) => {
+                return Versions::REDIS_8;
+            }
+            Command::Across(across) if across.step.needs_redis_8() => {
                 return Versions::REDIS_8;
             }
             Command::Read { read: Read::Hash(HashRead::Ttl { .. } | HashRead::ScanNames { .. }), .. }

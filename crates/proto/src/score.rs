@@ -3,8 +3,8 @@
 //! Every number but NaN is a score, infinities too. Minus zero becomes zero, so a score has one
 //! encoding and replicas agree byte for byte.
 //!
-//! A score is written as Redis 7.0 writes doubles, C's `%.17g`: 17 significant digits, which read
-//! back as the same number, without the zeros at the end.
+//! Clients get the shortest text that reads back as the same number. Stored replies have C's
+//! `%.17g`, which must not change because digests cover it.
 
 use crate::commands::number::is_float;
 use serde::{Deserialize, Serialize};
@@ -77,7 +77,26 @@ impl fmt::Display for Score {
     }
 }
 
-/// A double as replies show it, C's `%.17g`: with an exponent below 10⁻⁴ and from 10¹⁷ on.
+/// A double as clients get it. The choice between plain and scientific notation is that of Redis.
+pub fn shortest_text(number: f64) -> String {
+    if !number.is_finite() || number == 0.0 {
+        return double_to_text(number);
+    }
+    if number.fract() == 0.0 && number.abs() <= (1_u64 << 62) as f64 {
+        return (number as i64).to_string();
+    }
+    let scientific = format!("{number:e}");
+    let (mantissa, exponent) = scientific.split_once('e').expect("the form has an exponent");
+    let exponent: i32 = exponent.parse().expect("the exponent is a number");
+    let decimals = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32 - 1 - exponent;
+    if (-7..7).contains(&decimals) || exponent.abs() < 4 {
+        number.to_string()
+    } else {
+        format!("{mantissa}e{exponent:+}")
+    }
+}
+
+/// A double as replicas store it, C's `%.17g`: with an exponent below 10⁻⁴ and from 10¹⁷ on.
 pub fn double_to_text(number: f64) -> String {
     if number.is_nan() {
         return "nan".to_owned();
@@ -119,6 +138,19 @@ pub fn double_to_text(number: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clients_get_the_shortest_text_and_peers_get_17_digits() {
+        let of_redis = "1.1 -0 -inf 1e-7 0.000001 1.5e-6 1.2345e-4 0.0012345 1234.123456789 1.2345123456789e+4 \
+            1000000000000000000 5e+18 123456789012345670000000 1.2345678901234568e+24";
+        for text in of_redis.split(' ') {
+            assert_eq!(shortest_text(text.parse().expect("a number")), text);
+        }
+        assert_eq!(
+            crate::resp::encode_for_peer(&crate::reply::Reply::Double(1.1)),
+            ",1.1000000000000001\r\n"
+        );
+    }
 
     #[test]
     fn doubles_are_written_as_the_c_library_does_and_read_back() {

@@ -8,7 +8,7 @@ use mlua::{IntoLua, Lua, Table, Value};
 use proto::limits::{MAX_NESTING, MAX_SCRIPT_LINE_BYTES, MAX_SCRIPT_REPLY_BYTES};
 use proto::reply::Reply;
 use proto::resp::Version;
-use proto::score::double_to_text;
+use proto::score::shortest_text;
 use proto::script::Exceeded;
 
 /// Converts the reply of a command for a script.
@@ -32,7 +32,7 @@ impl ToLua<'_> {
             Reply::Array(items) | Reply::Push(items) => self.array(items.len(), items),
             Reply::Nil | Reply::NilArray => Ok(if is_resp2 { Value::Boolean(false) } else { Value::Nil }),
             Reply::Bool(truth) if is_resp2 => Ok(Value::Number(truth.into())),
-            Reply::Double(number) if is_resp2 => self.value(Reply::bulk(double_to_text(number))),
+            Reply::Double(number) if is_resp2 => self.value(Reply::bulk(shortest_text(number))),
             Reply::Verbatim(_, text) | Reply::BigNumber(text) if is_resp2 => self.value(Reply::bulk(text)),
             Reply::Set(members) if is_resp2 => self.array(members.len(), members),
             Reply::Map(pairs) | Reply::Pairs(pairs) if is_resp2 => {

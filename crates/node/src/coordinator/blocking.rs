@@ -188,7 +188,7 @@ impl Coordinator {
         let until = blocking.timeout_ms.map(|ms| now + Duration::from_millis(ms));
         blocked.deadlines.extend(until.map(|until| (until, id)));
         blocked.by_connection.insert(connection, id);
-        let nothing = plain(blocking.nothing());
+        let nothing = plain(Reply::NilArray);
         let steps: Vec<Step> = match blocking.tries.first() {
             Some((_, Step::Read(Read::Stream(_)) | Step::Write(Write::Stream(_)))) => {
                 blocking.into_one().into_iter().collect()

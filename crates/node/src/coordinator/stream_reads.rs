@@ -96,7 +96,7 @@ pub(super) fn split(across: &Across, routing: &Routing) -> (Gather, Vec<(GroupId
         }
         Step::Write(Write::Stream(StreamWrite::ReadGroup { after, no_ack, .. })) => {
             streams.iter_mut().zip(after).for_each(|(stream, after)| stream.delivers = after.is_none());
-            Gather::Streams(Box::new(Merge { streams, no_ack: Some(*no_ack) }))
+            Gather::Streams(Box::new(Merge { streams, no_ack: Some(no_ack.is_on()) }))
         }
         _ => Gather::Streams(Box::new(Merge { streams, no_ack: None })),
     };

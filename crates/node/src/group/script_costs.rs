@@ -119,7 +119,7 @@ fn of_read(state: &ShardState, read: &Read) -> Cost {
         }
         Read::Set(SetRead::Scan { key, .. })
         | Read::Hash(HashRead::Scan { key, .. } | HashRead::ScanNames { key, .. })
-        | Read::SortedSet(SortedSetRead::Scan { key, .. }) => {
+        | Read::SortedSet(SortedSetRead::Scan { key, .. } | SortedSetRead::RevisedScan { key, .. }) => {
             effort().min(MAX_SCAN_COUNT.into()).min(bytes(state, [key]) / 16) * 4
         }
         Read::Set(SetRead::Combine { keys, operation }) => combining(state, keys, *operation),

@@ -467,7 +467,7 @@ impl ScriptData<'_, '_> {
         if let Some(reply) = self.own(argv) {
             return reply;
         }
-        let command = match parse_in(self.script.database, argv) {
+        let mut command = match parse_in(self.script.database, argv) {
             Ok(command) => command,
             Err(rejection) => return to_script_error(rejection),
         };
@@ -487,6 +487,7 @@ impl ScriptData<'_, '_> {
             self.run.is_elsewhere = true;
             return Reply::error(ELSEWHERE);
         }
+        command.revise(self.run.sandbox.protocol);
         let Some(step) = command.into_step() else {
             return Reply::error(NOT_ALLOWED);
         };
@@ -518,20 +519,12 @@ impl ScriptData<'_, '_> {
             ("select", [_, number]) if **number == *self.script.database.number().to_string().as_bytes() => {
                 Some(Reply::OK)
             }
-            ("xread" | "xreadgroup", [_, words @ ..]) if blocks(words) => Some(Reply::error(format!(
-                "ERR {} command is not allowed with BLOCK option from scripts",
-                row.name
-            ))),
+
             _ if row.flags.contains(&"noscript") => Some(Reply::error(NOT_ALLOWED)),
             _ if matches!(row.family, Family::Data(_)) || !row.subcommands().is_empty() => None,
             _ => Some(Reply::error(NOT_ALLOWED)),
         }
     }
-}
-
-fn blocks(words: &[Bytes]) -> bool {
-    let options = words.iter().take_while(|word| !word.eq_ignore_ascii_case(b"streams"));
-    options.into_iter().any(|word| word.eq_ignore_ascii_case(b"block"))
 }
 
 /// Converts errors to the texts that Redis returns to scripts, because scripts compare them.

@@ -12,7 +12,9 @@ use crate::state_machine::types::{
 };
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::ops::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write};
+use proto::ops::{
+    Flag, HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write,
+};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -91,7 +93,7 @@ pub fn grows(write: &Write) -> bool {
             StreamWrite::Add { .. }
                 | StreamWrite::CreateGroup { .. }
                 | StreamWrite::CreateConsumer { .. }
-                | StreamWrite::ReadGroup { no_ack: false, .. }
+                | StreamWrite::ReadGroup { no_ack: Flag::Off | Flag::RevisedOff, .. }
                 | StreamWrite::Claim { .. }
         ),
     }

@@ -230,6 +230,7 @@ fn scope_of(read: &Read) -> ReadScope<'_> {
             | SortedSetRead::Range { key, .. }
             | SortedSetRead::Rank { key, .. }
             | SortedSetRead::Scan { key, .. }
+            | SortedSetRead::RevisedScan { key, .. }
             | SortedSetRead::RandomMember { key, .. } => one(key),
             SortedSetRead::Combine { combination, .. } => ReadScope::Keys(&combination.keys),
             SortedSetRead::InterCard { keys, .. } => ReadScope::Keys(keys),

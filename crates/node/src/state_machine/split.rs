@@ -12,6 +12,7 @@ use proto::ops::{
     KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
+use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 use storage::state::{ShardState, encode_item};
 
@@ -118,17 +119,20 @@ fn delivery_of(write: &Write, reply: &Reply, key: &Bytes) -> Option<Write> {
         return None;
     };
     let mut ids = keys.iter().zip(after).filter(|(other, _)| *other == key);
-    let (Some((_, after)), None, Reply::ByKey(streams)) = (ids.next(), ids.next(), reply) else {
-        return None;
-    };
+    let (Some((_, after)), None) = (ids.next(), ids.next()) else { return None };
+    let streams = if let Reply::ByKey(streams) = reply { &streams[..] } else { &[] };
     let name = Reply::Bulk(key.slice_ref(plain(key)));
-    let (_, Reply::Array(entries)) = streams.iter().find(|(other, _)| *other == name)? else { return None };
+    let (after, count) = match streams.iter().find(|(other, _)| *other == name) {
+        Some((_, Reply::Array(entries))) => (*after, entries.len() as u64),
+        // This delivers nothing, and records that the consumer was seen.
+        _ => (Some(StreamId::MAX), 0),
+    };
     Some(Write::Stream(StreamWrite::ReadGroup {
         keys: vec![key.clone()],
-        after: vec![*after],
+        after: vec![after],
         group: group.clone(),
         consumer: consumer.clone(),
-        count: entries.len() as u64,
+        count,
         no_ack: *no_ack,
     }))
 }

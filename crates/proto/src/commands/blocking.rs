@@ -18,7 +18,7 @@ use bytes::Bytes;
 type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("blmove", 6, &["write", "denyoom", "noscript", "blocking"], Family::Data(blmove))
+    Row::new("blmove", 6, &["write", "denyoom", "blocking"], Family::Data(blmove))
         .docs("list", "6.2.0", "Like LMOVE, but blocks while the source is empty.")
         .syntax("source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout")
         .keys(1, 2, 1, &["RW access delete", "RW insert"])
@@ -28,17 +28,17 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("timeout numkeys key... (LEFT | RIGHT) [COUNT count]")
         .movable_keys(&["RW access delete"])
         .levels(Levels::Strong),
-    Row::new("blpop", -3, &["write", "noscript", "blocking"], Family::Data(blpop))
+    Row::new("blpop", -3, &["write", "blocking"], Family::Data(blpop))
         .docs("list", "2.0.0", "Pops the head of the first non-empty list, or blocks.")
         .syntax("key... timeout")
         .keys(1, -2, 1, &["RW access delete"])
         .levels(Levels::Strong),
-    Row::new("brpop", -3, &["write", "noscript", "blocking"], Family::Data(brpop))
+    Row::new("brpop", -3, &["write", "blocking"], Family::Data(brpop))
         .docs("list", "2.0.0", "Pops the tail of the first non-empty list, or blocks.")
         .syntax("key... timeout")
         .keys(1, -2, 1, &["RW access delete"])
         .levels(Levels::Strong),
-    Row::new("brpoplpush", 4, &["write", "denyoom", "noscript", "blocking"], Family::Data(brpoplpush))
+    Row::new("brpoplpush", 4, &["write", "denyoom", "blocking"], Family::Data(brpoplpush))
         .docs("list", "2.2.0", "Like RPOPLPUSH, but blocks while the source is empty.")
         .syntax("source destination timeout")
         .keys(1, 2, 1, &["RW access delete", "RW insert"])
@@ -48,12 +48,12 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("timeout numkeys key... (MIN | MAX) [COUNT count]")
         .movable_keys(&["RW access delete"])
         .levels(Levels::Strong),
-    Row::new("bzpopmax", -3, &["write", "noscript", "blocking", "fast"], Family::Data(bzpopmax))
+    Row::new("bzpopmax", -3, &["write", "blocking", "fast"], Family::Data(bzpopmax))
         .docs("sorted-set", "5.0.0", "Pops the highest-scored member, or blocks.")
         .syntax("key... timeout")
         .keys(1, -2, 1, &["RW access delete"])
         .levels(Levels::Strong),
-    Row::new("bzpopmin", -3, &["write", "noscript", "blocking", "fast"], Family::Data(bzpopmin))
+    Row::new("bzpopmin", -3, &["write", "blocking", "fast"], Family::Data(bzpopmin))
         .docs("sorted-set", "5.0.0", "Pops the lowest-scored member, or blocks.")
         .syntax("key... timeout")
         .keys(1, -2, 1, &["RW access delete"])
@@ -163,14 +163,11 @@ mod tests {
     #[test]
     fn keys_of_one_slot_are_tried_together_and_the_timeout_is_in_seconds() {
         let Ok(Command::Blocking(blocking)) = parse("BLPOP {a}1 {a}2 b 1.5") else { panic!("not blocking") };
-        assert_eq!(
-            (blocking.tries.len(), blocking.timeout_ms, blocking.nothing()),
-            (2, Some(1_500), Reply::NilArray)
-        );
+        assert_eq!((blocking.tries.len(), blocking.timeout_ms), (2, Some(1_500)));
         let Ok(Command::Blocking(blocking)) = parse("BLMOVE {a}1 {a}2 LEFT RIGHT 0") else {
             panic!("not blocking")
         };
-        assert_eq!((blocking.timeout_ms, blocking.nothing()), (None, Reply::Nil));
+        assert_eq!(blocking.timeout_ms, None);
         assert!(parse("BLMPOP 0.1 2 a b LEFT COUNT 3").is_ok() && parse("BZMPOP 0 1 a MIN").is_ok());
     }
 

@@ -57,7 +57,7 @@ pub fn command_docs(names: &[Bytes]) -> Reply {
 pub fn command_list(arguments: &[Bytes], matches: impl Fn(&[u8], &[u8]) -> bool) -> Reply {
     let all = || table().iter();
     let chosen: Vec<&Row> = match arguments {
-        [] => all().filter(|row| row.container().is_none()).collect(),
+        [] => all().collect(),
         [word, kind, argument] if is(word, "FILTERBY") => {
             if is(kind, "MODULE") {
                 Vec::new()

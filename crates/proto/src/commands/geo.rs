@@ -268,7 +268,7 @@ impl Search {
             unit_m: self.unit_m,
             farthest_first: self.farthest_first,
             count: self.count,
-            any: self.any,
+            any: self.any.into(),
             with_distance: self.with_distance,
             with_coordinates: self.with_coordinates,
             with_hash: self.with_hash,

@@ -169,9 +169,10 @@ fn xreadgroup(_: &Row, argv: &[Bytes]) -> ParseResult {
     reading.command(|keys, ids| {
         let after = |argument: &Bytes| match &argument[..] {
             b">" => Ok(None),
-            b"$" => Err(Reply::error(
-                "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
-            )),
+            [sign @ (b'$' | b'+')] => Err(Reply::error(format!(
+                "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The {0} ID would just return an empty result set.",
+                char::from(*sign)
+            ))),
             given => id(given).map(Some),
         };
         Ok(Step::Write(Write::Stream(StreamWrite::ReadGroup {
@@ -180,7 +181,7 @@ fn xreadgroup(_: &Row, argv: &[Bytes]) -> ParseResult {
             group: group.clone(),
             consumer: consumer.clone(),
             count: reading.count,
-            no_ack: reading.no_ack,
+            no_ack: reading.no_ack.into(),
         })))
     })
 }
@@ -204,7 +205,7 @@ fn xclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
         delivered: Delivered::Now,
         deliveries: None,
         force: false,
-        only_ids: false,
+        only_ids: false.into(),
         last: StreamId::ZERO,
     };
     let mut rest = &argv[5 + ids.len()..];
@@ -219,7 +220,7 @@ fn xclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
                 after
             }
             _ if is(word, "JUSTID") => {
-                options.only_ids = true;
+                options.only_ids = true.into();
                 after
             }
             [ms, after @ ..] if is(word, "IDLE") => {
@@ -270,7 +271,8 @@ fn xautoclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
         };
     }
     let (key, group, consumer) = (argv[1].clone(), name(&argv[2])?, name(&argv[3])?);
-    let claim = StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids };
+    let claim =
+        StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids: only_ids.into() };
     write(&argv[1], Write::Stream(claim))
 }
 

@@ -188,7 +188,7 @@ impl Options {
         // Approximate trimming removes whole hundreds, but programs rely on `MAXLEN ~ 0` emptying
         // the stream.
         Ok(Some(Trim {
-            roughly: self.roughly && (kept != TrimStrategy::Newest(0) || self.limit.is_some()),
+            roughly: (self.roughly && (kept != TrimStrategy::Newest(0) || self.limit.is_some())).into(),
             kept,
             limit,
         }))
@@ -350,9 +350,11 @@ impl ReadOptions {
                 }
                 [_, ..] if is(word, "STREAMS") => {
                     if after.len() % 2 != 0 {
-                        return Err(Reply::error(
-                            "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
-                        ));
+                        let (name, signs) =
+                            if has_group { ("xreadgroup", " or '>'") } else { ("xread", ", '+', or '$'") };
+                        return Err(Reply::error(format!(
+                            "ERR Unbalanced '{name}' list of streams: for each stream key an ID{signs} must be specified."
+                        )));
                     }
                     let (keys, ids) = after.split_at(after.len() / 2);
                     (reading.keys, reading.ids) = (keys.to_vec(), ids.to_vec());
@@ -405,6 +407,7 @@ fn xread(_: &Row, argv: &[Bytes]) -> ParseResult {
     reading.command(|keys, ids| {
         let after = |id: &Bytes| match &id[..] {
             b"$" => Ok(StreamCursor::End),
+            b"+" => Ok(StreamCursor::Last),
             b">" => Err(Reply::error(
                 "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
             )),
@@ -452,7 +455,7 @@ mod tests {
             panic!("not an XADD")
         };
         assert_eq!((id, fields.len()), (NewId::NextIn(9), 2));
-        assert_eq!(trim, Some(Trim { kept: TrimStrategy::Newest(5), roughly: true, limit: 7 }));
+        assert_eq!(trim, Some(Trim { kept: TrimStrategy::Newest(5), roughly: true.into(), limit: 7 }));
         for (line, expected) in [
             ("XADD s * a", "wrong number of arguments for 'xadd'"),
             ("XADD s 0-0 a b", "greater than 0-0"),

@@ -431,6 +431,9 @@ fn operations_that_protocol_12_lacks_wait_for_the_upgrade() {
         "xdelex s ids 1 1",
         "xackdel s g ids 1 1",
         "move k 1",
+        "xread streams s +",
+        "xread streams a b 0 +",
+        "xread block 1 streams s +",
     ] {
         assert_eq!(command(line).protocol(), 13, "{line}");
     }
@@ -443,4 +446,16 @@ fn a_key_must_fit_the_database_that_it_goes_to() {
         assert_eq!(error_of(&line), format!("ERR key is longer than {} bytes", MAX_KEY_BYTES - TAG_BYTES));
     }
     assert_eq!(error_of("move k 16"), "ERR DB index is out of range");
+}
+
+#[test]
+fn operations_are_revised_only_after_the_upgrade() {
+    for line in ["zscan z 0", "xtrim s maxlen ~ 1", "xreadgroup group g c block 1 streams s >"] {
+        let original = Command::Transaction { watches: Vec::new(), commands: vec![command(line)] };
+        let mut revised = original.clone();
+        revised.revise(12);
+        assert_eq!(revised, original);
+        revised.revise(13);
+        assert_ne!(revised, original);
+    }
 }

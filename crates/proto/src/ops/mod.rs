@@ -28,6 +28,7 @@ pub use effects::WeakSemantics;
 pub use hashes::{HashRead, HashWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
+pub use revisions::Flag;
 pub use selections::{Center, GeoQuery, SelectionRead, SelectionWrite, Shape, SortQuery};
 pub use sets::{ElementScan, SetOperation, SetRead, SetWrite};
 pub use sorted_sets::{

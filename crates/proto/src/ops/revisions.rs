@@ -1,9 +1,131 @@
-//! The operations that need `Versions::REDIS_8`.
+//! The operations that need `Versions::REDIS_8`: new ones, and revised forms of older ones.
+//!
+//! A released operation must keep its effect and its reply, because logs are replayed and replicas
+//! of two releases apply the same entries. That includes reads, whose replies a transaction stores.
+//! Where Redis has changed since 7.0, an operation therefore has a second, *revised* form. Parsers
+//! produce the original, and [`Command::revise`] converts it if the cluster's protocol allows that.
 
-use super::{HashWrite, KeyWrite, StreamWrite, StringWrite, Write};
+use super::{
+    HashWrite, KeyWrite, Read, SelectionRead, SelectionWrite, SortedSetRead, Step, StreamCursor, StreamRead,
+    StreamWrite, StringWrite, Write,
+};
+use crate::command::Command;
+use crate::versions::Versions;
+use serde::{Deserialize, Serialize};
+use std::mem::take;
+
+/// A boolean option, together with the form of the operation that has it. The first two variants
+/// have the encoding of a `bool`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Flag {
+    /// Not given, in the original form.
+    Off,
+    /// Given, in the original form.
+    On,
+    /// Not given, in the revised form.
+    RevisedOff,
+    /// Given, in the revised form.
+    RevisedOn,
+}
+
+impl Flag {
+    /// Whether the option was given.
+    pub fn is_on(self) -> bool {
+        matches!(self, Flag::On | Flag::RevisedOn)
+    }
+
+    /// Whether the operation has the revised form.
+    pub fn is_revised(self) -> bool {
+        matches!(self, Flag::RevisedOff | Flag::RevisedOn)
+    }
+
+    fn revise(&mut self) {
+        *self = if self.is_on() { Flag::RevisedOn } else { Flag::RevisedOff };
+    }
+}
+
+impl From<bool> for Flag {
+    fn from(is_on: bool) -> Flag {
+        if is_on { Flag::On } else { Flag::Off }
+    }
+}
+
+impl Command {
+    /// Converts its operations to their revised forms, if a cluster on this protocol has them.
+    #[inline]
+    pub fn revise(&mut self, protocol: u8) {
+        match self {
+            _ if protocol < Versions::REDIS_8 => {}
+            Command::Read { read, .. } => read.revise(),
+            Command::Write { write, .. } => write.revise(),
+            Command::Across(across) => across.step.revise(),
+            Command::Blocking(blocking) => blocking.tries.iter_mut().for_each(|(_, step)| step.revise()),
+            Command::Transaction { commands, .. } => commands.iter_mut().for_each(|one| one.revise(protocol)),
+            _ => {}
+        }
+    }
+}
+
+impl Step {
+    fn revise(&mut self) {
+        match self {
+            Step::Read(read) => read.revise(),
+            Step::Write(write) => write.revise(),
+            Step::Publish(_) => {}
+        }
+    }
+
+    /// Whether earlier protocol versions lack this operation in any form.
+    pub(crate) fn needs_redis_8(&self) -> bool {
+        match self {
+            Step::Read(read) => read.needs_redis_8(),
+            Step::Write(write) => write.needs_redis_8(),
+            Step::Publish(_) => false,
+        }
+    }
+}
+
+impl Read {
+    fn revise(&mut self) {
+        *self = match self {
+            Read::Selection(SelectionRead::GeoSearch { query, .. }) => return query.any.revise(),
+            Read::Selection(SelectionRead::Positions { key, members }) => {
+                Read::Selection(SelectionRead::RevisedPositions { key: take(key), members: take(members) })
+            }
+            Read::SortedSet(SortedSetRead::Scan { key, scan }) => {
+                Read::SortedSet(SortedSetRead::RevisedScan { key: take(key), scan: scan.clone() })
+            }
+            Read::Stream(StreamRead::Groups { key }) => {
+                Read::Stream(StreamRead::RevisedGroups { key: take(key) })
+            }
+            Read::Stream(StreamRead::FullInfo { key, count }) => {
+                Read::Stream(StreamRead::RevisedFullInfo { key: take(key), count: *count })
+            }
+            _ => return,
+        };
+    }
+
+    /// Whether earlier protocol versions lack this read in any form.
+    pub(crate) fn needs_redis_8(&self) -> bool {
+        matches!(self, Read::Stream(StreamRead::Read { after, .. }) if after.contains(&StreamCursor::Last))
+    }
+}
 
 impl Write {
-    /// Whether earlier protocol versions lack this write.
+    fn revise(&mut self) {
+        match self {
+            Write::Stream(StreamWrite::Add { trim: Some(trim), .. } | StreamWrite::Trim { trim, .. }) => {
+                trim.roughly.revise()
+            }
+            Write::Stream(StreamWrite::ReadGroup { no_ack, .. }) => no_ack.revise(),
+            Write::Stream(StreamWrite::Claim { options, .. }) => options.only_ids.revise(),
+            Write::Stream(StreamWrite::AutoClaim { only_ids, .. }) => only_ids.revise(),
+            Write::Selection(SelectionWrite::GeoSearch { query, .. }) => query.any.revise(),
+            _ => {}
+        }
+    }
+
+    /// Whether earlier protocol versions lack this write in any form.
     pub(crate) fn needs_redis_8(&self) -> bool {
         matches!(
             self,

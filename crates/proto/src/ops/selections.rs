@@ -3,6 +3,7 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::Flag;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +37,8 @@ pub struct GeoQuery {
     /// COUNT; 0: all.
     pub count: u64,
     /// ANY: the first that are found, not the nearest.
-    pub any: bool,
+    /// A revised search includes the edges of the map, and returns coordinates as doubles.
+    pub any: Flag,
     pub with_distance: bool,
     pub with_coordinates: bool,
     pub with_hash: bool,
@@ -80,6 +82,8 @@ pub enum SelectionRead {
     GeoSearch { key: Bytes, query: Box<GeoQuery> },
     /// SORT.
     Sorted { key: Bytes, query: Box<SortQuery> },
+    /// `Positions` with coordinates as doubles.
+    RevisedPositions { key: Bytes, members: Vec<Bytes> },
 }
 
 fn all(names: &[Bytes]) -> usize {
@@ -127,6 +131,7 @@ impl SelectionRead {
     pub fn key(&self) -> &Bytes {
         match self {
             SelectionRead::Positions { key, .. }
+            | SelectionRead::RevisedPositions { key, .. }
             | SelectionRead::Hashes { key, .. }
             | SelectionRead::Distance { key, .. }
             | SelectionRead::GeoSearch { key, .. }
@@ -136,7 +141,9 @@ impl SelectionRead {
 
     pub(super) fn payload_bytes(&self) -> usize {
         match self {
-            SelectionRead::Positions { members, .. } | SelectionRead::Hashes { members, .. } => all(members),
+            SelectionRead::Positions { members, .. }
+            | SelectionRead::RevisedPositions { members, .. }
+            | SelectionRead::Hashes { members, .. } => all(members),
             SelectionRead::Distance { first, second, .. } => first.len() + second.len(),
             SelectionRead::GeoSearch { query, .. } => query.payload_bytes(),
             SelectionRead::Sorted { query, .. } => query.payload_bytes(),

@@ -144,4 +144,6 @@ pub enum SortedSetRead {
     Combine { combination: Combination, with_scores: bool },
     /// ZINTERCARD; all keys in one shard. `limit` 0 means no limit.
     InterCard { keys: Vec<Bytes>, limit: u64 },
+    /// `Scan` with scores in their shortest form.
+    RevisedScan { key: Bytes, scan: ElementScan },
 }

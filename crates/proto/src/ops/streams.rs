@@ -3,6 +3,7 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::Flag;
 use crate::stream_id::StreamId;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -31,8 +32,8 @@ pub enum TrimStrategy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trim {
     pub kept: TrimStrategy,
-    /// `~`: approximate trimming, which can keep more.
-    pub roughly: bool,
+    /// `~`: approximate trimming, which can keep more. Revised, it bounds the bytes of the surplus.
+    pub roughly: Flag,
     /// LIMIT: the maximum number of entries to remove. 0 means no limit.
     pub limit: u64,
 }
@@ -44,6 +45,8 @@ pub enum StreamCursor {
     After(StreamId),
     /// `$`: after the last entry.
     End,
+    /// `+` in XREAD: before the last entry.
+    Last,
 }
 
 /// When a claimed entry counts as delivered.
@@ -65,7 +68,7 @@ pub struct ClaimOptions {
     /// FORCE: also claims entries that are not pending.
     pub force: bool,
     /// JUSTID: the reply has only the IDs.
-    pub only_ids: bool,
+    pub only_ids: Flag,
     /// LASTID: advances the group's last delivered ID to this.
     pub last: StreamId,
 }
@@ -110,7 +113,7 @@ pub enum StreamWrite {
         group: Bytes,
         consumer: Bytes,
         count: u64,
-        no_ack: bool,
+        no_ack: Flag,
     },
     /// XACK.
     Acknowledge { key: Bytes, group: Bytes, ids: Vec<StreamId> },
@@ -131,7 +134,7 @@ pub enum StreamWrite {
         min_idle_ms: u64,
         from: StreamId,
         count: u64,
-        only_ids: bool,
+        only_ids: Flag,
     },
     /// XDELEX, or XACKDEL if it has a group.
     DeleteEx { key: Bytes, group: Option<Bytes>, ids: Vec<StreamId>, references: References },
@@ -168,6 +171,10 @@ pub enum StreamRead {
     Groups { key: Bytes },
     /// XINFO CONSUMERS.
     Consumers { key: Bytes, group: Bytes },
+    /// `FullInfo` with a lag that accounts for trimmed entries.
+    RevisedFullInfo { key: Bytes, count: u64 },
+    /// `Groups` with such a lag.
+    RevisedGroups { key: Bytes },
 }
 
 impl StreamWrite {
@@ -207,6 +214,8 @@ impl StreamRead {
             | StreamRead::Info { key }
             | StreamRead::FullInfo { key, .. }
             | StreamRead::Groups { key }
+            | StreamRead::RevisedGroups { key }
+            | StreamRead::RevisedFullInfo { key, .. }
             | StreamRead::Consumers { key, .. } => std::slice::from_ref(key),
         }
     }

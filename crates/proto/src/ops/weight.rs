@@ -246,7 +246,8 @@ impl Read {
                     SortedSetRead::Card { key } | SortedSetRead::RandomMember { key, .. } => key.len(),
                     SortedSetRead::Count { key, range: of } => key.len() + range(of),
                     SortedSetRead::Range { key, query, .. } => key.len() + range(&query.range),
-                    SortedSetRead::Scan { key, scan: step } => key.len() + scan(step),
+                    SortedSetRead::Scan { key, scan: step }
+                    | SortedSetRead::RevisedScan { key, scan: step } => key.len() + scan(step),
                     SortedSetRead::Combine { combination, .. } => {
                         all(&combination.keys) + combination.weights.len() * 8
                     }

@@ -9,7 +9,7 @@
 
 use super::Version;
 use crate::reply::Reply;
-use crate::score::double_to_text;
+use crate::score::{double_to_text, shortest_text};
 use bytes::{BufMut, Bytes, BytesMut};
 
 /// The receiver of the bytes.
@@ -75,7 +75,8 @@ fn put(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
             header(kind, length(items.len()), out);
             pairs(items, resp2, dialect, out);
         }
-        Reply::Double(number) if resp2 => bulk(double_to_text(*number).as_bytes(), out),
+        Reply::Double(number) if resp2 => bulk(shortest_text(*number).as_bytes(), out),
+        Reply::Double(number) if dialect == Dialect::Resp3 => line(b',', &shortest_text(*number), out),
         Reply::Double(number) => line(b',', &double_to_text(*number), out),
         Reply::Bool(truth) if resp2 => header(b':', i64::from(*truth), out),
         Reply::Bool(truth) => out.put_slice(if *truth { b"#t\r\n" } else { b"#f\r\n" }),

@@ -82,7 +82,7 @@ fn more(key: &[u8], values: &[Bytes]) -> Vec<Command> {
             group,
             consumer,
             count: 1,
-            no_ack: false,
+            no_ack: false.into(),
         }),
         Write::List(ListWrite::Push {
             key: queue,

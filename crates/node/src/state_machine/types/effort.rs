@@ -64,7 +64,7 @@ pub(crate) fn effort(state: &ShardState, read: &Read) -> usize {
             SortedSetRead::Scores { members, .. } => members.len(),
             SortedSetRead::Range { key, query, .. } => selected_len(state, key, query),
             SortedSetRead::RandomMember { count, .. } => drawn(count),
-            SortedSetRead::Scan { scan, .. } => scan.count as usize,
+            SortedSetRead::Scan { scan, .. } | SortedSetRead::RevisedScan { scan, .. } => scan.count as usize,
             SortedSetRead::Combine { combination, .. } => combined(&combination.keys),
             SortedSetRead::InterCard { keys, .. } => combined(keys),
             _ => 1,
@@ -90,7 +90,9 @@ pub(crate) fn effort(state: &ShardState, read: &Read) -> usize {
             };
             match read {
                 StreamRead::Range { count, .. } => most(count.unwrap_or(0)),
-                StreamRead::Read { count, .. } | StreamRead::FullInfo { count, .. } => most(*count),
+                StreamRead::Read { count, .. }
+                | StreamRead::FullInfo { count, .. }
+                | StreamRead::RevisedFullInfo { count, .. } => most(*count),
                 StreamRead::Pending { count, .. } => *count as usize,
                 _ => 1,
             }

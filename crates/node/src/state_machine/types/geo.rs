@@ -52,13 +52,20 @@ fn degrees_reply(degrees: f64) -> Reply {
     Reply::bulk(text.trim_end_matches('0').trim_end_matches('.').to_owned())
 }
 
-fn position_reply((longitude, latitude): (f64, f64)) -> Reply {
-    Reply::Array(vec![degrees_reply(longitude), degrees_reply(latitude)])
+fn position_reply((longitude, latitude): (f64, f64), is_revised: bool) -> Reply {
+    Reply::Array([longitude, latitude].map(if is_revised { Reply::Double } else { degrees_reply }).into())
 }
 
-pub(super) fn positions(state: &ShardState, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
+pub(super) fn positions(
+    state: &ShardState,
+    key: &[u8],
+    members: &[Bytes],
+    is_revised: bool,
+) -> Result<Reply, Reply> {
     let sorted = look::<SortedSet>(state, key)?;
-    let shown = |member: &Bytes| position(sorted, member).map_or(Reply::NilArray, position_reply);
+    let shown = |member: &Bytes| {
+        position(sorted, member).map_or(Reply::NilArray, |at| position_reply(at, is_revised))
+    };
     Ok(Reply::Array(members.iter().map(shown).collect()))
 }
 
@@ -182,12 +189,18 @@ fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
 }
 
 /// The ranks of the members in the cells that a search visits.
-fn ranks(sorted: &SortedSet, center: (f64, f64), shape: Shape) -> impl Iterator<Item = Range<usize>> {
+fn ranks(sorted: &SortedSet, center: (f64, f64), query: &GeoQuery) -> impl Iterator<Item = Range<usize>> {
     let rank = |number: u64| {
         let score = Score::new(number as f64).expect("a number");
         sorted.order().partition_point(|ranked| ranked.score < score)
     };
-    cells(&Area::around(center, shape)).into_iter().map(move |range| rank(range.start)..rank(range.end))
+    let areas = Area::around(center, query.shape);
+    // A position on the eastern or northern edge has a score beyond those of all cells.
+    let reaches_edge =
+        |area: &Area| area.longitudes.1 >= geo::LONGITUDES.1 || area.latitudes.1 >= geo::LATITUDES.1;
+    let has_edges = query.any.is_revised() && areas.iter().any(reaches_edge);
+    let edges = has_edges.then_some(1 << (2 * geo::STEPS)..1 << (2 * geo::STEPS + 2));
+    cells(&areas).into_iter().chain(edges).map(move |range| rank(range.start)..rank(range.end))
 }
 
 /// The maximum number of members that a search visits.
@@ -198,14 +211,13 @@ pub(super) fn candidates(state: &ShardState, key: &[u8], query: &GeoQuery) -> us
     if sorted.len() <= FEW {
         return sorted.len();
     }
-    center_of(sorted, query)
-        .map_or(0, |center| ranks(sorted, center, query.shape).map(|ranks| ranks.len()).sum())
+    center_of(sorted, query).map_or(0, |center| ranks(sorted, center, query).map(|ranks| ranks.len()).sum())
 }
 
 fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<GeoMatch<'a>>, Reply> {
     let center =
         center_of(sorted, query).ok_or_else(|| Reply::error("ERR could not decode requested zset member"))?;
-    let members = ranks(sorted, center, query.shape).flat_map(|ranks| sorted.order().range(ranks));
+    let members = ranks(sorted, center, query).flat_map(|ranks| sorted.order().range(ranks));
     let found = members.filter_map(|ranked| {
         let position = geo::decode(geohash_of(ranked.score)?);
         let distance_m = distance(center, position);
@@ -219,8 +231,9 @@ fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<GeoMatch<'a
         is_in.then_some(GeoMatch { ranked, position, distance_m })
     });
     let most = if query.count == 0 { usize::MAX } else { query.count as usize };
-    let mut found: Vec<GeoMatch<'a>> = if query.any { found.take(most).collect() } else { found.collect() };
-    let wants_nearest = query.count > 0 && !query.any;
+    let mut found: Vec<GeoMatch<'a>> =
+        if query.any.is_on() { found.take(most).collect() } else { found.collect() };
+    let wants_nearest = query.count > 0 && !query.any.is_on();
     if let Some(farthest_first) = query.farthest_first.or(wants_nearest.then_some(false)) {
         found.sort_by(|one, other| {
             let order = one.distance_m.total_cmp(&other.distance_m);
@@ -237,7 +250,7 @@ pub(super) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result
         let mut parts = vec![bulk(&found.ranked.name)];
         parts.extend(query.with_distance.then(|| distance_reply(found.distance_m, query.unit_m)));
         parts.extend(query.with_hash.then(|| Reply::Int(found.ranked.score.get() as i64)));
-        parts.extend(query.with_coordinates.then(|| position_reply(found.position)));
+        parts.extend(query.with_coordinates.then(|| position_reply(found.position, query.any.is_revised())));
         if parts.len() == 1 { parts.remove(0) } else { Reply::Array(parts) }
     };
     bounded(search(sorted, query)?.into_iter().map(shown)).map(Reply::Array)
@@ -303,7 +316,7 @@ mod tests {
                 unit_m: 1.0,
                 farthest_first: Some(false),
                 count: 0,
-                any: false,
+                any: false.into(),
                 with_distance: false,
                 with_coordinates: false,
                 with_hash: false,

@@ -18,7 +18,8 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &SelectionWrit
 
 pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {
     either(match read {
-        SelectionRead::Positions { key, members } => geo::positions(state, key, members),
+        SelectionRead::Positions { key, members } => geo::positions(state, key, members, false),
+        SelectionRead::RevisedPositions { key, members } => geo::positions(state, key, members, true),
         SelectionRead::Hashes { key, members } => geo::hashes(state, key, members),
         SelectionRead::Distance { key, first, second, unit_m } => {
             geo::distance_of(state, key, (first, second), *unit_m)

@@ -74,6 +74,10 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             let show = |member: &Scored| vec![bulk(member.name()), Reply::bulk(member.score.to_string())];
             scan(of(key)?.map(SortedSet::members), step, show)
         }
+        SortedSetRead::RevisedScan { key, scan: step } => {
+            let text = |member: &Scored| Reply::bulk(proto::score::shortest_text(member.score.get()));
+            scan(of(key)?.map(SortedSet::members), step, |member| vec![bulk(member.name()), text(member)])
+        }
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
             let drawn =
                 of(key)?.and_then(|sorted| sorted.order().get(SeededRandom::new(*seed).below(sorted.len())));

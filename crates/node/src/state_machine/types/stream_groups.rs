@@ -1,4 +1,6 @@
 //! Consumer group commands: delivering, acknowledging and claiming entries.
+//!
+//! A revised read or claim (`proto::ops::Flag`) records its consumer even if it finds nothing.
 
 use super::collection::{count, edit, look};
 use super::streams::{as_many_as_fit, at_most, id_reply, shown};
@@ -6,7 +8,7 @@ use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_POPPED_BYTES;
-use proto::ops::{ClaimOptions, Delivered, StreamCursor, StreamWrite};
+use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor, StreamWrite};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Blob, Entry, Group, PendingEntry, ShardState, Stream};
@@ -125,7 +127,7 @@ fn edit_group<R>(
 fn start(stream: &Stream, from: StreamCursor) -> StreamId {
     match from {
         StreamCursor::After(id) => id,
-        StreamCursor::End => stream.counters().last,
+        StreamCursor::End | StreamCursor::Last => stream.counters().last,
     }
 }
 
@@ -177,6 +179,29 @@ fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     }
 }
 
+/// The same, but unknown before a deleted entry.
+fn revised_entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
+    let precedes_gap = !stream.is_empty() && id != StreamId::ZERO && id < stream.counters().newest_deleted;
+    entries_up_to(stream, id).filter(|_| !precedes_gap)
+}
+
+/// Whether no entry at or after this ID was deleted.
+fn is_intact_from(stream: &Stream, id: StreamId) -> bool {
+    let deleted = stream.counters().newest_deleted;
+    deleted == StreamId::ZERO || deleted < id
+}
+
+/// Like `lag`, without the entries that were trimmed before the group read them.
+pub(super) fn revised_lag(stream: &Stream, group: &Group) -> Option<u64> {
+    let Some(first) = stream.first().map(|entry| entry.id) else { return Some(0) };
+    if group.last < first && is_intact_from(stream, first) {
+        return Some(stream.len() as u64);
+    }
+    let counted = group.read.filter(|_| is_intact_from(stream, group.last));
+    let read = counted.or_else(|| revised_entries_up_to(stream, group.last))?;
+    Some(stream.counters().added.saturating_sub(read))
+}
+
 /// The number of entries not yet delivered to a group, if known.
 pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
     let added = stream.counters().added;
@@ -193,7 +218,7 @@ struct Reader<'a> {
     group: &'a Bytes,
     consumer: &'a Bytes,
     most: usize,
-    no_ack: bool,
+    no_ack: Flag,
 }
 
 fn read(
@@ -232,21 +257,30 @@ fn read_new(
     let (stream, group) = of_both(state, key, reader.group, "")?;
     let first = group.last.next().map_or(stream.len(), |next| stream.place(next));
     let entries = as_many_as_fit(stream.entries().range(first..usize::MAX).take(reader.most), left_bytes);
-    let Some(last) = entries.last().map(|entry| entry.id).filter(|_| left_bytes > 0) else {
+    let is_revised = reader.no_ack.is_revised();
+    if entries.is_empty() || left_bytes == 0 {
+        if is_revised {
+            edit_group(state, ts, key, reader.group, |group| {
+                group.touch_consumer(reader.consumer, ts.wall_ms(), false)
+            });
+        }
         return Ok(None);
-    };
-    let mut read = group.read;
+    }
+    let (mut read, mut last, oldest) = (group.read, group.last, stream.first().map(|entry| entry.id));
     for entry in &entries {
-        read = match read {
-            Some(read) if !has_gap_from(stream, entry.id) => Some(read + 1),
-            _ => entries_up_to(stream, entry.id),
+        read = match (read, is_revised) {
+            (Some(read), false) if !has_gap_from(stream, entry.id) => Some(read + 1),
+            (Some(read), true) if Some(last) >= oldest && is_intact_from(stream, last) => Some(read + 1),
+            (_, false) => entries_up_to(stream, entry.id),
+            (_, true) => revised_entries_up_to(stream, entry.id),
         };
+        last = entry.id;
     }
     let ids: Vec<StreamId> = entries.iter().map(|entry| entry.id).collect();
     let shown: Vec<Reply> = entries.into_iter().map(shown).collect();
     edit_group(state, ts, key, reader.group, |group| {
-        group.touch_consumer(reader.consumer, ts.wall_ms(), true);
-        if !reader.no_ack {
+        group.touch_consumer(reader.consumer, ts.wall_ms(), reader.no_ack != Flag::RevisedOn);
+        if !reader.no_ack.is_on() {
             ids.iter().for_each(|id| group.deliver(*id, reader.consumer, ts.wall_ms(), 1));
         }
         (group.last, group.read) = (last, read);
@@ -285,8 +319,8 @@ fn read_held(
     Ok(Some(shown_entries))
 }
 
-fn claimed(entry: &Entry, only_ids: bool) -> Reply {
-    if only_ids { id_reply(entry.id) } else { shown(entry) }
+fn claimed(entry: &Entry, only_ids: Flag) -> Reply {
+    if only_ids.is_on() { id_reply(entry.id) } else { shown(entry) }
 }
 
 fn idle_ms(given: &PendingEntry, now_ms: u64) -> u64 {
@@ -303,6 +337,7 @@ fn claim(
 ) -> Result<Reply, Reply> {
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;
+    let is_revised = options.only_ids.is_revised();
     let at_ms = match options.delivered {
         Delivered::Now => None,
         Delivered::MsAgo(ms) => i64::try_from(now_ms).ok().and_then(|now| now.checked_sub(ms)),
@@ -320,7 +355,8 @@ fn claim(
         if given.map_or(!options.force, |given| idle_ms(given, now_ms) < min_idle_ms) {
             continue;
         }
-        let times = given.map_or(0, |given| given.times) + u64::from(!options.only_ids);
+        let times =
+            given.map_or(is_revised.into(), |given| given.times) + u64::from(!options.only_ids.is_on());
         let reply = claimed(entry, options.only_ids);
         bytes += reply.weight_bytes();
         if bytes > MAX_POPPED_BYTES {
@@ -330,12 +366,12 @@ fn claim(
         taken.push((*id, options.deliveries.unwrap_or(times)));
     }
     let last = group.last.max(options.last);
-    if !gone.is_empty() || !taken.is_empty() || last != group.last {
+    if is_revised || !gone.is_empty() || !taken.is_empty() || last != group.last {
         edit_group(state, ts, key, name, |group| {
             group.last = last;
             gone.iter().for_each(|id| drop(group.remove_pending(*id)));
-            if !taken.is_empty() {
-                group.touch_consumer(consumer, now_ms, true);
+            if is_revised || !taken.is_empty() {
+                group.touch_consumer(consumer, now_ms, !taken.is_empty());
             }
             taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, at_ms, *times));
         });
@@ -349,7 +385,7 @@ fn auto_claim(
     (key, name, consumer): (&[u8], &[u8], &[u8]),
     min_idle_ms: u64,
     (from, most): (StreamId, u64),
-    only_ids: bool,
+    only_ids: Flag,
 ) -> Result<Reply, Reply> {
     /// The number of pending entries examined per requested entry.
     const SCAN_FACTOR: u64 = 10;
@@ -357,6 +393,7 @@ fn auto_claim(
     let (stream, group) = of_both(state, key, name, "")?;
     let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
     let mut next = StreamId::ZERO;
+    let is_revised = only_ids.is_revised();
     let looked_at = usize::try_from(most.saturating_mul(SCAN_FACTOR)).unwrap_or(usize::MAX);
     for (nth, given) in group.pending().range(group.place(from)..usize::MAX).enumerate() {
         let is_full = (gone.len() + taken.len()) as u64 >= most || bytes > MAX_POPPED_BYTES / 2;
@@ -372,14 +409,14 @@ fn auto_claim(
             let reply = claimed(entry, only_ids);
             bytes += reply.weight_bytes();
             replies.push(reply);
-            taken.push((given.id, given.times + u64::from(!only_ids)));
+            taken.push((given.id, given.times + u64::from(!only_ids.is_on())));
         }
     }
-    if !gone.is_empty() || !taken.is_empty() {
+    if is_revised || !gone.is_empty() || !taken.is_empty() {
         edit_group(state, ts, key, name, |group| {
             gone.iter().for_each(|id| drop(group.remove_pending(*id)));
-            if !taken.is_empty() {
-                group.touch_consumer(consumer, now_ms, true);
+            if is_revised || !taken.is_empty() {
+                group.touch_consumer(consumer, now_ms, !taken.is_empty());
             }
             taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, now_ms, *times));
         });

@@ -1,7 +1,7 @@
 //! XINFO and XPENDING: introspection of streams, consumer groups and consumers.
 
 use super::collection::{bounded, count, look};
-use super::stream_groups::{lag, of_both, of_group};
+use super::stream_groups::{lag, of_both, of_group, revised_lag};
 use super::streams::{NODE_ENTRIES, at_most, id_reply, shown};
 use proto::ops::StreamRead;
 use proto::reply::Reply;
@@ -10,6 +10,8 @@ use storage::state::{Blob, Consumer, Group, PendingEntry, ShardState, Stream};
 
 pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result<Reply, Reply> {
     let stream = |key: &[u8]| look::<Stream>(state, key)?.ok_or_else(|| Reply::error("ERR no such key"));
+    let is_revised = matches!(read, StreamRead::RevisedFullInfo { .. } | StreamRead::RevisedGroups { .. });
+    let lag = if is_revised { revised_lag } else { lag };
     match read {
         StreamRead::Info { key } => {
             let stream = stream(key)?;
@@ -20,16 +22,16 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
             info.push((word("last-entry"), edge(stream.last())));
             Ok(Reply::Map(info))
         }
-        StreamRead::FullInfo { key, count } => {
+        StreamRead::FullInfo { key, count } | StreamRead::RevisedFullInfo { key, count } => {
             let (stream, most) = (stream(key)?, at_most(*count));
             let mut info = head(stream);
             let entries = bounded(stream.entries().iter().take(most).map(shown))?;
             info.push((word("entries"), Reply::Array(entries)));
-            let groups = bounded(stream.groups().map(|group| whole(stream, group, most)))?;
+            let groups = bounded(stream.groups().map(|group| whole(group, lag(stream, group), most)))?;
             info.push((word("groups"), Reply::Array(groups)));
             Ok(Reply::Map(info))
         }
-        StreamRead::Groups { key } => {
+        StreamRead::Groups { key } | StreamRead::RevisedGroups { key } => {
             let stream = stream(key)?;
             let shown = |group: &Group| {
                 Reply::Map(vec![
@@ -116,7 +118,7 @@ fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
 }
 
 /// A group with its consumers, and the first `most` pending entries of each.
-fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
+fn whole(group: &Group, lag: Option<u64>, most: usize) -> Reply {
     let given = group.pending().iter().take(most).map(|given| {
         let PendingEntry { id, consumer, at_ms, times } = given;
         Reply::Array(vec![id_reply(*id), name(consumer), number(*at_ms), number(*times)])
@@ -137,7 +139,7 @@ fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
         (word("name"), name(group.name())),
         (word("last-delivered-id"), id_reply(group.last)),
         (word("entries-read"), number_or_nil(group.read)),
-        (word("lag"), number_or_nil(lag(stream, group))),
+        (word("lag"), number_or_nil(lag)),
         (word("pel-count"), count(group.pending().len())),
         (word("pending"), Reply::Array(given.collect())),
         (word("consumers"), Reply::Array(group.consumers().map(consumer).collect())),

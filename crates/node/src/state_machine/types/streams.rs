@@ -15,6 +15,8 @@ use storage::state::{Entry, Group, ShardState, Stream};
 
 /// The number of entries in a Redis stream node. Approximate trimming removes whole nodes.
 pub(super) const NODE_ENTRIES: usize = 100;
+/// The bytes at which such a node ends, however few entries it has.
+const NODE_BYTES: usize = 4_096;
 /// If more entries than this are cut off, their memory is freed later.
 const FREED_AT_ONCE: usize = 1_024;
 
@@ -137,13 +139,16 @@ fn excess(stream: &Stream, trim: Trim) -> usize {
         }
         TrimStrategy::From(id) => stream.place(id),
     };
-    if !trim.roughly {
+    if !trim.roughly.is_on() {
         return all;
     }
     let gone = stream.counters().added.saturating_sub(stream.len() as u64);
     let in_first_node = (gone % NODE_ENTRIES as u64) as usize;
-    let whole_nodes = (in_first_node + all.min(at_most(trim.limit))) / NODE_ENTRIES * NODE_ENTRIES;
-    whole_nodes.saturating_sub(in_first_node)
+    let allowed = all.min(at_most(trim.limit));
+    let whole_nodes = ((in_first_node + allowed) / NODE_ENTRIES * NODE_ENTRIES).saturating_sub(in_first_node);
+    let surplus_bytes =
+        || stream.entries().range(whole_nodes..allowed).map(Entry::content_bytes).sum::<usize>();
+    if trim.roughly.is_revised() && surplus_bytes() >= NODE_BYTES { allowed } else { whole_nodes }
 }
 
 fn cut(state: &mut ShardState, ts: Timestamp, key: &[u8], trim: Trim) -> Result<Reply, Reply> {
@@ -263,8 +268,13 @@ fn range(
 fn read_new(state: &ShardState, keys: &[Bytes], after: &[StreamCursor], count: u64) -> Result<Reply, Reply> {
     let (mut found, mut left_bytes) = (Vec::new(), MAX_COLLECTION_REPLY_BYTES);
     for (key, after) in keys.iter().zip(after) {
-        let (Some(stream), StreamCursor::After(id)) = (look::<Stream>(state, key)?, after) else { continue };
-        let Some(first) = id.next().map(|next| stream.place(next)) else { continue };
+        let Some(stream) = look::<Stream>(state, key)? else { continue };
+        let first = match after {
+            StreamCursor::After(id) => id.next().map(|next| stream.place(next)),
+            StreamCursor::Last => stream.len().checked_sub(1),
+            StreamCursor::End => None,
+        };
+        let Some(first) = first else { continue };
         let entries = stream.entries().range(first..usize::MAX).take(at_most(count));
         let entries = as_many_as_fit(entries, left_bytes);
         if !entries.is_empty() && left_bytes > 0 {
@@ -302,10 +312,10 @@ mod tests {
     fn an_approximate_trim_removes_whole_nodes() {
         let mut stream = Stream::default();
         (1..=555).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
-        let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: true, limit };
+        let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: true.into(), limit };
         assert_eq!((excess(&stream, trim(500, 0)), excess(&stream, trim(454, 0))), (0, 100));
         assert_eq!((excess(&stream, trim(0, 250)), excess(&stream, trim(0, 0))), (200, 500));
-        let from = |ms| Trim { kept: TrimStrategy::From(id(ms, 0)), roughly: false, limit: 0 };
+        let from = |ms| Trim { kept: TrimStrategy::From(id(ms, 0)), roughly: false.into(), limit: 0 };
         assert_eq!(excess(&stream, from(10)), 9);
         stream.trim(55);
         assert_eq!((excess(&stream, trim(456, 0)), excess(&stream, trim(455, 0))), (0, 45));

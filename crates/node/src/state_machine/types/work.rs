@@ -216,7 +216,7 @@ fn combined(state: &ShardState, keys: &[Bytes], operation: SetOperation) -> u64 
 fn located(state: &ShardState, key: &[u8], query: &GeoQuery, stores: bool) -> u64 {
     let candidates = geo::candidates(state, key, query) as u64;
     let found = if query.count == 0 { candidates } else { candidates.min(query.count) };
-    let visited = if query.any { found } else { candidates };
+    let visited = if query.any.is_on() { found } else { candidates };
     visited * VISITED + if stores { found * BUILT } else { 0 }
 }
 

@@ -94,10 +94,16 @@ fn nodes(core: &Core, me: NodeId) -> String {
     for (node, member) in
         metadata.members.iter().filter(|(node, _)| **node == me || !metadata.is_replaced(**node))
     {
-        let flags = if *node == me { "myself,master" } else { "master" };
+        let (flags, link) = match *node {
+            node if node == me => ("myself,master", "connected"),
+            node if core.answers(node) => ("master", "connected"),
+            // Clients drop a failed node, and reject a map with uncovered slots.
+            node if runs.contains_key(&node) => ("master", "disconnected"),
+            _ => ("master,fail", "disconnected"),
+        };
         let _ = write!(
             out,
-            "{} {}:{}@{} {flags} - 0 0 {} connected",
+            "{} {}:{}@{} {flags} - 0 0 {} {link}",
             id_of(metadata.cluster, *node),
             member.resp.host,
             member.resp.port,

@@ -128,7 +128,7 @@ impl Listing {
 
 fn described(library: &Library, code: Option<Bytes>) -> Reply {
     let functions = library.functions.iter().map(|function| {
-        let flags = function.flags.iter().map(|flag| Reply::bulk(flag.clone())).collect();
+        let flags = function.flags.iter().map(|flag| Reply::Status(flag.clone())).collect();
         let description = function.description.clone().map_or(Reply::Nil, Reply::bulk);
         Reply::Map(vec![
             (Reply::bulk("name"), Reply::bulk(function.name.clone())),
