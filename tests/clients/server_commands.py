@@ -1,13 +1,22 @@
 """Commands whose behaviour the differential test cannot compare with Redis."""
 
+import hashlib
 import select
 import time
+from collections.abc import Callable
 
 from cluster import Cluster
 from expect import holds, refusal, same
 from wire import Simple, Wire
 
 OK = Simple("OK")
+
+
+def wait_until(condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 30
+    while not condition():
+        holds(time.monotonic() < deadline, "timed out")
+        time.sleep(0.02)
 
 
 def are_silent(*wires: Wire) -> bool:
@@ -29,9 +38,7 @@ def test_a_write_pause_delays_every_kind_of_write_on_its_node(cluster: Cluster) 
         multi.send("EXEC")
         holds(are_silent(plain, script, multi), "a write ran during the pause")
         same(other.do("INCR", "paused"), 1)
-        deadline = time.monotonic() + 30
-        while admin.do("CLIENT", "LIST", "ID", gone_id) and time.monotonic() < deadline:
-            time.sleep(0.05)
+        wait_until(lambda: not admin.do("CLIENT", "LIST", "ID", gone_id))
         same(admin.do("GET", "paused"), b"1")
         same(admin.do("CLIENT", "UNPAUSE"), OK)
         same(sorted([plain.reply(), script.reply(), *multi.reply()]), [2, 3, 4])
@@ -91,3 +98,40 @@ def test_a_read_of_the_last_entry_waits_for_the_first(cluster: Cluster) -> None:
         holds(are_silent(reader), "the read did not block")
         writer.do("XADD", "latest", 1, "f", "v")
         same(reader.reply(), [[b"latest", [[b"1-0", [b"f", b"v"]]]]])
+
+
+def test_eval_and_script_flush_reach_other_nodes(cluster: Cluster) -> None:
+    # Consecutive connections belong to different workers.
+    with Wire(cluster.resp(0)) as first, Wire(cluster.resp(0)) as second, Wire(cluster.resp(1)) as other:
+        names = [hashlib.sha1(b"return %d" % number).hexdigest() for number in (801, 802)]
+        same([first.do("EVAL", "return 801", 0), second.do("EVAL", "return 802", 0)], [801, 802])
+        wait_until(lambda: [other.do("EVALSHA", name, 0) for name in names] == [801, 802])
+        first.do("SCRIPT", "FLUSH")
+        wait_until(lambda: other.do("SCRIPT", "EXISTS", *names) == [0, 0])
+
+
+def test_a_script_can_select_a_database_and_read_the_version(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        script = "redis.call('SELECT', 1) redis.call('SET', 'selected', 1) return redis.call('INFO', 'server')"
+        holds(wire.do("INFO", "server").startswith(wire.do("EVAL", script, 0) + b"quartet"), "the versions differ")
+        same(wire.do("GET", "selected"), None)
+        refusal(wire.do("DUMP", b"{\x00\x01\x34}selected"), "ERR the first five bytes")
+        refusal(wire.do("EVAL", "return redis.call('SELECT', 16)", 0), "ERR DB index is out of range")
+        wire.do("SELECT", 1)
+        same(wire.do("GETDEL", "selected"), b"1")
+
+
+def test_server_commands_in_a_transaction(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(1)) as other:
+
+        def run(*commands: tuple[object, ...]) -> object:
+            return [wire.do(*each) for each in (("MULTI",), *commands, ("EXEC",))][-1]
+
+        name = hashlib.sha1(b"return 803").hexdigest().encode()
+        replies = run(("CONFIG", "GET", "databases"), ("SCRIPT", "LOAD", "return 803"), ("WAIT", 9, 0), ("SLOWLOG", "RESET"))
+        same(replies, [[b"databases", b"16"], name, 0, OK])
+        same(other.do("EVALSHA", name, 0), 803)
+        refusal(run(("FUNCTION", "FLUSH"), ("FCALL", "f", 0)), "EXECABORT")
+        refusal(run(("CONFIG", "SET", "maxmemory", 1)), "EXECABORT")
+        wire.do("WATCH", "watched")
+        refusal(run(("SLOWLOG", "RESET")), "EXECABORT")

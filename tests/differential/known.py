@@ -196,11 +196,10 @@ def sort_leading_space(case: Case) -> bool:
 
 
 @effect
-def not_in_script_or_transaction(case: Case) -> bool:
-    """DUMP is rejected in scripts and transactions, and FLUSHALL in the scripts of a numbered database."""
-    if case.named("FLUSHALL"):
-        return case.context.mode == "script" and case.context.database != 0 and error(case.quartet, "reads all shards")
-    return case.named("DUMP") and error(case.quartet, "not allowed (from script|inside a transaction)")
+def flushall_in_numbered_script(case: Case) -> bool:
+    """FLUSHALL is rejected in the scripts of a numbered database."""
+    in_numbered_script = case.context.mode == "script" and case.context.database != 0
+    return case.named("FLUSHALL") and in_numbered_script and error(case.quartet, "reads all shards")
 
 
 @part
@@ -235,7 +234,7 @@ def deferred_publish_count(case: Case) -> bool:
 
 
 def script_cache_is_local(command: Command) -> bool:
-    """SCRIPT FLUSH leaves the caches of other nodes, so the test repeats it on every node."""
+    """SCRIPT FLUSH does not wait for the caches of other nodes, so the test repeats it on every node."""
     return command.name == "SCRIPT FLUSH"
 
 
@@ -502,9 +501,3 @@ def xpending_extra_argument(case: Case) -> bool:
 def lrem_lowest_count(case: Case) -> bool:
     """LREM accepts the lowest 64-bit integer as its count."""
     return case.named("LREM") and case.command.argv[2:3] == (MIN,) and error(case.redis, "out of range")
-
-
-@reply
-def script_flush_option(case: Case) -> bool:
-    """SCRIPT FLUSH ignores an unknown option."""
-    return case.named("SCRIPT FLUSH") and error(case.redis, "only support") and case.quartet.data == b"OK"

@@ -3,6 +3,7 @@
 import hashlib
 from random import Random
 
+from batches import transaction
 from command import Command, command
 from episode import Episode
 
@@ -160,7 +161,12 @@ def management(episode: Episode) -> None:
             expand("(FUNCTION STATS | FUNCTION KILL | SCRIPT KILL)"),
             expand("(SCRIPT FLUSH | FUNCTION FLUSH) [SYNC | ASYNC | 'x]"),
         ]
-        episode.run(episode.client(), random.choice(choices))
+        chosen = random.choice(choices)
+        # A discarded SCRIPT LOAD stays in the cache of its node.
+        if chosen.name not in ("SCRIPT FLUSH", "SCRIPT LOAD") and random.random() < 0.3:
+            transaction(episode, episode.client(), [expand("ECHO value"), chosen, expand("SET str value")], ())
+        else:
+            episode.run(episode.client(), chosen)
         episode.resynchronize()
 
 

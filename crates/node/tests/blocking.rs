@@ -255,7 +255,7 @@ fn a_timeout_returns_nil_and_a_closed_connection_pops_nothing() {
     let asked = ask(&mut cluster, 0, "BLPOP q 0.05");
     assert_eq!(answer(&mut cluster, asked), Reply::NilArray);
     let asked = ask(&mut cluster, 0, "BLMOVE {q} {q}2 LEFT LEFT 0.05");
-    assert_eq!(answer(&mut cluster, asked), Reply::Nil);
+    assert_eq!(answer(&mut cluster, asked), Reply::NilArray);
     let connection = ConnectionId(7);
     cluster.send_by(0, connection, request("BLPOP q 0"));
     cluster.pass(20);

@@ -221,7 +221,7 @@ fn blmove_moves_an_element_into_another_shard(protocol: u8) {
     let Outcome::Done { reply, .. } = cluster.outcome_of(0, waiting, "BLMOVE") else { panic!("it waits") };
     assert_eq!(reply, text("v"));
     assert_eq!(cluster.call(1, "LRANGE b 0 -1"), all(&["v"]));
-    assert_eq!(cluster.call(1, "BRPOPLPUSH a b 0.05"), Reply::Nil);
+    assert_eq!(cluster.call(1, "BRPOPLPUSH a b 0.05"), Reply::NilArray);
 }
 
 #[test]

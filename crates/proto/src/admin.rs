@@ -27,6 +27,10 @@ pub enum AdminMessage {
         /// What a directly connected client would have received.
         reply: Reply,
     },
+    /// Cache this script. It has no reply.
+    Script(Bytes),
+    /// Empty the script cache. It has no reply.
+    ForgetScripts,
 }
 
 impl AdminMessage {
@@ -37,6 +41,8 @@ impl AdminMessage {
                 client.len() + words.iter().map(Bytes::len).sum::<usize>()
             }
             AdminMessage::Reply { reply, .. } => reply.weight_bytes(),
+            AdminMessage::Script(source) => source.len(),
+            AdminMessage::ForgetScripts => 0,
         }
     }
 }

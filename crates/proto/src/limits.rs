@@ -142,6 +142,8 @@ const _: () = assert!(3 * MAX_SCRIPT_LINE_BYTES < MAX_INLINE_BYTES);
 
 /// Bytes of scripts that a node caches by SHA-1.
 pub const MAX_KNOWN_SCRIPT_BYTES: usize = 16 * 1024 * 1024;
+/// Bytes of an EVAL script that a node sends to the caches of the others.
+pub const MAX_SHARED_SCRIPT_BYTES: usize = 256 * 1024;
 /// Libraries in one FUNCTION RESTORE. The node runs the top-level code of each.
 pub const MAX_RESTORED_LIBRARIES: usize = 256;
 

@@ -8,6 +8,7 @@ use crate::values::ToLua;
 use bytes::Bytes;
 use mlua::{Error, Lua, Table, Value};
 use proto::acl::Rights;
+use proto::commands::number::parse_i64;
 use proto::commands::{lookup, resolve};
 use proto::database::Database;
 use proto::limits::{MAX_SCRIPT_LOG_BYTES, MAX_SCRIPT_LOG_LINES};
@@ -44,6 +45,17 @@ impl Session {
         self.logged_lines.store(0, Relaxed);
     }
 
+    /// Lets `acl_check_cmd` check the database that the script has selected.
+    fn follow_select(&self, words: &[Bytes], reply: &Reply) {
+        if let [name, number] = words
+            && name.eq_ignore_ascii_case(b"select")
+            && !reply.is_error()
+            && let Some((_, database)) = &mut *self.user.lock().unwrap_or_else(PoisonError::into_inner)
+        {
+            *database = parse_i64(number).and_then(Database::selected).unwrap_or(*database);
+        }
+    }
+
     pub(crate) fn loaded(&self) {
         self.is_loading.store(false, Relaxed);
     }
@@ -70,6 +82,7 @@ impl Session {
             Ok(words) => {
                 *data.budget() = meter.get();
                 let reply = data.call(&words);
+                self.follow_select(&words, &reply);
                 meter.set(*data.budget());
                 meter.check()?;
                 reply

@@ -186,7 +186,7 @@ fn keys_that_a_command_does_not_name_are_protected_too() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn move_and_copy_need_access_to_the_target_database() {
+fn move_copy_and_scripts_need_access_to_the_target_database() {
     let cluster = TestCluster::start(1);
     let mut admin = Socket::connect(&cluster.node(1).resp);
     admin.ok("ACL SETUSER ann on >sesame allkeys +@all db=0,1");
@@ -198,4 +198,10 @@ fn move_and_copy_need_access_to_the_target_database() {
         assert!(user.error(&format!("EVAL {SCRIPT} 0 {call}")).contains("'2' database"), "{call}");
     }
     assert_eq!(user.call(&format!("EVAL {SCRIPT} 0 MOVE k 1")), Reply::Int(1));
+
+    // The rules of the database that a script has selected apply to its later commands.
+    admin.ok("ACL SETUSER ann \"(db=2 +select)\"");
+    let in_2 = |call: &str| format!("EVAL \"redis.call('SELECT', 2) return redis.{call}('GET', 'k')\" 0");
+    assert!(user.error(&in_2("call")).contains("'2' database"));
+    assert_eq!(user.call(&in_2("acl_check_cmd")), Reply::Nil);
 }

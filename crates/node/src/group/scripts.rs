@@ -17,9 +17,11 @@ use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::apply_split;
 use crate::state_machine::types::keys::too_large;
 use crate::state_machine::types::{sort, work};
-use crate::state_machine::{apply, arbitration, query};
+use crate::state_machine::{apply, arbitration, dump, query};
 use bytes::Bytes;
 use proto::batch::Effect;
+use proto::command::Command;
+use proto::commands::number::parse_i64;
 use proto::commands::{Family, lookup, parse_in, resolve};
 use proto::database::Database;
 use proto::hlc::Timestamp;
@@ -34,7 +36,7 @@ use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Part, Program, Script};
 use proto::stream_id::StreamId;
 use proto::subscribers::Publication;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use proto::versions::{REDIS_VERSION, UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::{Item, ShardState};
@@ -203,7 +205,10 @@ impl Sandbox {
                         work::rejection(run.work).map_or(Ok(reply), Err)?
                     }
                     (Part::Script(script), Some(interpreter)) => {
-                        let (work, mut data) = (run.work, ScriptData { run: &mut run, script, calls: 0 });
+                        let (work, mut data) = (
+                            run.work,
+                            ScriptData { run: &mut run, script, calls: 0, database: script.database },
+                        );
                         // The script runs on a copy of the state, so a panic leaves nothing behind.
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
@@ -456,9 +461,13 @@ fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
 struct ScriptData<'a, 'b> {
     run: &'a mut Run<'b>,
     script: &'a Script,
+    /// The database that it has selected.
+    database: Database,
     calls: u64,
 }
 
+/// DUMP encodes a value, decodes it and encodes it again.
+const DUMPED_BYTE_UNITS: u64 = 4;
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 
 impl ScriptData<'_, '_> {
@@ -467,10 +476,16 @@ impl ScriptData<'_, '_> {
         if let Some(reply) = self.own(argv) {
             return reply;
         }
-        let mut command = match parse_in(self.script.database, argv) {
-            Ok(command) => command,
-            Err(rejection) => return to_script_error(rejection),
-        };
+        match parse_in(self.database, argv) {
+            // It cannot wait, and no copy of the script's writes exists yet.
+            Ok(Command::Wait { .. }) if argv.len() == 3 => Reply::Int(0),
+            Ok(Command::Wait { .. }) => Reply::Array(vec![Reply::Int(0); 2]),
+            Ok(command) => self.run_command(command),
+            Err(rejection) => to_script_error(rejection),
+        }
+    }
+
+    fn run_command(&mut self, mut command: Command) -> Reply {
         if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
             return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
@@ -498,7 +513,13 @@ impl ScriptData<'_, '_> {
         self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
     }
 
-    /// Executes a command that has no keys. Returns `None` for a data command.
+    fn dump(&mut self, key: &Bytes) -> Reply {
+        let item = dump::read(self.database, key).map_or_else(|error| error, |read| self.run_command(read));
+        self.run.budget.spend(DUMPED_BYTE_UNITS * item.weight_bytes() as u64);
+        self.run.budget.error().unwrap_or_else(|| dump::dumped(item))
+    }
+
+    /// Executes a command that has no parser. Returns `None` for a data command.
     fn own(&mut self, argv: &[Bytes]) -> Option<Reply> {
         let Some(row) = lookup(&argv[0]) else {
             return Some(Reply::error("ERR Unknown Redis command called from script"));
@@ -516,15 +537,35 @@ impl ScriptData<'_, '_> {
                     (channel.clone(), message.clone(), row.name == "spublish");
                 Some(self.run.run_charged(Step::Publish(Publication { channel, message, is_sharded })))
             }
-            ("select", [_, number]) if **number == *self.script.database.number().to_string().as_bytes() => {
-                Some(Reply::OK)
-            }
+            ("select", [_, number]) => Some(match parse_i64(number).map(Database::selected) {
+                Some(Some(database)) => {
+                    self.database = database;
+                    Reply::OK
+                }
+                Some(None) => Reply::error("ERR DB index is out of range"),
+                None => Reply::error("ERR value is not an integer or out of range"),
+            }),
+            ("dump", [_, key]) => Some(self.dump(key)),
+            ("info", [_, sections @ ..]) => Some(info(sections)),
 
             _ if row.flags.contains(&"noscript") => Some(Reply::error(NOT_ALLOWED)),
             _ if matches!(row.family, Family::Data(_)) || !row.subcommands().is_empty() => None,
             _ => Some(Reply::error(NOT_ALLOWED)),
         }
     }
+}
+
+/// INFO, with the fields that are the same on every node that could run the script.
+fn info(wanted: &[Bytes]) -> Reply {
+    let is_named = |name: &str| wanted.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
+    let wants_all = wanted.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
+    let sections: Vec<String> =
+        [("Server", "redis_version", REDIS_VERSION), ("Replication", "role", "master")]
+            .into_iter()
+            .filter(|(section, ..)| wants_all || is_named(section))
+            .map(|(section, field, value)| format!("# {section}\r\n{field}:{value}\r\n"))
+            .collect();
+    Reply::Verbatim("txt", sections.join("\r\n"))
 }
 
 /// Converts errors to the texts that Redis returns to scripts, because scripts compare them.
@@ -543,12 +584,12 @@ impl Data for ScriptData<'_, '_> {
         let Some(rights) = &self.script.rights else { return self.execute(argv) };
         // `execute` rejects a command that does not resolve.
         let Ok(row) = resolve(argv) else { return self.execute(argv) };
-        if let Err(denial) = rights.check(row, argv, self.script.database) {
+        if let Err(denial) = rights.check(row, argv, self.database) {
             return denial.script_reply();
         }
         let mut reply = self.execute(argv);
         if row.lists_keys() {
-            rights.hide_keys(row, self.script.database, &mut reply);
+            rights.hide_keys(row, self.database, &mut reply);
         }
         reply
     }

@@ -17,6 +17,7 @@ pub mod apply;
 pub mod arbitration;
 pub mod batch;
 pub mod dedup;
+pub mod dump;
 mod evicting;
 mod expiring;
 mod frozen;

@@ -265,7 +265,7 @@ pub fn parse(argv: &[Bytes]) -> Result<Command, Reply> {
 
 /// Checks that a database can have a key of this name.
 #[inline]
-fn check_key(key: &[u8], database: Database) -> Result<(), Reply> {
+pub fn check_key(key: &[u8], database: Database) -> Result<(), Reply> {
     let longest = if database == Database::MAIN { MAX_KEY_BYTES } else { MAX_KEY_BYTES - TAG_BYTES };
     if key.len() > longest {
         return Err(Reply::error(format!("ERR key is longer than {longest} bytes")));

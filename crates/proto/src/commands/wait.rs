@@ -9,14 +9,14 @@ use crate::reply::Reply;
 use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("wait", 3, &["noscript"], Family::Data(wait))
+    Row::new("wait", 3, &["blocking"], Family::Data(wait))
         .docs("generic", "3.0.0", "Waits until this connection's writes reach a number of other nodes.")
         .syntax("numreplicas timeout")
-        .acl(&["@blocking", "@connection"]),
-    Row::new("waitaof", 4, &["noscript"], Family::Data(waitaof))
+        .acl(&["@connection"]),
+    Row::new("waitaof", 4, &["blocking"], Family::Data(waitaof))
         .docs("generic", "7.2.0", "Like WAIT, and also counts the node that accepted the writes.")
         .syntax("numlocal numreplicas timeout")
-        .acl(&["@blocking", "@connection"]),
+        .acl(&["@connection"]),
 ];
 
 fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {

@@ -154,6 +154,8 @@ impl Admin {
                 let reply = run_here(Caller { node: from, client: &client }, &words, host);
                 host.send(from, AdminMessage::Reply { number, reply });
             }
+            // The driver passes these to the frontend.
+            AdminMessage::Script(_) | AdminMessage::ForgetScripts => {}
             AdminMessage::Reply { number, reply } => {
                 if self.pending.get(&number).is_some_and(|pending| pending.to == from) {
                     self.finish(number, reply, host);

@@ -37,6 +37,7 @@ use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::{Busy, Input, Output};
 use not_ready::Unready;
+use proto::admin::AdminMessage;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use runtime::{LINKS, RESP, Runtime, SIGNALS};
@@ -390,6 +391,12 @@ impl Driver {
                 }
                 Output::Relay { to, frame } => self.runtime.links.relay(to, frame, sent),
                 Output::Disk(job) => self.lanes.submit(job),
+                Output::Admin { message: AdminMessage::Script(source), .. } => {
+                    self.worker.resp.keep_script(&source);
+                }
+                Output::Admin { message: AdminMessage::ForgetScripts, .. } => {
+                    self.worker.resp.forget_scripts()
+                }
                 Output::Admin { from, message } => self.admin.receive(from, message),
                 Output::Event(event) => {
                     self.worker.resp.trace().record_event(&event);

@@ -69,6 +69,7 @@ impl Playground {
                 // If the receiver is gone, the client has disconnected.
                 drop(self.asked.remove(&(from, number)).map(|client| client.send(reply)));
             }
+            AdminMessage::Script(_) | AdminMessage::ForgetScripts => {}
         }
     }
 

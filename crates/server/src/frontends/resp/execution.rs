@@ -351,7 +351,9 @@ impl RespFrontend {
             Command::Blocking(_) => Some(Awaited::Element),
             Command::SessionResume { .. } => Some(Awaited::Session { sends_reply: !meta.is_silent }),
             Command::Script(script) => {
-                self.keep_script(&script.source);
+                if self.keep_script(&script.source) && !table()[meta.row].calls_stored_script() {
+                    self.share_script(&script.source, core, now);
+                }
                 None
             }
             _ => None,
@@ -386,14 +388,21 @@ impl RespFrontend {
     }
 
     /// Submits the core command that a frontend command was translated to, or returns the error.
+    /// Inside MULTI, it queues either.
     pub(super) fn submit_planned(
         &mut self,
         connection: &mut Connection,
+        argv: &[Bytes],
         planned: Result<(Command, ReplyTransform), Reply>,
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
+        if connection.session.transaction.is_open() {
+            let queued = planned
+                .map_or_else(Queued::Known, |(command, transform)| Queued::Translated(command, transform));
+            return Dispatch::Reply(connection.session.transaction.queue(queued, argv));
+        }
         let submitted = planned.and_then(|(command, transform)| {
             let parsed = ParsedRequest { request: Request::new(command), meta: false };
             self.submit(connection, parsed, meta, transform, core, now)
@@ -463,6 +472,11 @@ impl Connection {
                 Ok(ParsedRequest { request, .. }) if request.level_chosen => Queued::Known(Reply::error(
                     "ERR a command inside MULTI cannot choose its own consistency level; use CONSISTENCY before MULTI",
                 )),
+                // It cannot wait, and no copy of the transaction's writes exists yet.
+                Ok(parsed) if matches!(parsed.request.command, Command::Wait { .. }) => {
+                    let none = Reply::Int(0);
+                    Queued::Known(if row.name == "wait" { none } else { Reply::Array(vec![none; 2]) })
+                }
                 Ok(ParsedRequest { request, .. }) => Queued::Data(request.command),
                 Err(rejection) => Queued::Known(rejection),
             },

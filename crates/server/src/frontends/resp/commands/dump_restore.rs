@@ -1,6 +1,6 @@
 //! DUMP and RESTORE: values in Redis's serialization format.
 //!
-//! DUMP reads a whole value, and the frontend encodes it. RESTORE becomes a transaction of ordinary
+//! `node::state_machine::dump` encodes values for DUMP. RESTORE becomes a transaction of ordinary
 //! commands, so an imported value is validated like any other. A stream has state that no command
 //! sets, so `restored_stream` builds and validates it, and it is written whole.
 
@@ -11,49 +11,22 @@ use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch, upgrad
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::core::Core;
+use node::state_machine::dump;
 use proto::command::Command;
 use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{PayloadCommand, parse_in};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_COPIED_BYTES, MAX_FIELD_EXPIRY_MS, MAX_VALUE_BYTES};
-use proto::ops::{ItemPart, KeyWrite, Watch, Write};
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_VALUE_BYTES};
+use proto::ops::{KeyWrite, Watch, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use proto::time::Now;
-use rdb::output::{Listpack, Payload};
 use rdb::{Counters, Damaged, Elements, Input, Kind, Text};
-use storage::state::{Element, Entry, Stream, Value, decode_item};
 
-/// Entries of a stream that are packed together.
-const NODE_ENTRIES: usize = 100;
 /// The maximum number of arguments in one of the commands that build a value.
 const MAX_ARGUMENTS: usize = 8_192;
-
-/// Converts the core's reply to that of DUMP.
-pub(crate) fn dumped(reply: Reply) -> Reply {
-    let mut items = match reply {
-        Reply::Array(items) => items,
-        // DUMP uses the read of cross-shard commands, and has its limit.
-        Reply::Error(text) if text.starts_with("ERR these values are in several shards") => {
-            return Reply::error(format!(
-                "ERR the value takes more than {MAX_COPIED_BYTES} bytes of memory, the limit of DUMP; copy it with `quartet export`"
-            ));
-        }
-        other => return other,
-    };
-    match items.pop() {
-        Some(Reply::Array(mut parts)) => match parts.pop() {
-            Some(Reply::Bulk(item)) => match decode_item(&item) {
-                Ok(item) => Reply::bulk(payload(&item.value)),
-                Err(error) => Reply::error(format!("ERR cannot decode the value: {error}")),
-            },
-            _ => Reply::Nil,
-        },
-        _ => Reply::Nil,
-    }
-}
 
 const BUSY: &str = "BUSYKEY Target key name already exists.";
 
@@ -69,120 +42,6 @@ pub(crate) fn restored(reply: Reply) -> Reply {
         Reply::Array(replies) => replies.into_iter().find(Reply::is_error).unwrap_or(Reply::OK),
         reply => reply,
     }
-}
-
-fn payload(value: &Value) -> Vec<u8> {
-    match value {
-        Value::String(content) => return Payload::string(content.as_slice()).end(),
-        Value::List(list) => {
-            let mut payload = Payload::list(list.len());
-            list.iter().for_each(|element| payload.text(element.as_slice()));
-            payload
-        }
-        Value::Set(set) => {
-            let mut payload = Payload::set(set.len());
-            set.iter().for_each(|member| payload.text(member.name().as_slice()));
-            payload
-        }
-        Value::Hash(hash) => {
-            let first_ms = hash.first_expiry_ms();
-            let mut payload = match first_ms {
-                Some(first_ms) => Payload::expiring_hash(hash.len(), first_ms),
-                None => Payload::hash(hash.len()),
-            };
-            for field in hash.iter() {
-                if let Some(first_ms) = first_ms {
-                    payload.number(
-                        hash.expiry_ms(field.name().as_slice()).map_or(0, |at_ms| at_ms - first_ms + 1),
-                    );
-                }
-                payload.text(field.name().as_slice());
-                payload.text(field.value.as_slice());
-            }
-            payload
-        }
-        Value::SortedSet(sorted) => {
-            let mut payload = Payload::sorted_set(sorted.len());
-            for ranked in sorted.iter() {
-                payload.text(ranked.name.as_slice());
-                payload.score(ranked.score.get());
-            }
-            payload
-        }
-        Value::Stream(stream) => of_stream(stream),
-    }
-    .end()
-}
-
-fn id_bytes(id: StreamId) -> Vec<u8> {
-    [id.ms.to_be_bytes(), id.number.to_be_bytes()].concat()
-}
-
-fn of_stream(stream: &Stream) -> Payload {
-    let entries: Vec<&Entry> = stream.entries().iter().collect();
-    let nodes = entries.chunks(NODE_ENTRIES);
-    let mut payload = Payload::stream(nodes.len());
-    for node in nodes {
-        payload.text(&id_bytes(node[0].id));
-        payload.text(&packed(node));
-    }
-    let id = |payload: &mut Payload, id: StreamId| {
-        payload.number(id.ms);
-        payload.number(id.number);
-    };
-    let counters = stream.counters();
-    payload.number(entries.len() as u64);
-    id(&mut payload, counters.last);
-    id(&mut payload, entries.first().map_or(StreamId::default(), |entry| entry.id));
-    id(&mut payload, counters.newest_deleted);
-    payload.number(counters.added);
-    payload.number(stream.groups().len() as u64);
-    for group in stream.groups() {
-        payload.text(group.name().as_slice());
-        id(&mut payload, group.last);
-        payload.number(group.read.unwrap_or(u64::MAX));
-        payload.number(group.pending().len() as u64);
-        for given in group.pending().iter() {
-            payload.raw(&id_bytes(given.id));
-            payload.raw(&given.at_ms.to_le_bytes());
-            payload.number(given.times);
-        }
-        payload.number(group.consumers().len() as u64);
-        for (name, consumer) in group.consumers() {
-            payload.text(name.as_slice());
-            payload.raw(&consumer.seen_ms.to_le_bytes());
-            payload.number(consumer.pending_ids().len() as u64);
-            consumer.pending_ids().iter().for_each(|id| payload.raw(&id_bytes(*id)));
-        }
-    }
-    payload
-}
-
-/// A listpack of stream entries. Entries with the same field names as the first store only values.
-fn packed(entries: &[&Entry]) -> Vec<u8> {
-    let names = |entry: &Entry| entry.pieces().step_by(2).map(<[u8]>::to_vec).collect::<Vec<_>>();
-    let (first, common) = (entries[0].id, names(entries[0]));
-    let mut pack = Listpack::default();
-    // The counts of entries, deleted entries and shared fields.
-    [entries.len() as i64, 0, common.len() as i64].into_iter().for_each(|number| pack.number(number));
-    common.iter().for_each(|name| pack.text(name));
-    pack.number(0);
-    for entry in entries {
-        let is_like_first = names(entry) == common;
-        pack.number(if is_like_first { 2 } else { 0 });
-        pack.number(entry.id.ms.wrapping_sub(first.ms) as i64);
-        pack.number(entry.id.number.wrapping_sub(first.number) as i64);
-        let fields = entry.pieces().count() / 2;
-        if is_like_first {
-            entry.pieces().skip(1).step_by(2).for_each(|value| pack.text(value));
-            pack.number(fields as i64 + 3);
-        } else {
-            pack.number(fields as i64);
-            entry.pieces().for_each(|piece| pack.text(piece));
-            pack.number(2 * fields as i64 + 4);
-        }
-    }
-    pack.end()
 }
 
 /// Collects the commands that build a value while its payload is decoded.
@@ -361,8 +220,7 @@ impl RespFrontend {
         }
         let database = connection.session.database;
         let planned = if command == PayloadCommand::Dump {
-            let keys = vec![database.stored(&argv[1])];
-            Ok((Command::Items { keys, part: ItemPart::Whole }, ReplyTransform::Dumped))
+            dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
         } else {
             match restore(database, argv) {
                 Ok(command) => Ok((command, ReplyTransform::Restored)),
@@ -374,6 +232,6 @@ impl RespFrontend {
                 Err(rejection) => Err(rejection),
             }
         };
-        self.submit_planned(connection, planned, meta, core, now)
+        self.submit_planned(connection, argv, planned, meta, core, now)
     }
 }

@@ -312,7 +312,7 @@ impl RespFrontend {
             FunctionCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
             FunctionCommand::Help => Err(help("function")),
         };
-        self.submit_planned(connection, planned, meta, core, now)
+        self.submit_planned(connection, argv, planned, meta, core, now)
     }
 }
 

@@ -3,6 +3,9 @@
 //! A node caches the scripts that its clients send. SCRIPT LOAD also stores a script as a string in
 //! a database that clients cannot select, so it is available on every node and survives restarts.
 //!
+//! The script of an EVAL is sent to the caches of the other nodes once, without acknowledgement.
+//! Storing it would let generated scripts grow the data without bound.
+//!
 //! A stored script is always read at the linearizable level, whatever the level of its call: a
 //! script that was just loaded through another node must be found.
 
@@ -14,10 +17,12 @@ use crate::frontends::resp::connection::{Awaited, Connection, ParsedCommand};
 use crate::frontends::resp::{RespFrontend, SiblingMessage, row_number};
 use bytes::Bytes;
 use node::core::Core;
+use node::io::Input;
+use proto::admin::AdminMessage;
 use proto::command::{Command, Request};
 use proto::commands::{ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
-use proto::limits::MAX_KNOWN_SCRIPT_BYTES;
+use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SHARED_SCRIPT_BYTES};
 use proto::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -33,6 +38,8 @@ for _, name in ipairs(redis.call('keys', '*')) do
 end
 return redis.status_reply('OK')
 ";
+const CALL_AFTER_CHANGE: &str =
+    "ERR FCALL cannot follow a change of libraries inside MULTI; change them before MULTI";
 const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
 /// The length of a script's name.
 const SHA1_DIGITS: usize = 40;
@@ -81,13 +88,36 @@ fn on_scripts(write: Write) -> Command {
 }
 
 impl RespFrontend {
-    /// Caches a script for the clients of all workers.
-    pub(crate) fn keep_script(&mut self, source: &Bytes) {
-        if !self.shared.scripts.sources.contains(source) {
+    /// Caches a script for the clients of all workers. Returns whether it is new.
+    pub(crate) fn keep_script(&mut self, source: &Bytes) -> bool {
+        let is_new = !self.shared.scripts.sources.contains(source);
+        if is_new {
             // Copied, because the source is a slice of the connection's read buffer.
             let (name, source) = (Bytes::from(scripts::sha1_hex(source)), Bytes::copy_from_slice(source));
             self.send_to_siblings(|| SiblingMessage::Script(name.clone(), source.clone()));
             self.shared.scripts.keep_as(name, source);
+        }
+        is_new
+    }
+
+    /// Empties the script caches of all workers.
+    pub(crate) fn forget_scripts(&mut self) {
+        self.shared.scripts = ScriptCache::default();
+        self.send_to_siblings(|| SiblingMessage::ForgetScripts);
+    }
+
+    /// Sends a script to the caches of the other nodes.
+    pub(crate) fn share_script(&self, source: &Bytes, core: &mut Core, now: Now) {
+        if source.len() <= MAX_SHARED_SCRIPT_BYTES {
+            self.send_to_nodes(&AdminMessage::Script(source.clone()), core, now);
+        }
+    }
+
+    fn send_to_nodes(&self, message: &AdminMessage, core: &mut Core, now: Now) {
+        let others: Vec<_> =
+            core.metadata().members.keys().copied().filter(|node| *node != self.me).collect();
+        for to in others {
+            core.step(now, Input::Admin { to, message: message.clone() });
         }
     }
 
@@ -101,6 +131,12 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
+        // A function is read when its call is queued, which is before a queued change applies.
+        let transaction = &mut connection.session.transaction;
+        if call.is_function && transaction.changes_functions() {
+            transaction.abort();
+            return Dispatch::Reply(Reply::error(CALL_AFTER_CHANGE));
+        }
         let (name, read) = (call.name(&head.argv), connection.stored_script.take());
         let found = if call.is_function {
             read.map(|function| functions::as_eval(call, &head.argv, &function?))
@@ -181,7 +217,7 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let (command, transform) = match command {
+        let planned = match command {
             ScriptCommand::Load => {
                 let name = scripts::sha1_hex(&argv[2]);
                 self.keep_script(&argv[2]);
@@ -193,12 +229,17 @@ impl RespFrontend {
                     get: false,
                     integer_reply: false,
                 };
-                (on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name)))
+                Ok((on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name))))
             }
             ScriptCommand::Flush => {
-                self.shared.scripts = ScriptCache::default();
-                self.send_to_siblings(|| SiblingMessage::ForgetScripts);
-                (functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged)
+                let is_mode =
+                    |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
+                if argv.len() > 3 || !argv[2..].iter().all(is_mode) {
+                    return Dispatch::Reply(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
+                }
+                self.forget_scripts();
+                self.send_to_nodes(&AdminMessage::ForgetScripts, core, now);
+                Ok((functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged))
             }
             ScriptCommand::Exists => {
                 let names = &argv[2..];
@@ -208,18 +249,16 @@ impl RespFrontend {
                 let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
                 let keys = names.iter().map(|name| stored(name)).collect();
                 let read = Read::String(StringRead::MGet { keys });
-                (Command::Read { slot, read }, ReplyTransform::ScriptExists(known))
+                Ok((Command::Read { slot, read }, ReplyTransform::ScriptExists(known)))
             }
-            ScriptCommand::Kill => {
-                return Dispatch::Reply(Reply::error("NOTBUSY No scripts in execution right now."));
-            }
+            ScriptCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
             ScriptCommand::Function(command) => {
                 return self.function_command(connection, command, argv, meta, core, now);
             }
             // `call_stored` handles calls.
-            ScriptCommand::Help | ScriptCommand::Call => return Dispatch::Reply(help("script")),
+            ScriptCommand::Help | ScriptCommand::Call => Err(help("script")),
         };
-        self.submit_planned(connection, Ok((command, transform)), meta, core, now)
+        self.submit_planned(connection, argv, planned, meta, core, now)
     }
 }
 

@@ -4,6 +4,7 @@
 //! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
 //! command with invalid options is queued, and its error is one of the replies.
 
+use super::cluster_settings;
 use crate::frontends::resp::access::exec_aborted;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
@@ -14,7 +15,10 @@ use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
 use proto::commands::resolve;
-use proto::commands::{ConnectionCommand, Family, ParsedRequest, Row, TransactionCommand};
+use proto::commands::{
+    ConnectionCommand, Family, ParsedRequest, PayloadCommand, Row, ScriptCommand, ServerCommand,
+    TransactionCommand,
+};
 use proto::database::{Database, plain};
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
@@ -28,6 +32,8 @@ use proto::time::Now;
 pub(crate) enum Queued {
     /// Runs in the core.
     Data(Command),
+    /// Runs in the core, as the translation of a frontend command.
+    Translated(Command, ReplyTransform),
     /// Runs in the frontend, at EXEC.
     Own(&'static Row, Vec<Bytes>),
     /// Its reply is already known.
@@ -58,6 +64,7 @@ struct Queue {
     lines: Vec<QueuedLine>,
     bytes: usize,
     is_broken: bool,
+    changes_functions: bool,
     /// The database for the next queued command; a queued SELECT changes it.
     database: Database,
 }
@@ -101,9 +108,17 @@ impl Transaction {
             Family::Transaction(_)
             | Family::Connection(ConnectionCommand::Quit | ConnectionCommand::Reset) => false,
             Family::Data(_) => row.name != "watch",
+            // Their handlers translate them, and queue the result.
+            Family::Payload(command) => command != PayloadCommand::Dump,
+            Family::Scripts(command) => command == ScriptCommand::Flush,
             _ => true,
         };
         self.queue.is_some() && is_kept
+    }
+
+    /// Whether a queued command changes the function libraries.
+    pub(crate) fn changes_functions(&self) -> bool {
+        self.queue.as_ref().is_some_and(|queue| queue.changes_functions)
     }
 
     /// Whether the connection is between MULTI and EXEC.
@@ -146,6 +161,10 @@ impl Transaction {
             return Reply::error("ERR cannot queue a command without MULTI");
         };
         queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
+        if let Queued::Translated(Command::Script(script), _) = &queued {
+            queue.bytes += script.weight_bytes();
+            queue.changes_functions = true;
+        }
         let rejection = match &queued {
             _ if queue.bytes > MAX_COMMAND_BYTES => {
                 Some(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes"))
@@ -156,13 +175,7 @@ impl Transaction {
             Queued::Own(Row { family: Family::Wrapper, .. }, _) => {
                 Some("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI".to_owned())
             }
-            Queued::Own(row, _)
-                if row.flags.contains(&"admin")
-                    || matches!(
-                        row.family,
-                        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_)
-                    ) =>
-            {
+            Queued::Own(row, argv) if !may_run_at_exec(row, argv, !self.watches.is_empty()) => {
                 Some("ERR Command not allowed inside a transaction".to_owned())
             }
             Queued::Data(command)
@@ -212,6 +225,27 @@ impl Transaction {
 
     fn unwatch(&mut self) {
         (self.watches, self.is_watch_lost) = (Vec::new(), false);
+    }
+}
+
+/// Whether the frontend can run a command as part of EXEC. It does so before the core checks the
+/// watched keys, and without waiting for other nodes.
+fn may_run_at_exec(row: &Row, argv: &[Bytes], has_watches: bool) -> bool {
+    match row.family {
+        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_) => false,
+        Family::Server(ServerCommand::ConfigSet) => !has_watches && !cluster_settings::is_named(argv),
+        Family::Server(
+            ServerCommand::ConfigResetStat | ServerCommand::LatencyReset | ServerCommand::SlowlogReset,
+        )
+        | Family::Connection(ConnectionCommand::ClientPause | ConnectionCommand::ClientUnpause) => {
+            !has_watches
+        }
+        Family::Server(ServerCommand::BgSave | ServerCommand::BgRewriteAof)
+        | Family::Connection(ConnectionCommand::ClientList) => true,
+        _ => {
+            !row.flags.contains(&"admin")
+                || matches!(row.container(), Some("config" | "latency" | "module" | "slowlog"))
+        }
     }
 }
 
@@ -279,10 +313,21 @@ impl RespFrontend {
         // A queued AUTH takes effect below. The other commands were checked for this user.
         let (account, restrictions) =
             (connection.session.account.clone(), connection.restrictions().cloned());
-        let (mut commands, mut known) = (Vec::new(), Vec::new());
+        let (mut commands, mut known, mut transforms) = (Vec::new(), Vec::new(), Vec::new());
         for (queued, at) in queue.commands.into_iter().zip(0..) {
             match queued {
-                Queued::Data(command) => commands.push(command),
+                Queued::Data(command) => {
+                    if let Command::Script(script) = &command
+                        && self.keep_script(&script.source)
+                    {
+                        self.share_script(&script.source, core, now);
+                    }
+                    commands.push(command);
+                }
+                Queued::Translated(command, transform) => {
+                    commands.push(command);
+                    transforms.push((at, transform));
+                }
                 Queued::Known(reply) => known.push((at, reply)),
                 Queued::Own(row, argv) => {
                     let reply = match self.run_local(connection, row, &argv, core, others, now) {
@@ -301,7 +346,7 @@ impl RespFrontend {
         let mut request = Request::new(Command::Transaction { watches, commands });
         connection.session.consistency.fill(&mut request);
         let parsed = ParsedRequest { request, meta: false };
-        let mut transform = ReplyTransform::Insert(known);
+        let mut transform = ReplyTransform::Transaction { own: known, transforms };
         if let Some(rights) = restrictions {
             let listings = queue.lines.iter().filter(|line| line.row.lists_keys());
             let listings = listings.map(|line| (Some(line.position), line.row, line.database)).collect();

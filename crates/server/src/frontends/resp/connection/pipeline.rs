@@ -64,8 +64,13 @@ pub(crate) enum ReplyTransform {
     Unchanged,
     /// Returns this reply instead.
     Replace(Reply),
-    /// Inserts the frontend's own replies at these positions of a transaction's reply.
-    Insert(Vec<(usize, Reply)>),
+    /// Builds the reply of EXEC. Both lists have positions in that reply.
+    Transaction {
+        /// The frontend's own replies.
+        own: Vec<(usize, Reply)>,
+        /// The conversions of the core's replies.
+        transforms: Vec<(usize, ReplyTransform)>,
+    },
     /// Adds the node that accepted the writes to the reply of WAIT.
     WaitAof,
     /// Encodes the value as a DUMP payload.
@@ -111,13 +116,16 @@ impl HiddenKeys {
 impl ReplyTransform {
     fn apply(self, reply: Reply) -> Reply {
         match (self, reply) {
-            (ReplyTransform::Dumped, reply) => dump_restore::dumped(reply),
+            (ReplyTransform::Dumped, reply) => node::state_machine::dump::dumped(reply),
             (_, reply) if reply.is_error() => reply,
             (ReplyTransform::Replace(reply), _) => reply,
             (ReplyTransform::WaitAof, others) => Reply::Array(vec![Reply::Int(1), others]),
             (ReplyTransform::HideKeys(hidden), reply) => hidden.apply(reply),
-            (ReplyTransform::Insert(own), Reply::Array(mut replies)) => {
+            (ReplyTransform::Transaction { own, transforms }, Reply::Array(mut replies)) => {
                 own.into_iter().for_each(|(at, reply)| replies.insert(at, reply));
+                for (at, transform) in transforms {
+                    replies[at] = transform.apply(std::mem::replace(&mut replies[at], Reply::Nil));
+                }
                 Reply::Array(replies)
             }
             (ReplyTransform::Listing(listing), reply) => listing.of(reply),
