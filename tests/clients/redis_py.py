@@ -220,7 +220,7 @@ def test_connection_and_server(cluster):
             numbered.expire("brief", 100)
             same(numbered.wait(2, 10_000), 2)
         same(r.info("keyspace")["db3"], {"keys": 2, "expires": 1, "avg_ttl": 0})
-        refused("eviction is not supported", r.config_set, "maxmemory-policy", "allkeys-lru")
+        refused("maxmemory-policy", r.config_set, "maxmemory-policy", "no-such-policy")
         same(r.config_set("proto-max-bulk-len", 1 << 29), True)  # taken, and without effect
         refused("there are 16 databases", r.config_set, "databases", "32")
         holds(r.info()["total_error_replies"] > info["total_error_replies"], "INFO counts errors")

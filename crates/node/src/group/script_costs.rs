@@ -11,12 +11,13 @@ use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::growth::{Growth, weigh};
 use crate::state_machine::types::effort::effort;
 use crate::state_machine::types::sorted_set_unions::members;
+use crate::state_machine::types::work;
 use bytes::Bytes;
 use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS, MAX_SCAN_COUNT};
 use proto::ops::{
     BitRange, BitmapRead, BitmapWrite, HashRead, HashWrite, KeyRead, KeyWrite, ListRead, ListWrite, Read,
     SelectionRead, SelectionWrite, SetOperation, SetRead, SetWrite, SortQuery, SortedSetRead, SortedSetWrite,
-    Step, StringRead, StringWrite, Write,
+    Step, StreamWrite, StringRead, StringWrite, Write,
 };
 use proto::reply::Reply;
 use storage::state::{ShardState, Value};
@@ -29,6 +30,8 @@ const ELEMENT_UNITS: u64 = 20;
 const HYPERLOGLOG_UNITS: u64 = 4_000;
 /// Bytes that are copied, scanned or freed for one unit.
 const BYTES_PER_UNIT: u64 = 32;
+/// Converts the estimates of `work`, which are pessimistic.
+const NS_PER_UNIT: u64 = 20;
 
 /// The cost of a command, as far as it is known before the command runs.
 #[derive(Debug, Default)]
@@ -168,6 +171,7 @@ fn of_write(state: &ShardState, write: &Write) -> Cost {
         Write::String(StringWrite::IncrByFloat { .. }) | Write::Hash(HashWrite::IncrByFloat { .. }) => {
             Cost::of(WRITE_UNITS)
         }
+        Write::Stream(StreamWrite::DeleteEx { .. }) => Cost::of(work::of_write(state, write) / NS_PER_UNIT),
         // These copy the whole value.
         Write::String(StringWrite::Append { .. } | StringWrite::SetRange { .. })
         | Write::Bitmap(_)

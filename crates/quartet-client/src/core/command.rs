@@ -126,7 +126,9 @@ impl Command {
             }
             Family::Data(_) if row.is_connection_scoped() => {
                 return Err(Error::invalid(match row.name {
-                    "wait" => "WAIT is not supported on pooled connections; use Client::acks instead",
+                    "wait" | "waitaof" => {
+                        "WAIT is not supported on pooled connections; use Client::acks instead"
+                    }
                     "watch" => "WATCH is not supported on pooled connections; open a dedicated Connection",
                     _ => "SESSION is not supported on pooled connections; use Client::in_session instead",
                 }));

@@ -82,7 +82,7 @@ impl Test {
     fn requests(&mut self) -> Vec<(u64, u64)> {
         let number = |(to, message): (NodeId, AdminMessage)| match message {
             AdminMessage::Request { number, .. } => (to.0, number),
-            AdminMessage::Reply { .. } => panic!("a reply"),
+            other => panic!("not a request: {other:?}"),
         };
         self.host.sent.drain(..).map(number).collect()
     }

@@ -32,8 +32,8 @@ const LIBRARIES: &[u8] = b"libraries";
 const FUNCTIONS: &[u8] = b"functions";
 
 /// Changes both hashes together, after all checks. The first argument is `delete`, `load`,
-/// `replace`, or `flush`, which first deletes all libraries. Each library follows as its name, its
-/// text, the number of its functions, and the name and script of each.
+/// `append`, `replace`, or `flush`, which first deletes all libraries. Each library follows as its
+/// name, its text, the number of its functions, and the name and script of each.
 const CHANGE: &str = r"
 local action, libraries, is_named, is_taken, at = ARGV[1], {}, {}, {}, 2
 while at <= #ARGV do
@@ -41,7 +41,9 @@ while at <= #ARGV do
   local is_there = redis.call('hexists', 'libraries', name) == 1
   if action == 'delete' and not is_there then
     return redis.error_reply('ERR Library not found')
-  elseif is_named[name] or action == 'load' and is_there then
+  elseif is_named[name] or action == 'append' and is_there then
+    return redis.error_reply('ERR Library ' .. name .. ' already exists')
+  elseif action == 'load' and is_there then
     return redis.error_reply('ERR Library \'' .. name .. '\' already exists')
   end
   table.insert(libraries, {name = name, text = ARGV[at + 1], first = at + 3, last = last})
@@ -214,8 +216,8 @@ fn restore(argv: &[Bytes]) -> Result<Command, Reply> {
     const WRONG_POLICY: &str =
         "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
     let action = match &argv[3..] {
-        [] => "load",
-        [word] if word.eq_ignore_ascii_case(b"append") => "load",
+        [] => "append",
+        [word] if word.eq_ignore_ascii_case(b"append") => "append",
         [word] if word.eq_ignore_ascii_case(b"replace") => "replace",
         [word] if word.eq_ignore_ascii_case(b"flush") => "flush",
         _ => return Err(Reply::error(WRONG_POLICY)),
