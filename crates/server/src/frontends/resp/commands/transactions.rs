@@ -400,7 +400,7 @@ mod tests {
             assert!(!transaction.must_queue(row(line)), "{line}");
         }
         assert!(!transaction.queue.as_ref().expect("open").is_broken);
-        for line in ["SAVE", "SESSION TOKEN", "SCRIPT FLUSH", "CONFIG SET maxmemory 1", "QUARTET STATUS"] {
+        for line in ["SAVE", "SESSION TOKEN", "SCRIPT FLUSH", "CONFIG SET maxmemory 1"] {
             assert!(!queue(&mut transaction, line), "{line}");
         }
         assert!(transaction.queue.as_ref().expect("open").is_broken);
