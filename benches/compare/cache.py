@@ -35,7 +35,7 @@ def limit_redis(client: Client, policy: str, keys: int) -> None:
 
 
 def hit_ratios(options: argparse.Namespace) -> None:
-    keys, requests = pick(options, (100_000, 600_000), (10_000, 10_000))
+    keys, requests = pick(options, (100_000, 200_000), (10_000, 10_000))
     weights = list(accumulate(rank**-0.99 for rank in range(1, keys + 1)))
     trace = random.Random(1).choices(range(keys), cum_weights=weights, k=requests)
     rows: list[list[object]] = []
