@@ -30,7 +30,7 @@ const MAX_BATCHES_WAITED: u64 = 16;
 const TRAVEL_ROUNDS: u64 = 8;
 /// A request waits at most for this many consensus rounds, and `SLACK_NS` for timers. A batch of
 /// scripts that runs twice takes about eight rounds.
-const MAX_ROUNDS_WAITED: u64 = 100;
+const MAX_ROUNDS_WAITED: u64 = 8 * MAX_BATCHES_WAITED;
 const SLACK_NS: u64 = 400 * MILLISECOND;
 /// Leaderships are also rebalanced without faults. A node without a replica learns the new leader
 /// from an announcement, within this time. Other nodes' batches overtake its requests until then.
