@@ -33,3 +33,6 @@ def refusal(reply, words):
     """A reply of `wire` must be an error that begins with `words`."""
     if type(reply).__name__ != "Error" or not reply.startswith(words):
         raise AssertionError(f"found {reply!r}, wanted an error that begins with {words!r}")
+
+
+is_error = refusal

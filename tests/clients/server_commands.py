@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 
 from cluster import Cluster
-from expect import holds, refusal, same
+from expect import holds, is_error, same
 from wire import Simple, Wire
 
 OK = Simple("OK")
@@ -47,7 +47,7 @@ def test_a_write_pause_delays_every_kind_of_write_on_its_node(cluster: Cluster) 
 
 def test_a_pause_ends_by_itself_and_may_exceed_the_deadline(cluster: Cluster) -> None:
     with Wire(cluster.resp(0)) as wire:
-        refusal(wire.do("CLIENT", "PAUSE", 2**63 - 1), "ERR timeout is longer")
+        is_error(wire.do("CLIENT", "PAUSE", 2**63 - 1), "ERR timeout is longer")
         begun = time.monotonic()
         same(wire.do("CLIENT", "PAUSE", 2500), OK)
         same(wire.do("EXISTS", "never-written"), 0)
@@ -59,7 +59,7 @@ def test_persistence_commands_report_that_writes_are_on_disk(cluster: Cluster) -
         begun = int(time.time())
         wire.do("SET", "saved", "v" * 1000)
         same(wire.do("WAITAOF", 1, 2, 0), [1, 2])
-        refusal(wire.do("WAITAOF", 2, 0, 0), "ERR value is out of range")
+        is_error(wire.do("WAITAOF", 2, 0, 0), "ERR value is out of range")
         same(wire.do("SAVE"), OK)
         holds(wire.do("BGSAVE", "SCHEDULE").startswith("No save needed"), "BGSAVE claims to write a file")
         holds(begun <= wire.do("LASTSAVE") <= time.time(), "LASTSAVE is not the current time")
@@ -81,7 +81,7 @@ def test_move_has_an_event_in_each_database(cluster: Cluster) -> None:
         after_flush = "redis.call('FLUSHALL') redis.call('SET', 'moved', 'new') return redis.call('MOVE', 'moved', 3)"
         same(wire.do("EVAL", after_flush, 0), 1)
         wire.do("SELECT", 3)
-        refusal(wire.do("EVAL", "return redis.call('MOVE', 'moved', 9)", 0), "ERR a script that starts in databases 1 to 15")
+        is_error(wire.do("EVAL", "return redis.call('MOVE', 'moved', 9)", 0), "ERR a script that starts in databases 1 to 15")
         same(wire.do("GETDEL", "moved"), b"new")
 
 
@@ -115,8 +115,8 @@ def test_a_script_can_select_a_database_and_read_the_version(cluster: Cluster) -
         script = "redis.call('SELECT', 1) redis.call('SET', 'selected', 1) return redis.call('INFO', 'server')"
         holds(wire.do("INFO", "server").startswith(wire.do("EVAL", script, 0) + b"quartet"), "the versions differ")
         same(wire.do("GET", "selected"), None)
-        refusal(wire.do("DUMP", b"{\x00\x01\x34}selected"), "ERR the first five bytes")
-        refusal(wire.do("EVAL", "return redis.call('SELECT', 16)", 0), "ERR DB index is out of range")
+        is_error(wire.do("DUMP", b"{\x00\x01\x34}selected"), "ERR the first five bytes")
+        is_error(wire.do("EVAL", "return redis.call('SELECT', 16)", 0), "ERR DB index is out of range")
         wire.do("SELECT", 1)
         same(wire.do("GETDEL", "selected"), b"1")
 
@@ -131,7 +131,7 @@ def test_server_commands_in_a_transaction(cluster: Cluster) -> None:
         replies = run(("CONFIG", "GET", "databases"), ("SCRIPT", "LOAD", "return 803"), ("WAIT", 9, 0), ("SLOWLOG", "RESET"))
         same(replies, [[b"databases", b"16"], name, 0, OK])
         same(other.do("EVALSHA", name, 0), 803)
-        refusal(run(("FUNCTION", "FLUSH"), ("FCALL", "f", 0)), "EXECABORT")
-        refusal(run(("CONFIG", "SET", "maxmemory", 1)), "EXECABORT")
+        is_error(run(("FUNCTION", "FLUSH"), ("FCALL", "f", 0)), "EXECABORT")
+        is_error(run(("CONFIG", "SET", "maxmemory", 1)), "EXECABORT")
         wire.do("WATCH", "watched")
-        refusal(run(("SLOWLOG", "RESET")), "EXECABORT")
+        is_error(run(("SLOWLOG", "RESET")), "EXECABORT")

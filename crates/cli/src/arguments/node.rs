@@ -108,8 +108,8 @@ pub(crate) struct Start {
     /// spread across zones
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
-    /// Evict keys or reject writes when the data reaches this size, such as 512m or 2Gi [default: no
-    /// limit]
+    /// Evict keys or reject writes when the data reaches this size, such as 512m or 2Gi [default:
+    /// no limit]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) memory_limit: Option<u64>,
     /// Maximum work of one script, in units of one Lua instruction

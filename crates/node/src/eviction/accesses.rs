@@ -1,8 +1,9 @@
 //! Records which keys clients use.
 //!
 //! A request is recorded once, where it enters the cluster, whichever path serves it. Every tick,
-//! its worker sends the keys' hashes to all their replicas. Otherwise a key that is read at one node
-//! would look unused at the others. A lost report only makes the choice of victims a little worse.
+//! its worker sends the keys' hashes to all their replicas. Otherwise a key that is read at one
+//! node would look unused at the others. A lost report only makes the choice of victims a little
+//! worse.
 
 use super::{Eviction, EvictionContext};
 use crate::group::Group;

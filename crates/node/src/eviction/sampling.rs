@@ -33,7 +33,8 @@ struct Candidate<'a> {
 /// The state that lasts from one sample to the next.
 pub(super) struct Sampler {
     random: SeededRandom,
-    /// The size of the next sample. It adapts to the keys' sizes, and to the share that is evictable.
+    /// The size of the next sample. It adapts to the keys' sizes, and to the share that is
+    /// evictable.
     keys: usize,
     offset: usize,
     /// The number of consecutive samples of full size without an evictable key.

@@ -12,7 +12,8 @@
 //! write if that is larger. Writes that add almost nothing are always accepted, and so are
 //! tentative writes that another node has accepted.
 //!
-//! While the node can evict keys (`eviction`), a write at the limit waits instead of being rejected.
+//! While the node can evict keys (`eviction`), a write at the limit waits instead of being
+//! rejected.
 //!
 //! The workers of a node share the margin. Each may have one larger write in flight.
 //!

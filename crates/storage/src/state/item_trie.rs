@@ -2,8 +2,8 @@
 //!
 //! Up to a few hundred items are one sorted vector. More form a persistent radix trie over the bits
 //! of their positions, whose leaves are short sorted vectors with little spare capacity. Positions
-//! are spread evenly, so the trie needs no balancing. While a snapshot holds it, a write copies only
-//! one path.
+//! are spread evenly, so the trie needs no balancing. While a snapshot holds it, a write copies
+//! only one path.
 //!
 //! The shape depends on the history, but no result depends on the shape.
 

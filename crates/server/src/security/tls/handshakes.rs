@@ -79,7 +79,8 @@ impl Handshakes {
             // A connection pool may connect long before its first command. A TLS client does not.
             _ => return Some(Negotiated::Plain(stream)),
         }
-        // After a burst, many clients have given up. Their handshakes would delay their next attempts.
+        // After a burst, many clients have given up. Their handshakes would delay their next
+        // attempts.
         if stream.ready(Interest::READABLE).await.ok()?.is_read_closed() {
             self.certificates.metrics.security.tls_handshake_failures.inc();
             return None;

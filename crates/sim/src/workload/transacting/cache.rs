@@ -1,5 +1,5 @@
-//! Evictable keys, in worlds with a memory limit. Eviction is confined to their prefix, so all other
-//! checkers notice if it takes any other key.
+//! Evictable keys, in worlds with a memory limit. Eviction is confined to their prefix, so all
+//! other checkers notice if it takes any other key.
 //!
 //! * Two pages in different shards are written together. Each may be evicted, but none gets an
 //!   older value back.
