@@ -141,7 +141,7 @@ fn less_common_commands_reply_as_in_redis() {
     let later: RedisResult<redis::Value> =
         redis::cmd("VADD").arg("s").arg("VALUES").arg(1).arg(1).arg("v").query(&mut connection);
     let error = later.expect_err("there are no vectors").to_string();
-    assert!(error.contains("docs/guide/redis-compatibility.md"), "{error}");
+    assert!(error.contains("not supported yet: VADD; store vectors"), "{error}");
 }
 
 /// `printf … | nc`: if EOF arrives together with the last bytes, no second event signals it. The
