@@ -191,9 +191,10 @@ fn announced_bytes_are_not_reserved_and_unread_replies_are_bounded() {
         most = most.max(cluster.resident_bytes(1));
     }
     let grown = most.saturating_sub(before);
-    // The limit for all replies. The clients requested 200 times as much; the rest waits in the
-    // sockets. Replies from a shard that node 1 leads share one value and use almost no memory.
-    assert!(grown < MAX_NODE_REPLY_BYTES as u64, "node 1 grew by {} MiB", grown / MIB);
+    // The limit for buffered replies, and half as much for frames in flight and memory that the
+    // allocator retains. The clients requested 200 times the limit; the rest waits in the sockets.
+    // Replies from a shard that node 1 leads share one value and use almost no memory.
+    assert!(grown < MAX_NODE_REPLY_BYTES as u64 * 3 / 2, "node 1 grew by {} MiB", grown / MIB);
     assert!(cluster.exits().is_empty(), "a node died");
     drop((announcing, pipelining));
     cluster.wait_for_service();
