@@ -66,6 +66,8 @@ pub(crate) struct Backups {
     taken: u64,
     /// The history records of the reads from backups.
     records: Vec<Record>,
+    /// Whether a shard has lost all its replicas, and with them its part of every transaction.
+    pub(super) has_lost_shard: bool,
 }
 
 impl Backup {
@@ -83,7 +85,14 @@ impl Backup {
 impl Backups {
     /// No backups yet.
     pub(crate) fn new(random: Random) -> Backups {
-        Backups { random, in_progress: None, newest: None, taken: 0, records: Vec::new() }
+        Backups {
+            random,
+            in_progress: None,
+            newest: None,
+            taken: 0,
+            records: Vec::new(),
+            has_lost_shard: false,
+        }
     }
 
     /// The newest whole one.
@@ -195,7 +204,9 @@ impl World {
             let (_, machine) = machines.iter().find(|(place, _)| place.holds(slot))?;
             Some(query::read(&machine.as_shard()?.state, at.wall_ms(), read).reply)
         };
-        if let Err(why) = State(&read).check_invariants() {
+        if !self.backups.has_lost_shard
+            && let Err(why) = State(&read).check_invariants()
+        {
             let explanation = format!("as of {at}: {why}");
             return self.fail(Failure::safety("a backup has all of a transaction or nothing", explanation));
         }

@@ -13,7 +13,7 @@ use crate::world::schedule::{Instant, SECOND};
 use crate::world::{World, id_of};
 use metadata::state::Change;
 use node::io::Input;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{GroupId, NodeId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After this long every leader has noticed that its followers are gone, in nanoseconds.
@@ -33,6 +33,8 @@ pub(super) fn run(world: &mut World, random: &mut Random) {
         world.machines[*node].is_lost = true;
         world.end_process(*node, true);
     }
+    world.backups.has_lost_shard =
+        (0..world.params.shards).any(|shard| longest(world, ShardId(shard).group()).is_none());
     world.coverage.incident(Incident::MajorityLost);
     // A surviving leader does not notice the quorum loss at once.
     world.run_until(world.now().after(NOTICED_AFTER_NS));
