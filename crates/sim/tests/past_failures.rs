@@ -139,3 +139,17 @@ fn a_reply_is_checked_once() {
 fn liveness_is_not_demanded_before_the_clocks_have_caught_up() {
     passes_in(18_254, Options { max_cores: Some(4), is_short: true, ..Options::default() });
 }
+
+/// The simulated operator did not remove the lost nodes, as `quartet recover --force` does. A
+/// recovered shard kept waiting for their tentative writes.
+///
+/// `a_write_proceeds_without_lost_predecessors` in `crates/node/src/tentative/lost_writes.rs` shows
+/// that wait.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn forced_recovery_removes_lost_nodes_while_the_metadata_group_has_its_quorum() {
+    passes_in(
+        44_009_483,
+        Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
+    );
+}

@@ -82,6 +82,9 @@ impl RecoveryRequests {
             self.order(world, asked, GroupId::METADATA, order);
             return false;
         }
+        if !self.remove_lost(world, asked) {
+            return false;
+        }
         let open: Vec<GroupId> = groups.keys().copied().filter(|group| !is_led(world, *group)).collect();
         for group in &open {
             let node = longest(world, *group).unwrap_or(asked);
@@ -90,6 +93,20 @@ impl RecoveryRequests {
             self.order(world, asked, *group, Input::Change { change });
         }
         open.is_empty()
+    }
+
+    /// Removes the lost nodes, which are still members if the metadata group has kept its quorum.
+    /// Returns whether all are removed.
+    fn remove_lost(&self, world: &mut World, asked: usize) -> bool {
+        let metadata = world.machines[asked].core().expect("it serves").first().metadata();
+        let is_member = |node: &NodeId| {
+            metadata.members.contains_key(node) && !metadata.membership.removed.contains(node)
+        };
+        let members: Vec<NodeId> = self.lost.iter().copied().filter(is_member).collect();
+        for &node in &members {
+            world.enqueue(asked, Input::Change { change: Change::Remove { node, force: true } });
+        }
+        members.is_empty()
     }
 
     fn order(&mut self, world: &mut World, asked: usize, group: GroupId, order: Input) {
