@@ -24,6 +24,7 @@ mod export;
 #[doc(hidden)]
 pub mod fuzz_entry;
 mod import;
+mod lock;
 mod manual;
 mod run;
 mod start;
@@ -36,7 +37,7 @@ pub use terminal::exit::Exit;
 
 use admin::{doctor, fault, locate, members, rebuild, recover, settings, status, trace, users, wait};
 use arguments::Command;
-use data::{conflicts, key_value, keys};
+use data::{conflicts, key_value, keys, watch};
 use std::process::ExitCode;
 use terminal::output;
 
@@ -59,6 +60,11 @@ pub fn run() -> ExitCode {
         Command::Incr(arguments) => key_value::incr(&arguments),
         Command::Append(arguments) => key_value::append(&arguments),
         Command::Conflicts(arguments) => conflicts::run(&arguments),
+        Command::Watch(arguments) => watch::run(&arguments),
+        Command::Lock(arguments) => match lock::run(&arguments) {
+            Ok(code) => return code,
+            Err(failure) => Err(failure),
+        },
         Command::Export(arguments) => export::run(&arguments),
         Command::Import(arguments) => import::run(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),

@@ -67,6 +67,8 @@ pub struct Config {
     pub tail_bytes: usize,
     /// If more keys than this expire together in a shard, each entry removes only some of them.
     pub expired_at_once: u32,
+    /// The size of each shard's history of changes, unless the memory limit is low.
+    pub watch_history_bytes: u64,
     /// Whether the core records applied entries for `Core::take_applied`, which the simulator's
     /// checkers call.
     pub record_applied: bool,
@@ -104,6 +106,7 @@ impl Config {
             snapshot_min_log_bytes: 1024 * 1024,
             tail_bytes: MAX_TAIL_BYTES_PER_GROUP,
             expired_at_once: 64,
+            watch_history_bytes: proto::limits::MAX_WATCH_HISTORY_BYTES as u64,
             record_applied: false,
             speaks: Versions::OURS.newest,
             planted: Planted::Nothing,

@@ -129,6 +129,8 @@ kinds! {
         PageWanted "page-wanted" = batch!(PageWanted { .. }),
         Page "page" = batch!(Page { .. }),
         Evict "evict" = Message::Evict { .. },
+        Pull "pull" = Message::Pull { .. },
+        Pulled "pulled" = Message::Pulled { .. },
         Accessed "accessed" = Message::Accessed { .. },
         SequencerReplies "sequencer-replies" = Message::SequencerReplies { .. },
     }

@@ -32,3 +32,4 @@ pub mod siblings;
 pub mod state_machine;
 pub(crate) mod subscriptions;
 pub mod tentative;
+mod watch;

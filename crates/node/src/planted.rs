@@ -252,4 +252,14 @@ planted! {
     WatermarkOfOneCore,
     /// A worker keeps using numbers below one that a sibling has used.
     NumbersNotLeftOut,
+    /// A watch reports a change before the safe times of all its shards have reached it.
+    WatchSkipsSlowShard,
+    /// The changes of a batch carry the time of each shard's entry instead of the commit time.
+    ChangeAtEntryTime,
+    /// A watch reports the expiry of a locked key before the batch that saw the key unexpired.
+    ExpiryPrecedesBatch,
+    /// A new watch is ready before the safe times of all its shards have reached its start.
+    WatchReadyEarly,
+    /// A watcher omits the changes that were made while it listed the keys.
+    ListingWithoutReplay,
 }

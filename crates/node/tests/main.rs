@@ -58,4 +58,5 @@ mod transactions;
 mod unreachable_origins;
 mod versions;
 mod waits;
+mod watches;
 mod work_limit;

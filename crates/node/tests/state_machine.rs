@@ -88,6 +88,7 @@ impl StateMachine {
             DataCommand::SessionToken
             | DataCommand::SessionResume { .. }
             | DataCommand::Wait { .. }
+            | DataCommand::Changes(_)
             | DataCommand::Watch { .. }
             | DataCommand::Items { .. }
             | DataCommand::Transaction { .. }

@@ -19,6 +19,7 @@ use proto::ops::Write;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
+use proto::watch::Scope;
 use std::fmt::Write as _;
 
 const RECORDED_1: &str = include_str!("fixtures/shard-tables-1.txt");
@@ -197,4 +198,25 @@ fn the_encoding_of_snapshot_tables_is_unchanged() {
     assert!(matches!(repeated, Outcome::Done { reply: Reply::Int(40), .. }), "{repeated:?}");
     assert_eq!(after.weak(dot(2, 4), 93, "SREM u p"), Verdict::Repeated);
     assert_eq!(after.weak(dot(3, 1), 300, "SET late 1"), Verdict::Repeated, "its origin is closed");
+}
+
+#[test]
+fn the_encoding_of_a_history_of_changes_is_unchanged() {
+    const RECORDED: &str = include_str!("fixtures/shard-tables-history.txt");
+    let mut before = Life(new_shard(), 0);
+    for scope in [Scope::Prefix("a".into()), Scope::Key("b".into())] {
+        before.enter(&LogEntry::RecordChanges { proposed: Timestamp::ZERO, scope, max_bytes: 700 });
+    }
+    for line in ["SET b dropped", "SET a1 v PX 9000", "SADD a2 m", "SET unwatched v", "DEL b"] {
+        before.strong(None, EntryAction::Apply(write(line)));
+    }
+    let frozen = before.0.freeze();
+    assert!(
+        hex(&frozen.tables) == RECORDED,
+        "the history differs from the recorded encoding:\n{}",
+        hex(&frozen.tables)
+    );
+    let mut after = new_shard();
+    assert!(after.restore(frozen.slots.into_iter().collect(), &unhex(RECORDED)), "the tables decode");
+    assert_eq!((after.digest(), after.freeze().tables), (before.0.digest(), frozen.tables));
 }

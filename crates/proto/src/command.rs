@@ -20,6 +20,7 @@ use crate::script::Script;
 use crate::slots::slot_of;
 use crate::subscribers::ToSubscribers;
 use crate::versions::Versions;
+use crate::watch::WatchRequest;
 use bytes::Bytes;
 
 /// A data command, as the coordinator receives it.
@@ -96,7 +97,7 @@ pub enum Command {
         /// The keys.
         keys: Vec<Bytes>,
     },
-    /// The versions of these keys and a part of their values, over any shards. Before
+    /// The versions of these keys and a part of their values, over any shards: DESCRIBE. Before
     /// `Versions::BATCHES`, commands over several shards begin with it (`node::coordinator`).
     Items {
         /// The keys.
@@ -108,6 +109,8 @@ pub enum Command {
     Script(Box<Script>),
     /// A blocking command. It starts after all earlier commands have completed.
     Blocking(Box<Blocking>),
+    /// A read of change streams. It starts after all earlier commands have completed.
+    Changes(Box<WatchRequest>),
     /// PUBLISH and PUBSUB. They start after all earlier commands have completed.
     ToSubscribers(ToSubscribers),
     /// A command that needs all its keys at once, although they are in several slots. If they are
@@ -195,6 +198,7 @@ impl Command {
             | Command::ToSubscribers(_)
             | Command::SessionToken
             | Command::SessionResume { .. }
+            | Command::Changes(_)
             | Command::Wait { .. } => true,
         }
     }
@@ -247,6 +251,7 @@ impl Command {
             Command::Across(across) => across.step,
             Command::MGet { keys } => Step::Read(Read::String(StringRead::MGet { keys })),
             Command::Exists { keys } => Step::Read(Read::Key(KeyRead::Exists { keys })),
+            Command::Items { keys, part } => Step::Read(Read::Key(KeyRead::Items { keys, part })),
             Command::MSet { pairs } => Step::Write(Write::String(StringWrite::MSet { pairs })),
             Command::Del { keys } => Step::Write(Write::Key(KeyWrite::Del { keys })),
             Command::DbSize => of_main(KeySpaceRead::Count),
@@ -265,10 +270,10 @@ impl Command {
             Command::ToSubscribers(_)
             | Command::Transaction { .. }
             | Command::Watch { .. }
-            | Command::Items { .. }
             | Command::Script(_)
             | Command::SessionToken
             | Command::SessionResume { .. }
+            | Command::Changes(_)
             | Command::Wait { .. } => return None,
         })
     }
@@ -308,6 +313,7 @@ impl Command {
                 write: Write::Hash(HashWrite::Expire { .. } | HashWrite::Persist { .. }),
                 ..
             } => return Versions::FIELD_EXPIRY,
+            Command::Items { part: ItemPart::Summary, .. } => return Versions::WATCHES,
             Command::Across(across) if across.reads_any_key() => return Versions::BATCHES,
             Command::Transaction { commands, .. } => {
                 return commands.iter().map(Command::protocol).fold(Versions::TOGETHER, u8::max);

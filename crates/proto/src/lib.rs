@@ -46,4 +46,5 @@ pub mod tentative;
 pub mod time;
 pub mod two_phase;
 pub mod versions;
+pub mod watch;
 pub mod wire;

@@ -430,6 +430,31 @@ pub const MAX_SHOWN_ITEMS: usize = 100;
 /// How long a client may take for its TLS handshake, in milliseconds.
 pub const MAX_TLS_HANDSHAKE_MS: u64 = 10_000;
 
+/// The key or prefix of a watch.
+pub const MAX_WATCH_PREFIX_BYTES: usize = 1_024;
+/// The change streams of one XREAD.
+pub const MAX_WATCH_STREAMS: usize = 64;
+/// The longest string whose value a change includes. This is part of the log's semantics.
+pub const MAX_WATCH_VALUE_BYTES: usize = 64 * 1024;
+/// The watched keys and prefixes that a shard records separately. For further ones it records their
+/// whole database. This is part of the log's semantics.
+pub const MAX_WATCH_SCOPES: usize = 256;
+/// The history of changes in one shard. Older changes are dropped.
+pub const MAX_WATCH_HISTORY_BYTES: usize = 4 * 1024 * 1024;
+/// The changes of one stream after which XREAD replies, at the end of a commit time.
+pub const MAX_WATCH_READ_BYTES: usize = 256 * 1024;
+/// The pairs of a watched key or prefix and a shard that one worker follows. Further watches get
+/// `TRYAGAIN`.
+pub const MAX_WATCH_PULLS: usize = 32_768;
+/// The changes that one worker buffers for its watchers. Beyond that it drops the buffers that no
+/// request is reading, and new watches get `TRYAGAIN`.
+pub const MAX_WATCH_BUFFER_BYTES: usize = 128 * 1024 * 1024;
+/// The pulls that the leader of one shard holds. It ignores further ones, whose watches get
+/// `BEHIND`.
+pub const MAX_HELD_PULLS: usize = 65_536;
+/// How long a watch waits for a shard's leader before it fails with `BEHIND`, in milliseconds.
+pub const MAX_WATCH_SILENCE_MS: u64 = 3_000;
+
 /// Events that a node keeps for `quartet trace`. It counts further ones.
 pub const MAX_TRACE_RECORDS: usize = 50_000;
 /// The longest text of such an event.

@@ -16,6 +16,7 @@ use crate::script::Program;
 use crate::sequencer::CrossShardRequest;
 use crate::tentative::{Operation, Origin, Watermark};
 use crate::two_phase::{Commit, Prepare, TransactionId};
+use crate::watch::Scope;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -309,6 +310,15 @@ pub enum LogEntry {
         /// The keys.
         victims: Victims,
     },
+    /// Starts or renews the recording of changes for a watch (`Versions::WATCHES`).
+    RecordChanges {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The keys.
+        scope: Scope,
+        /// The size of the shard's whole history from now on.
+        max_bytes: u64,
+    },
 }
 
 impl LogEntry {
@@ -325,6 +335,7 @@ impl LogEntry {
             | LogEntry::Stepped { proposed, .. }
             | LogEntry::Expire { proposed, .. }
             | LogEntry::Evict { proposed, .. }
+            | LogEntry::RecordChanges { proposed, .. }
             | LogEntry::Admitted { proposed, .. }
             | LogEntry::Left { proposed, .. }
             | LogEntry::Decided { proposed, .. }

@@ -13,8 +13,12 @@ pub fn slot_of(key: &[u8]) -> Slot {
 
 /// The slot of all keys that match a glob pattern, if its literal beginning has a hash tag.
 pub fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
-    let literal = pattern.split(|byte| br"*?[\".contains(byte)).next()?;
-    (tag_of(literal).len() < literal.len()).then(|| slot_of(literal))
+    slot_of_prefix(pattern.split(|byte| br"*?[\".contains(byte)).next()?)
+}
+
+/// The slot of all keys with this prefix, if it has a hash tag.
+pub fn slot_of_prefix(prefix: &[u8]) -> Option<Slot> {
+    (tag_of(prefix).len() < prefix.len()).then(|| slot_of(prefix))
 }
 
 fn tag_of(key: &[u8]) -> &[u8] {

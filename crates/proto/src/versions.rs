@@ -59,6 +59,8 @@ impl Versions {
     pub const USERS: u8 = 13;
     /// The first version with `maxmemory` and eviction.
     pub const EVICTION: u8 = 13;
+    /// The first version with change streams and DESCRIBE.
+    pub const WATCHES: u8 = 13;
     /// The first version with HSETEX, MSETEX, XDELEX, MOVE and related commands, and with revised
     /// operations (`ops::Flag`).
     pub const REDIS_8: u8 = 13;

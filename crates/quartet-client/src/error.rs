@@ -60,6 +60,16 @@ impl Error {
         Error { kind, message: message.into() }
     }
 
+    /// Whether a watch cannot continue, because the history lacks changes after its position.
+    pub fn is_too_old(&self) -> bool {
+        proto::watch::is_too_old(&self.message)
+    }
+
+    /// Whether the cluster was unavailable, so that the same request may succeed later.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self.kind, ErrorKind::NoQuorum | ErrorKind::Behind | ErrorKind::Unreachable)
+    }
+
     pub(crate) fn invalid(message: impl Into<String>) -> Error {
         Error::new(ErrorKind::Invalid, message)
     }

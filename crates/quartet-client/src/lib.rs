@@ -26,6 +26,7 @@
 //! * [`Connector`] sets the user and TLS.
 //! * [`ErrorKind`] indicates how to handle a failed operation.
 //! * [`Achieved`] holds the version of a value and the level that an operation achieved.
+//! * [`WatchOptions`] starts a watch of changes, and [`LockOptions`] takes a lock.
 //!
 //! # Routing and retries
 //!
@@ -45,6 +46,7 @@ pub mod blocking;
 mod connector;
 pub mod core;
 mod error;
+mod lock;
 mod name;
 #[cfg(feature = "async")]
 pub mod nonblocking;
@@ -52,16 +54,21 @@ pub mod operations;
 mod options;
 mod session;
 mod terms;
+mod watch;
 
 pub use answer::{Achieved, Answer, Ttl};
 pub use bytes::Bytes;
 pub use connector::Connector;
 pub use error::{Error, ErrorKind};
+pub use lock::LockOptions;
 pub use options::{Options, SetOptions};
 pub use proto::level::{BadLadder, Ladder, Level};
 pub use proto::outcome::State;
 pub use proto::reply::Reply;
+pub use proto::stream_id::StreamId;
+pub use proto::watch::{Change, ItemSummary, WatchEvent};
 pub use session::Session;
 pub use terms::Terms;
 pub use tls::ClientTls;
 pub use tls::files::FileError;
+pub use watch::WatchOptions;

@@ -44,3 +44,17 @@ fn changes_of_users_are_acknowledged_under_faults() {
     assert!(result.faults > 0);
     assert!(result.evidence.user_changes >= 10, "only {} were acknowledged", result.evidence.user_changes);
 }
+
+/// The same for watchers.
+#[test]
+fn watchers_receive_the_committed_changes_under_faults() {
+    let mut params = Params::draw(6);
+    (params.nodes, params.replicas, params.max_cores) = (3, 3, 2);
+    (params.members, params.protocol) = (MemberParams::default(), Protocol::Newest);
+    (params.watch_history_bytes, params.memory_limit_bytes, params.safety_ns) =
+        (Some(64 << 10), None, 10 * SECOND);
+    let result = run_with(params, Options::default());
+    assert_eq!(result.failure, None);
+    assert!(result.faults > 0);
+    assert!(result.evidence.watched_changes >= 100, "only {} were checked", result.evidence.watched_changes);
+}

@@ -1,8 +1,9 @@
 //! Arguments of the commands that read and write keys.
 
 use crate::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
-use crate::terminal::values::seconds;
+use crate::terminal::values::{delay, seconds};
 use clap::Args;
+use proto::stream_id::StreamId;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -130,6 +131,59 @@ pub(crate) struct Conflicts {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) consistency: ConsistencyOptions,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Watch {
+    /// Key prefix; '' watches all keys
+    pub(crate) prefix: OsString,
+    /// Watch only the key with exactly this name
+    #[arg(long)]
+    pub(crate) exact: bool,
+    /// List the existing keys first, and again if the watch falls too far behind
+    #[arg(long)]
+    pub(crate) initial: bool,
+    /// Resume after this ID
+    #[arg(long, value_name = "ID", value_parser = change_id)]
+    pub(crate) after: Option<StreamId>,
+    /// Exit after this many changes
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) count: Option<u64>,
+    /// Database of the keys
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..16))]
+    pub(crate) db: u8,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+fn change_id(text: &str) -> Result<StreamId, &'static str> {
+    StreamId::parse(text.as_bytes(), 0).ok_or("expected the `id` of a line that `quartet watch` has printed")
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Lock {
+    /// Key of the lock
+    pub(crate) key: OsString,
+    /// Time after which the lock of a failed holder expires; at least 1s
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = seconds)]
+    pub(crate) ttl: Duration,
+    /// Exit with 3 if the lock is not free within this time; 0 tries once [default: no limit]
+    #[arg(long, value_name = "TIME", value_parser = delay)]
+    pub(crate) wait: Option<Duration>,
+    /// Name with which the key's value begins, for those who read or watch it
+    #[arg(long, value_name = "NAME")]
+    pub(crate) owner: Option<String>,
+    /// Database of the key
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..16))]
+    pub(crate) db: u8,
+    /// Become the command, as the child of this holder
+    #[arg(long, value_name = "PID", hide = true)]
+    pub(crate) held_by: Option<u32>,
+    /// Command to run, with the fencing token in $QUARTET_LOCK_TOKEN
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    pub(crate) command: Vec<OsString>,
     #[command(flatten)]
     pub(crate) access: Access,
 }

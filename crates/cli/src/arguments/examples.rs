@@ -164,6 +164,24 @@ pub(super) const CAS: &str = "Examples:
   quartet cas lock free taken
   quartet cas --absent lock taken";
 
+pub(super) const WATCH: &str = "Examples:
+  quartet watch config/
+      Print changes from now on. The watch continues through failovers.
+  quartet watch config/ --initial
+      Print the existing keys, then a `synced` line, then all changes.
+  quartet watch config/ --after 1800000000000-4294967295
+      Resume after an earlier line. Exits with 3 if that is too old.";
+
+pub(super) const LOCK: &str = "Examples:
+  quartet lock migration -- ./migrate.sh
+      Wait for the lock, run the script, and exit with its exit code.
+  quartet lock report --wait 0 -- ./report.sh
+      Run the script only if no other holder is running.
+  quartet lock leader --owner web-1 -- ./scheduler
+      Elect a leader. `quartet watch leader --exact --initial` shows it.
+
+If the lock cannot be renewed, the command and its descendants get SIGTERM, and then SIGKILL before the lock can expire.";
+
 pub(super) const WAIT: &str = "Examples:
   quartet wait
       Wait until every running node has a leader for every shard.

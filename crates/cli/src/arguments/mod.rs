@@ -26,7 +26,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 pub(crate) use admin::{Doctor, Fault, FaultAction, Status, Trace, Users, UsersAction, Wait, Where};
 pub(crate) use bench::Bench;
-pub(crate) use data::{Append, Cas, Conflicts, Del, Get, Incr, Keys, Put};
+pub(crate) use data::{Append, Cas, Conflicts, Del, Get, Incr, Keys, Lock, Put, Watch};
 pub(crate) use members::{Drain, Leave, Plan, Recover, SafetyChecks, Settings};
 pub(crate) use node::{Certs, Dev, Rebuild, Start};
 pub use sources::environment_variable;
@@ -115,6 +115,12 @@ pub(crate) enum Command {
     /// Show a key's superseded writes from the conflict log
     #[command(after_help = examples::CONFLICTS)]
     Conflicts(Conflicts),
+    /// Print every change of the keys with a prefix, as JSON lines
+    #[command(after_help = examples::WATCH)]
+    Watch(Watch),
+    /// Run a command while holding a lock (exit 3 if the lock is lost)
+    #[command(after_help = examples::LOCK)]
+    Lock(Lock),
     /// Export keys and values as JSON lines
     #[command(after_help = examples::EXPORT)]
     Export(Export),

@@ -2,10 +2,11 @@
 //!
 //! * `key_value`: `get`, `put`, `del`, `cas`, `incr` and `append`.
 //! * `keys`: `keys`, and scanning and printing for commands on several keys.
-//! * `conflicts`: `conflicts`.
+//! * `conflicts` and `watch`: the commands of these names.
 //! * `executor` runs their operations with the requested consistency options.
 
 pub(crate) mod conflicts;
 mod executor;
 pub(crate) mod key_value;
 pub(crate) mod keys;
+pub(crate) mod watch;

@@ -25,7 +25,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId, Term};
 use proto::limits::DEFAULT_DEADLINE_MS;
 use proto::ops::{Read, Step, StreamCursor, StreamRead, Write};
-use proto::outcome::Outcome;
+use proto::outcome::{Achieved, Outcome};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::session::Session;
@@ -50,6 +50,8 @@ struct BlockedClient {
     tries: Vec<BlockingOperation>,
     /// The reply on timeout. It carries the certificate of the last attempt.
     nothing: Outcome,
+    /// The level and the session token of that attempt.
+    achieved: Achieved,
     /// The operations to try next.
     to_try: VecDeque<usize>,
     trying: Option<Attempt>,
@@ -206,6 +208,7 @@ impl Coordinator {
             to_try: (0..tries.len()).collect(),
             tries,
             nothing,
+            achieved: Achieved::default(),
             trying: None,
             since_ms: self.wall_ms,
             until,
@@ -265,6 +268,7 @@ impl Coordinator {
         let Some(answer) = self.crossing_answered(answer) else { return };
         match self.blocked.of(answer.connection, answer.request) {
             Some(_) => self.blocked.tried.push(answer),
+            None if self.watching.awaits(&answer) => self.watching.names_checked(answer),
             None => self.answers.push(answer),
         }
     }
@@ -312,6 +316,7 @@ impl Coordinator {
                     (&answer.outcome, &mut client.nothing)
             {
                 *last = *certificate;
+                client.achieved = Achieved { commits: Vec::new(), ..answer.achieved.clone() };
             }
             if found_nothing && (!is_late || !client.to_try.is_empty()) {
                 // Register again with the leaders that woke the client.
@@ -338,17 +343,20 @@ impl Coordinator {
             if self.blocked.clients.get(&id).is_some_and(|client| client.trying.is_none())
                 && let Some(client) = self.blocked.end(id)
             {
-                self.answers.push(ClientReply::at_once(client.connection, client.request, client.nothing));
+                let BlockedClient { connection, request, nothing: outcome, achieved, .. } = client;
+                self.answers.push(ClientReply { connection, request, outcome, achieved });
             }
         }
     }
 
     /// Implements CLIENT UNBLOCK.
     pub fn unblock(&mut self, connection: ConnectionId, with_error: bool, now: Mono) {
+        let error = || Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+        self.unblock_watch(connection, if with_error { error() } else { Reply::NilArray });
         let Some(id) = self.blocked.by_connection.get(&connection).copied() else { return };
         let Some(client) = self.blocked.clients.get_mut(&id) else { return };
         if with_error {
-            client.nothing = plain(Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
+            client.nothing = plain(error());
         }
         client.to_try.clear();
         self.expire_blocked(connection, now);

@@ -7,7 +7,7 @@
 //!
 //! `blocking` implements blocking commands, and `wait_command` implements WAIT. `transactions`
 //! sends transactions, scripts and writes that span shards to the sequencer, and `atomic_reads`
-//! handles the reads that do.
+//! handles the reads that do. `watching` runs reads of change streams.
 //!
 //! `connections` and `pipelining` order the requests of a connection, and `waiting` holds requests
 //! until they can start. `in_flight` tracks a running request's ladder and its session at the
@@ -38,6 +38,7 @@ pub(crate) mod tentative;
 pub(crate) mod transactions;
 pub(crate) mod wait_command;
 pub(crate) mod waiting;
+mod watching;
 pub mod write_channel;
 
 use crate::by_group::{GroupMap, GroupSet};
@@ -56,6 +57,7 @@ use crate::coordinator::transactions::legacy::optimistic::{Crossings, needs_copi
 use crate::coordinator::transactions::legacy::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
+use crate::coordinator::watching::Watching;
 use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
@@ -132,6 +134,7 @@ pub struct Coordinator {
     pub(crate) waits: Waits,
     /// Clients in blocking commands.
     pub(crate) blocked: BlockedClients,
+    pub(crate) watching: Watching,
     pub(crate) homes: Homes,
     pub(crate) known_times: KnownTimes,
     /// Requests that the sequencer has rejected for now, each with the time of its retry.
@@ -191,6 +194,7 @@ impl Coordinator {
             watermarks: Watermarks::default(),
             waits: Waits::default(),
             blocked: BlockedClients::default(),
+            watching: Watching::default(),
             homes: Homes::default(),
             known_times: KnownTimes::default(),
             postponed: Vec::new(),
@@ -249,7 +253,7 @@ impl Coordinator {
         }
         let wanted_ms = match body.command {
             // The timeout of a WAIT starts when all earlier requests have completed.
-            Command::Wait { .. } | Command::Blocking(_) => MAX_DEADLINE_MS,
+            Command::Wait { .. } | Command::Blocking(_) | Command::Changes(_) => MAX_DEADLINE_MS,
             _ => body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS).min(MAX_DEADLINE_MS),
         };
         let timeout = Duration::from_millis(wanted_ms);
@@ -261,6 +265,7 @@ impl Coordinator {
     /// Cleans up after a closed connection.
     pub fn close(&mut self, connection: ConnectionId) {
         self.close_blocked(connection);
+        self.watching.close(connection);
         self.close_crossing(connection);
         let Some(gone) = self.connections.swap_remove(&connection) else { return };
         if let Some(wake) = gone.wake {
@@ -329,6 +334,7 @@ impl Coordinator {
                 let blocking = Blocking::clone(blocking);
                 return self.begin_blocking(id, request, (body, blocking), session, now, routing);
             }
+            Command::Changes(_) => return self.begin_watch((id, request), body, session, now, routing),
             // The shard of the declared keys tries it first.
             _ if planned.may_cross_shards && has_sequencer => {
                 if let [(_, Operation::Together(EntryAction::Run(run)))] = &planned.operations[..] {

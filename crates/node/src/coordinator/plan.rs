@@ -170,6 +170,7 @@ pub fn plan(
         Command::SessionToken
         | Command::SessionResume { .. }
         | Command::Wait { .. }
+        | Command::Changes(_)
         | Command::ToSubscribers(_) => (Gather::Single, Vec::new()),
         Command::FlushAll => {
             let mut parts = everywhere(Operation::Write(Write::Key(KeyWrite::Flush)));

@@ -21,6 +21,10 @@ use proto::time::Mono;
 pub(crate) fn clear_timeout(body: &mut Request) -> bool {
     match &mut body.command {
         Command::Blocking(blocking) => blocking.timeout_ms.replace(0) != Some(0),
+        Command::Changes(watch) => {
+            watch.timeout_ms = Some(0);
+            false
+        }
         Command::Wait { timeout_ms, .. } => {
             *timeout_ms = 0;
             false
@@ -57,6 +61,7 @@ impl Coordinator {
     /// See `Input::StopWaiting`. `is_held_back`: the core still holds a blocking command of this
     /// client, and has just cleared its timeout.
     pub(crate) fn stop_waiting(&mut self, id: ConnectionId, mut is_held_back: bool, now: Mono) {
+        self.unblock_watch(id, Reply::NilArray);
         // The end of this millisecond: the order of events within it is unknown.
         let stopped = Timestamp(Timestamp::from_wall_ms(self.wall_ms + 1).0 - 1);
         if let Some(request) = self.blocked.stop(id, stopped) {

@@ -121,7 +121,7 @@ impl Coordinator {
     /// Whether a request in progress blocks all later requests of this connection.
     pub(super) fn is_held(&self, id: ConnectionId) -> bool {
         let is_transacting = self.two_phase.have(id) && !self.planted.is(Planted::PipelineOvertakes);
-        self.blocked.has(id) || is_transacting || self.crossings.have(id)
+        self.blocked.has(id) || self.watching.has(id) || is_transacting || self.crossings.have(id)
     }
 
     /// The session time of a connection, if a read of this group can start without waiting.
@@ -180,9 +180,10 @@ impl Coordinator {
             let may_begin = match command {
                 _ if !is_in_order => false,
                 // The token must contain everything before it.
-                Command::SessionToken | Command::Blocking(_) | Command::ToSubscribers(_) => {
-                    connection.is_quiet()
-                }
+                Command::SessionToken
+                | Command::Changes(_)
+                | Command::Blocking(_)
+                | Command::ToSubscribers(_) => connection.is_quiet(),
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
                 _ if matches!(planned.ordering, OrderingClass::Sequenced(_)) => true,
                 _ if planned.may_cross_shards || needs_copies(command, &planned) => connection.is_quiet(),

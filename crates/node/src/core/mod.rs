@@ -80,6 +80,7 @@ use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::StateMachine;
 use crate::subscriptions::Subscriptions;
 use crate::tentative::Tentative;
+use crate::watch::source::Sources;
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use proto::command::Request;
@@ -167,6 +168,7 @@ pub struct Core {
     scripts: Option<Box<dyn Interpreter>>,
     subscriptions: Subscriptions,
     changed: ChangedKeys,
+    watch_sources: Sources,
     mesh: Mesh,
     peers: Peers,
     leadership: Leadership,
@@ -357,6 +359,9 @@ impl Core {
             for id in std::mem::take(&mut self.dirty) {
                 moved = true;
                 self.pump(id);
+                if !self.watch_sources.is_empty() {
+                    self.serve_pulls(id);
+                }
                 if self.tentative.is_busy_with(id) {
                     self.with_tentative(|tentative, ctx| {
                         tentative.tentative_applied(ctx, id);
@@ -382,6 +387,10 @@ impl Core {
                     outcome: answer.outcome,
                     achieved: answer.achieved,
                 });
+            }
+            if !moved && self.coordinator.watching.is_active {
+                moved = self.coordinator.advance_watches(self.now.mono, &self.routing, &mut self.outbox)
+                    || self.outbox.has_loopback();
             }
             if !moved && self.tentative.has_unannounced_progress() {
                 self.with_tentative(Tentative::announce_progress);
@@ -534,6 +543,7 @@ impl Core {
         }
         self.expire_broadcasts();
         self.poll_changes();
+        self.watch_sources.retain(|id| self.groups.contains_key(id));
         self.coordinator.timers(now, &self.routing);
         for (group, to) in self.transfers.tick(now) {
             self.report_transfer(group, to, false);

@@ -1,13 +1,15 @@
 //! A record of each applied entry, for the simulator's checkers.
 
-use crate::state_machine::Applied;
 use crate::state_machine::arbitration::Verdict;
 use crate::state_machine::batch::BatchProgress;
+use crate::state_machine::history::summary_of;
+use crate::state_machine::{Applied, StateMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::log_entry::LogEntry;
 use proto::tentative::Dot;
+use proto::watch::ItemSummary;
 use proto::wire::Wire;
 
 /// An entry that a replica applied.
@@ -27,6 +29,41 @@ pub struct AppliedEntry {
     pub fresh: bool,
     /// The outcome of the tentative write that it carried.
     pub decision: Option<Decision>,
+    /// The keys that it may have written or evicted.
+    pub keys: Vec<KeyAfterEntry>,
+}
+
+/// A key as an entry has left it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyAfterEntry {
+    /// The key.
+    pub key: Bytes,
+    /// The commit time of the write, which is earlier than the entry for a cross-shard request.
+    pub committed: Timestamp,
+    /// The time of the entry.
+    pub applied: Timestamp,
+    /// Its version and its item, if it exists.
+    pub item: Option<(Timestamp, ItemSummary)>,
+}
+
+impl KeyAfterEntry {
+    /// Reads these keys from a state that has just applied the entry.
+    pub(crate) fn read(
+        machine: &StateMachine,
+        keys: Vec<Bytes>,
+        entry: Option<&LogEntry>,
+        result: &Applied,
+    ) -> Vec<KeyAfterEntry> {
+        let Some(shard) = machine.as_shard() else { return Vec::new() };
+        let applied = machine.last();
+        let committed = match (result, entry) {
+            (Applied::Batch(BatchProgress::Applied(_, at)), _)
+            | (_, Some(LogEntry::Decided { committed: Some(at), .. })) => *at,
+            _ => applied,
+        };
+        let item = |key: &Bytes| shard.state.get(key).map(|item| (item.version, summary_of(item)));
+        keys.into_iter().map(|key| KeyAfterEntry { item: item(&key), key, committed, applied }).collect()
+    }
 }
 
 impl AppliedEntry {
@@ -43,7 +80,7 @@ impl AppliedEntry {
                 | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
         );
         let (data, decision) = (Some(data), Decision::of(applied));
-        AppliedEntry { group, index, offset: 0, term, data, fresh, decision }
+        AppliedEntry { group, index, offset: 0, term, data, fresh, decision, keys: Vec::new() }
     }
 
     /// The bytes of an entry, as if it were not in a run.
@@ -55,7 +92,16 @@ impl AppliedEntry {
 
     /// The record of a snapshot that has replaced all entries up to this one.
     pub(crate) fn restored(group: GroupId, index: LogIndex, term: Term) -> AppliedEntry {
-        AppliedEntry { group, index, offset: 0, term, data: None, fresh: false, decision: None }
+        AppliedEntry {
+            group,
+            index,
+            offset: 0,
+            term,
+            data: None,
+            fresh: false,
+            decision: None,
+            keys: Vec::new(),
+        }
     }
 
     /// Its index and offset, which order the entries of a group.

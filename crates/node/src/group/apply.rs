@@ -1,6 +1,6 @@
 //! Applies committed entries to the state machine and distributes the results.
 
-use crate::group::applied_entry::AppliedEntry;
+use crate::group::applied_entry::{AppliedEntry, KeyAfterEntry};
 use crate::group::state_digests::EVERY_ENTRIES;
 use crate::group::{Group, GroupContext};
 use crate::marks::{Mark, reached};
@@ -84,7 +84,9 @@ impl Group {
         if is_watched {
             self.machine.note_touched(Some(Touched::default()));
         }
-        let data = self.recorded.is_some().then(|| AppliedEntry::encode(entry.as_deref()));
+        let data = self.recorded.is_some().then(|| {
+            (AppliedEntry::encode(entry.as_deref()), self.machine.keys_changed_by(entry.as_deref()))
+        });
         let applied = self.machine.apply_decoded(entry.as_deref_mut());
         if is_watched {
             self.report_touched(&applied, is_followed, ctx);
@@ -102,10 +104,14 @@ impl Group {
         if is_capture_late {
             self.capture_point_in_time(place.index, entry.as_deref(), ctx);
         }
-        if let (Some(recorded), Some(data)) = (&mut self.recorded, data) {
+        if let (Some(recorded), Some((data, keys))) = (&mut self.recorded, data) {
+            let keys = KeyAfterEntry::read(&self.machine, keys, entry.as_deref(), &applied);
             let Place { index, term, offset } = place;
-            recorded
-                .push(AppliedEntry { offset, ..AppliedEntry::of((self.id, index, term), data, &applied) });
+            recorded.push(AppliedEntry {
+                offset,
+                keys,
+                ..AppliedEntry::of((self.id, index, term), data, &applied)
+            });
         }
         self.notify(applied, ctx);
     }

@@ -26,6 +26,7 @@ use proto::limits::{
 use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::tentative::{Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
+use proto::watch::Scope;
 use proto::wire::SharedOperation;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -201,6 +202,13 @@ impl LeaderState {
         if self.queued_evictions < MAX_QUEUED_EVICTIONS {
             self.queued_evictions += 1;
             self.push(Proposal::Evict(victims));
+        }
+    }
+
+    /// Proposes to record the changes of a scope, unless the queue is long. The caller retries.
+    pub(crate) fn propose_recording(&mut self, scope: Scope, max_bytes: u64) {
+        if self.proposals.len() < 4 * MAX_WRITE_CHANNEL_WINDOW {
+            self.push(Proposal::RecordChanges(scope, max_bytes));
         }
     }
 

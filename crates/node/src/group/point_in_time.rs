@@ -95,7 +95,7 @@ impl Group {
             if comes > at && !self.machine.awaits_outcome(entry, at) {
                 let index = LogIndex(next.0 - 1);
                 let point = SnapshotPoint { index, ..self.point() };
-                let content = self.machine.freeze();
+                let content = self.machine.freeze_for_backup();
                 let kept = Box::new(CapturedState { at, point, content, resolved_later: 0 });
                 self.point_in_time_snapshots[position] = match self.pending_part() {
                     Some(part) => PointInTimeSnapshot::AwaitsOutcome(kept, part),
@@ -128,7 +128,7 @@ impl Group {
                 _ if committed.is_none_or(|committed| committed > kept.at) => {}
                 (Some(keys), Some(shard)) => kept.content.copy_keys(&shard.state, keys, part.last),
                 // No other write has passed the lock.
-                _ => (kept.point, kept.content) = (self.point(), self.machine.freeze()),
+                _ => (kept.point, kept.content) = (self.point(), self.machine.freeze_for_backup()),
             }
             self.point_in_time_snapshots[position] = PointInTimeSnapshot::Kept(kept);
         }

@@ -16,6 +16,7 @@ use proto::log_entry::{EntryAction, LogEntry};
 use proto::peer::ForwardedWrite;
 use proto::tentative::{Origin, Watermark};
 use proto::time::Mono;
+use proto::watch::Scope;
 use proto::wire::{SharedOperation, Wire, put_tentative};
 use std::mem::take;
 
@@ -55,6 +56,8 @@ pub enum Proposal {
     Expire(u32),
     /// Evicts keys.
     Evict(Victims),
+    /// Starts or renews the recording of a scope, with the size of the history.
+    RecordChanges(Scope, u64),
     /// An empty entry, which advances the safe time.
     Empty {
         /// The safe time that is needed.
@@ -116,6 +119,7 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
         Proposal::Evict(victims) => victims.weight_bytes(),
+        Proposal::RecordChanges(scope, _) => 32 + scope.bytes().len(),
         Proposal::Metadata(change) => change.len(),
         Proposal::Admitted(..) | Proposal::Closed(_) | Proposal::Left(..) | Proposal::BatchOutcome { .. } => {
             48
@@ -158,6 +162,9 @@ pub(super) fn push_entry(
         }
         Proposal::Empty { .. } => LogEntry::Empty { proposed },
         Proposal::Evict(victims) => LogEntry::Evict { proposed, victims: take(victims) },
+        Proposal::RecordChanges(scope, max_bytes) => {
+            LogEntry::RecordChanges { proposed, scope: scope.clone(), max_bytes: *max_bytes }
+        }
         &mut Proposal::Expire(most) => LogEntry::Expire { proposed, most },
         Proposal::Metadata(change) => LogEntry::Metadata { proposed, change: take(change) },
         &mut Proposal::Admitted(replica, Rebuild { nonce, data_dir }, base) => {

@@ -225,6 +225,11 @@ impl Outbox {
         self.direct.entry(to).or_default().push(message);
     }
 
+    /// Whether a message of this node to itself is queued.
+    pub(crate) fn has_loopback(&self) -> bool {
+        !self.loopback.is_empty()
+    }
+
     /// The next message of this node to itself.
     pub fn next_loopback(&mut self) -> Option<Message> {
         self.loopback.pop_front()
@@ -318,6 +323,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             }
             Message::ForwardRead { read, .. } => read.weight_bytes(),
             Message::Evict { victims, .. } => victims.weight_bytes(),
+            Message::Pull { pull, .. } => pull.scope.bytes().len(),
+            Message::Pulled { pulled, .. } => pulled.weight_bytes(),
             Message::Accessed { hashes, .. } => hashes.len() * 5,
             Message::Usage(usage) => usage.shard_bytes.len() * 12,
             Message::Announce(_)

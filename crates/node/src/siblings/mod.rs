@@ -82,6 +82,7 @@ impl Layout {
             | Message::ReadReply { .. }
             | Message::TentativeReply { .. }
             | Message::Resolved { .. }
+            | Message::Pulled { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }
             | Message::Waiting { step: WaitingStep::Noted { .. } | WaitingStep::Ready { .. }, .. } => None,
             Message::Announce(_)
@@ -120,6 +121,7 @@ impl Layout {
             | Message::TwoPhase { group, .. }
             | Message::Batch { group, .. }
             | Message::Evict { group, .. }
+            | Message::Pull { group, .. }
             | Message::Accessed { group, .. }
             | Message::ResolvedWanted { group, .. }
             | Message::ChangedKeys { group, .. } => Some(self.core_of(*group)),

@@ -22,6 +22,7 @@ impl ShardMachine {
             }
             reached(Mark::KeyEvicted);
             self.state.remove(key, at);
+            self.record_removal(key, "evicted");
             self.notify(KeyEvents::EVICTED, "evicted", key);
             if let Some(touched) = &mut self.touched {
                 touched.expired.push(key.clone());

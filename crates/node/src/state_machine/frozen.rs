@@ -6,6 +6,7 @@ use super::StateMachine;
 use super::arbitration::Arbitration;
 use super::batch::Batches;
 use super::dedup::DedupTable;
+use super::history::ChangeHistory;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
 use crate::planted::Planted;
@@ -22,8 +23,8 @@ use std::sync::Arc;
 use storage::state::{Item, ShardState, SlotState};
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
-/// origins, the transactions without a sequencer, and the batches. Trailing parts that a shard has
-/// never used are omitted, so tables of earlier versions end before them.
+/// origins, the transactions without a sequencer, the batches, and the history of changes. Trailing
+/// parts that a shard does not use are omitted, so tables of earlier versions end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -91,12 +92,25 @@ pub struct Frozen {
 impl StateMachine {
     /// A copy of the state as it is now, for a snapshot.
     pub fn freeze(&self) -> Frozen {
+        self.freeze_with(self.history())
+    }
+
+    /// The same for a backup. A restored cluster has no use for the history of changes.
+    pub(crate) fn freeze_for_backup(&self) -> Frozen {
+        self.freeze_with(None)
+    }
+
+    fn freeze_with(&self, history: Option<&ChangeHistory>) -> Frozen {
         let slots = self.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
-        Frozen { slots, tables: self.tables(), rebuilds: encode(self.rebuilds()) }
+        Frozen { slots, tables: self.tables(history), rebuilds: encode(self.rebuilds()) }
+    }
+
+    fn history(&self) -> Option<&ChangeHistory> {
+        self.as_shard()?.history.as_deref()
     }
 
     /// Everything that is not in slots, encoded.
-    fn tables(&self) -> Bytes {
+    fn tables(&self, history: Option<&ChangeHistory>) -> Bytes {
         match self {
             StateMachine::Shard(shard) => {
                 let tables = ShardTablesRef {
@@ -108,6 +122,7 @@ impl StateMachine {
                 };
                 match (shard.two_phase.is_empty(), shard.batches.is_unused()) {
                     _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
+                    _ if history.is_some() => encode(&(tables, &shard.two_phase, &shard.batches, history)),
                     (true, true) => encode(&tables),
                     (false, true) => encode(&(tables, &shard.two_phase)),
                     (_, false) => encode(&(tables, &shard.two_phase, &shard.batches)),
@@ -146,7 +161,8 @@ impl StateMachine {
                     found
                 };
                 let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
-                let Some((batches, _)) = optional::<Batches>(rest) else { return false };
+                let Some((batches, rest)) = optional::<Batches>(rest) else { return false };
+                let Some((history, _)) = optional(rest) else { return false };
                 let mut state = ShardState::new(shard.first, shard.count);
                 for (slot, content) in slots {
                     state.replace_slot(slot, content);
@@ -159,6 +175,7 @@ impl StateMachine {
                 shard.origins = origins;
                 shard.two_phase = two_phase;
                 shard.batches = batches;
+                shard.history = history;
                 let planted = shard.arbitration.planted;
                 shard.arbitration = decoded.arbitration;
                 shard.arbitration.planted = planted;
@@ -198,7 +215,10 @@ impl StateMachine {
     /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
-        hash.update(&self.tables());
+        hash.update(&self.tables(None));
+        if let Some(history) = self.history() {
+            hash.update(&encode(history.header()));
+        }
         if let StateMachine::Shard(shard) = self {
             for (slot, digest) in shard.state.touched_slot_digests() {
                 hash.update(&slot.0.to_le_bytes());

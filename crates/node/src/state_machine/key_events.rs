@@ -2,6 +2,7 @@
 //!
 //! They are not part of the state. Each replica derives them while it applies an entry, by
 //! comparing the key before and after; the leader publishes its own. Event names match Redis.
+//! `history` uses the same comparison and names, so changing them needs a new protocol version.
 
 use super::ShardMachine;
 use super::arbitration::keys_of;
@@ -16,12 +17,12 @@ use proto::ops::{
 use proto::reply::Reply;
 use proto::subscribers::Publication;
 use std::collections::BTreeSet;
-use storage::state::Value;
+use storage::state::{ShardState, Value};
 
 /// A key before a write.
 #[derive(Debug)]
 pub(super) struct Before {
-    key: Bytes,
+    pub(super) key: Bytes,
     item: Option<KeyState>,
 }
 
@@ -39,26 +40,46 @@ struct KeyState {
     content: Option<u128>,
 }
 
-impl ShardMachine {
-    /// Captures the keys of a write before it is applied. Empty if notifications are disabled.
-    pub(super) fn before(&self, write: &Write, at: Timestamp) -> Vec<Before> {
-        if !self.notifications.is_enabled() {
-            return Vec::new();
-        }
-        let look = |key: &Bytes| Before { key: key.clone(), item: self.look(key, write, at) };
-        changed_by(write).into_iter().map(look).collect()
+impl Before {
+    /// Captures the wanted keys of a write before it is applied.
+    pub(super) fn capture(
+        state: &ShardState,
+        write: &Write,
+        is_wanted: impl Fn(&[u8]) -> bool,
+    ) -> Vec<Before> {
+        let keys = changed_by(write).into_iter().filter(|key| is_wanted(key));
+        keys.map(|key| Before { key: key.clone(), item: look(state, key, write) }).collect()
     }
 
-    /// Emits the notifications for a write. `reply` is its reply, if known.
-    pub(super) fn notify_written(
-        &mut self,
-        before: Vec<Before>,
-        write: &Write,
-        reply: Option<&Reply>,
-        at: Timestamp,
-    ) {
+    /// The one event that describes the write's effect on the key, if it had one.
+    pub(super) fn event(&self, state: &ShardState, write: &Write) -> Option<&'static str> {
+        let after = look(state, &self.key, write);
+        let (_, event) = name(write, &self.key, self.item, after).filter(|_| self.item != after)?;
+        Some(if after.is_some() || is_move(event) { event } else { "del" })
+    }
+}
+
+impl ShardMachine {
+    /// Captures the keys of a write before it is applied, if notifications or watches need them.
+    #[inline]
+    pub(super) fn before(&self, write: &Write) -> Vec<Before> {
+        match &self.history {
+            _ if self.notifications.is_enabled() => Before::capture(&self.state, write, |_| true),
+            Some(history) => Before::capture(&self.state, write, |key| history.records(key)),
+            None => Vec::new(),
+        }
+    }
+
+    /// Records a write's changes and emits its notifications. `reply` is its reply, if known.
+    pub(super) fn notify_written(&mut self, before: Vec<Before>, write: &Write, reply: Option<&Reply>) {
+        if let Some(history) = &mut self.history {
+            history.record_write(&self.state, &before, write, None);
+        }
+        if !self.notifications.is_enabled() {
+            return;
+        }
         for Before { key, item: before } in before {
-            let after = self.look(&key, write, at);
+            let after = look(&self.state, &key, write);
             let is_set_again = moves_expiry(write) && reply == Some(&Reply::Int(1));
             if before == after && !is_set_again {
                 continue;
@@ -67,7 +88,7 @@ impl ShardMachine {
                 self.notify(KeyEvents::NEW, "new", &key);
             }
             let Some((class, event)) = name(write, &key, before, after) else { continue };
-            let is_moved = matches!(event, "rename_from" | "move_from");
+            let is_moved = is_move(event);
             if let Some((class, event)) = leading_event(write, after) {
                 self.notify(class, event, &key);
             }
@@ -93,6 +114,7 @@ impl ShardMachine {
 
     /// Emits the notification for an expired key.
     pub(super) fn notify_expired(&mut self, key: &[u8]) {
+        self.record_removal(key, "expired");
         if self.notifications.is_enabled() {
             self.notify(KeyEvents::EXPIRED, "expired", key);
         }
@@ -100,6 +122,7 @@ impl ShardMachine {
 
     /// Emits the notifications for expired hash fields.
     pub(super) fn notify_expired_fields(&mut self, key: &[u8]) {
+        self.record_removal(key, if self.state.get(key).is_some() { "hexpired" } else { "expired" });
         self.notify(KeyEvents::HASH, "hexpired", key);
         if self.state.get(key).is_none() {
             self.notify(KeyEvents::GENERIC, "del", key);
@@ -124,25 +147,25 @@ impl ShardMachine {
             publish("keyevent", &event, &key);
         }
     }
+}
 
-    fn look(&self, key: &Bytes, write: &Write, at: Timestamp) -> Option<KeyState> {
-        let item = self.state.get(key)?;
-        let has_consumer = match (&item.value, consumer(write)) {
-            (Value::Stream(stream), Some((group, consumer))) => {
-                stream.group(group).is_some_and(|group| group.consumer(consumer).is_some())
-            }
-            _ => false,
-        };
-        let entries = if let Value::Stream(stream) = &item.value { stream.len() } else { 0 };
-        let content = (item.version == at).then(|| item.digest(key));
-        Some(KeyState {
-            version: item.version,
-            expires_at_ms: item.expires_at_ms(),
-            has_consumer,
-            entries,
-            content,
-        })
-    }
+fn look(state: &ShardState, key: &Bytes, write: &Write) -> Option<KeyState> {
+    let item = state.get(key)?;
+    let has_consumer = match (&item.value, consumer(write)) {
+        (Value::Stream(stream), Some((group, consumer))) => {
+            stream.group(group).is_some_and(|group| group.consumer(consumer).is_some())
+        }
+        _ => false,
+    };
+    let entries = if let Value::Stream(stream) = &item.value { stream.len() } else { 0 };
+    let content = (item.version == state.last()).then(|| item.digest(key));
+    Some(KeyState {
+        version: item.version,
+        expires_at_ms: item.expires_at_ms(),
+        has_consumer,
+        entries,
+        content,
+    })
 }
 
 /// The distinct keys that a write may change, in Redis's notification order.
@@ -161,6 +184,10 @@ fn changed_by(write: &Write) -> Vec<&Bytes> {
             keys_of(write).into_iter().filter(|key| seen.insert(*key)).collect()
         }
     }
+}
+
+fn is_move(event: &str) -> bool {
+    matches!(event, "rename_from" | "move_from")
 }
 
 /// EXPIRE emits its event even if the expiry is unchanged.

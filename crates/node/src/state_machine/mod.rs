@@ -22,6 +22,7 @@ mod evicting;
 mod expiring;
 mod frozen;
 pub(crate) mod growth;
+pub(crate) mod history;
 mod key_events;
 pub mod origins;
 pub mod query;
@@ -41,6 +42,7 @@ use crate::state_machine::access_table::AccessTable;
 use crate::state_machine::arbitration::{Arbitration, Verdict};
 use crate::state_machine::batch::{BatchProgress, Batches};
 use crate::state_machine::dedup::{ChannelOrder, DedupTable};
+use crate::state_machine::history::ChangeHistory;
 use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
@@ -154,6 +156,8 @@ pub struct ShardMachine {
     pub two_phase: TwoPhase,
     /// Batches of cross-shard requests.
     pub batches: Batches,
+    /// The recent changes, if any key is watched.
+    pub(crate) history: Option<Box<ChangeHistory>>,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
@@ -195,6 +199,7 @@ impl StateMachine {
             origins: Origins::default(),
             two_phase: TwoPhase::default(),
             batches: Batches::default(),
+            history: None,
             initial_members: Vec::new(),
             expired_keys: 0,
             evicted_keys: 0,
@@ -276,6 +281,9 @@ impl StateMachine {
         match self {
             StateMachine::Shard(shard) => {
                 shard.expire(at, entry.as_deref());
+                if shard.history.is_some() || matches!(entry, Some(LogEntry::RecordChanges { .. })) {
+                    shard.update_recordings(at, entry.as_deref());
+                }
                 if let (Some(touched), Some(entry)) = (&mut shard.touched, entry.as_deref())
                     && (!shard.arbitration.planted.is(Planted::WokenByPushesOnly)
                         || matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }))
@@ -294,9 +302,9 @@ impl StateMachine {
                         shard.write(at, *position, client.as_ref(), action)
                     }
                     Some(LogEntry::Tentative { operation, .. }) => {
-                        let before = shard.before(&operation.write, at);
+                        let before = shard.before(&operation.write);
                         let verdict = arbitration::resolve(shard, at, operation);
-                        shard.notify_written(before, &operation.write, None, at);
+                        shard.notify_written(before, &operation.write, None);
                         Applied::Tentative { dot: operation.dot, at, verdict }
                     }
                     Some(LogEntry::GcFloor { gc_floor, watermarks, .. }) => {
@@ -311,9 +319,7 @@ impl StateMachine {
                         }
                         Applied::Quietly
                     }
-                    Some(&mut LogEntry::Decided { id, committed, .. }) => {
-                        shard.decided(at, id, committed.is_some())
-                    }
+                    Some(&mut LogEntry::Decided { id, committed, .. }) => shard.decided(at, id, committed),
                     Some(LogEntry::Finished { ids, .. }) => {
                         shard.two_phase.forget(ids);
                         Applied::Quietly
@@ -341,6 +347,7 @@ impl StateMachine {
                         | LogEntry::Rebuilt { .. }
                         | LogEntry::Admitted { .. }
                         | LogEntry::Stepped { .. }
+                        | LogEntry::RecordChanges { .. }
                         | LogEntry::Expire { .. },
                     )
                     | None => Applied::Quietly,
@@ -452,7 +459,11 @@ impl StateMachine {
     /// About how many bytes the state occupies in memory.
     pub fn bytes(&self) -> u64 {
         match self {
-            StateMachine::Shard(shard) => shard.state.bytes() + shard.arbitration.bytes(),
+            StateMachine::Shard(shard) => {
+                shard.state.bytes()
+                    + shard.arbitration.bytes()
+                    + shard.history.as_deref().map_or(0, ChangeHistory::bytes)
+            }
             StateMachine::Metadata(_) => 0,
         }
     }

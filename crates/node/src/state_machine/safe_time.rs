@@ -10,6 +10,7 @@ use crate::planted::Planted;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ops::{Read, Write};
+use proto::watch::Scope;
 
 impl ShardMachine {
     /// The safe time of all keys.
@@ -25,6 +26,13 @@ impl ShardMachine {
     /// The safe time of the keys that a write accesses.
     pub(crate) fn safe_time_for_write(&self, write: &Write) -> Timestamp {
         self.safe_time_if(|locks| locks.cover(keys_of_write(write)))
+    }
+
+    /// The safe time of the keys of a watch.
+    pub(crate) fn safe_time_for_watch(&self, scope: &Scope) -> Timestamp {
+        self.safe_time_if(|locks| {
+            locks.is_whole_shard() || locks.named().iter().any(|key| scope.contains(key))
+        })
     }
 
     /// Whether a read accesses a key whose transaction may be committed and not yet applied here.

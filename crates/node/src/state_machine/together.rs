@@ -55,9 +55,9 @@ impl ShardMachine {
 
     /// Applies one strong write and emits its keyspace notifications.
     pub(super) fn apply_write(&mut self, at: Timestamp, write: &Write, dots: &mut Dots) -> Applied {
-        let before = self.before(write, at);
+        let before = self.before(write);
         let (applied, seen) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);
-        self.notify_written(before, write, Some(&applied.reply), at);
+        self.notify_written(before, write, Some(&applied.reply));
         dots.join(&seen);
         applied
     }

@@ -166,12 +166,18 @@ impl ShardMachine {
 
     /// The outcome of a transaction has come. If it was not committed, this shard will not take
     /// part in it any more.
-    pub(super) fn decided(&mut self, at: Timestamp, id: TransactionId, is_committed: bool) -> Applied {
+    pub(super) fn decided(
+        &mut self,
+        at: Timestamp,
+        id: TransactionId,
+        committed: Option<Timestamp>,
+    ) -> Applied {
         let prepared = self.two_phase.prepared.take_if(|prepared| prepared.id == id);
         let (mut outcome, mut dots) = (None, Dots::NONE);
-        if is_committed {
+        if let Some(committed) = committed {
             if let Some(prepared) = prepared {
                 let (applied, seen) = self.apply_together(at, &prepared.transaction);
+                self.backdate_changes(committed);
                 (outcome, dots) = (Some(done(applied.reply, applied.version, at)), seen);
             }
         } else if at <= id.latest && !self.two_phase.committed.contains_key(&id) {

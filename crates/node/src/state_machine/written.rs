@@ -43,3 +43,15 @@ pub(super) fn empties(entry: &LogEntry, two_phase: &TwoPhase, batches: &Batches)
         |write: &&Write| matches!(write, Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }));
     writes_of(entry, two_phase, batches).iter().any(is_flush)
 }
+
+impl super::StateMachine {
+    /// The keys that the next entry may write or evict.
+    pub(crate) fn keys_changed_by(&self, entry: Option<&LogEntry>) -> Vec<Bytes> {
+        let keys = match (self.as_shard(), entry) {
+            (_, Some(LogEntry::Evict { victims, .. })) => victims.keys.iter().map(|(key, _)| key).collect(),
+            (Some(shard), Some(entry)) => written_by(entry, &shard.two_phase, &shard.batches),
+            _ => Vec::new(),
+        };
+        keys.into_iter().map(|key| Bytes::copy_from_slice(key)).collect()
+    }
+}

@@ -16,6 +16,7 @@ mod rule;
 mod selector;
 mod user;
 mod visibility;
+mod watches;
 
 pub use check::{Denial, Rights};
 pub use rule::{RuleError, redact};

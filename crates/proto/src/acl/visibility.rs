@@ -16,7 +16,8 @@ impl Row {
 }
 
 impl Rights {
-    fn may_read(&self, database: Database, key: &[u8]) -> bool {
+    /// Whether any selector allows reading this key.
+    pub fn may_read(&self, database: Database, key: &[u8]) -> bool {
         let mut selectors = self.selectors.iter();
         selectors.any(|selector| selector.allows_database(database) && selector.allows_key(key, Access::READ))
     }

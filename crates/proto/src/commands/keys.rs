@@ -8,7 +8,7 @@ use crate::command::Command;
 use crate::database::{Database, plain};
 use crate::ids::Slot;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SCAN_COUNT, SLOT_COUNT};
-use crate::ops::{ExpireCondition, KeyRead, KeyWrite, Read, Step, TtlUnit, TypeFilter, Write};
+use crate::ops::{ExpireCondition, ItemPart, KeyRead, KeyWrite, Read, Step, TtlUnit, TypeFilter, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
 
@@ -47,6 +47,12 @@ pub(super) const ROWS: &[Row] = &[
         .docs("generic", "2.6.0", "Serializes a value in RDB format.")
         .syntax("key")
         .keys(1, 1, 1, &["RO access"]),
+    Row::new("describe", -2, &["readonly"], Family::Data(describe))
+        .docs("quartet", "quartet", "Returns the type, version, expiry and short value of each key.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO access"])
+        .levels(Levels::Strong)
+        .acl(&["@keyspace"]),
     Row::new("exists", -2, &["readonly", "fast"], Family::Data(exists))
         .docs("generic", "1.0.0", "Counts how many of the given keys exist.")
         .syntax("key...")
@@ -210,6 +216,10 @@ fn exists(_: &Row, argv: &[Bytes]) -> ParseResult {
         Some(slot) => Command::Read { slot, read: Read::Key(KeyRead::Exists { keys }) },
         None => Command::Exists { keys },
     })
+}
+
+fn describe(_: &Row, argv: &[Bytes]) -> ParseResult {
+    Ok(Command::Items { keys: argv[1..].to_vec(), part: ItemPart::Summary })
 }
 
 /// `CONFLICTS key`

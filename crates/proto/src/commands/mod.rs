@@ -306,7 +306,19 @@ pub struct ParsedRequest {
     /// The request.
     pub request: Request,
     /// Whether the reply is `[reply, {level, node, version, as_of, …}]` instead of the plain reply.
-    pub meta: bool,
+    pub meta: Meta,
+}
+
+/// Whether and how a reply includes its metadata.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Meta {
+    /// It does not.
+    #[default]
+    Off,
+    /// `META`: timestamps are integers.
+    Integers,
+    /// `META TEXT`: timestamps are strings, for clients that would round them.
+    Text,
 }
 
 /// Parses a data command of a client that has selected a database, as [`parse`] does.
@@ -327,7 +339,7 @@ pub fn parse_request_in(database: Database, argv: &[Bytes]) -> Result<ParsedRequ
     }
     let mut request = Request::new(parse_row(row, argv, database)?);
     consistency::suffix(&argv[0], &mut request)?;
-    Ok(ParsedRequest { request, meta: false })
+    Ok(ParsedRequest { request, meta: Meta::Off })
 }
 
 #[cfg(test)]

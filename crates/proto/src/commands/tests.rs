@@ -184,7 +184,7 @@ fn with_sets_request_id_and_deadline_and_checks_the_key() {
         parse_request(&argv("WITH k linearizable ID a:b:7 DEADLINE 100 META DO INCR k")).expect("good");
     let client = request.client.expect("a request ID");
     assert_eq!((&client.client[..], client.number), (&b"a:b"[..], 7));
-    assert_eq!((request.deadline_ms, request.level_chosen, meta), (Some(100), true, true));
+    assert_eq!((request.deadline_ms, request.level_chosen, meta), (Some(100), true, Meta::Integers));
     assert!(!parse_request(&argv("get k")).expect("good").request.level_chosen);
 
     assert!(error_of("WITH k strong DO get k").starts_with("LEVEL unknown"));

@@ -1,5 +1,5 @@
 //! Row and parser of `WITH key <ladder> [AFTER token] [ID client:n] [MAXSTALE ms] [DEADLINE ms]
-//! [ACKS n] [META] DO command…`, which sets the options of one request.
+//! [ACKS n] [META [TEXT]] DO command…`, which sets the options of one request.
 //!
 //! The key is first so that cluster clients and proxies route the whole command by it. It must be
 //! one of the keys of the command after DO. A ladder with spaces is one quoted argument. `AFTER
@@ -8,7 +8,7 @@
 use super::arguments::{is, syntax};
 use super::consistency::{Consistency, ladder, split};
 use super::number::parse_u64;
-use super::{Family, ParsedRequest, Row, parse_row, resolve};
+use super::{Family, Meta, ParsedRequest, Row, parse_row, resolve};
 use crate::command::{Command, InSession, Request};
 use crate::database::Database;
 use crate::limits::MAX_CLIENT_NAME_BYTES;
@@ -20,7 +20,7 @@ pub(super) const ROWS: &[Row] = &[Row::new("with", -5, &["write", "denyoom"], Fa
     .docs("quartet", "quartet", "Runs one command with its own level, session, request ID or deadline.")
     .syntax(
         "key ladder [AFTER token] [ID client-and-number] [MAXSTALE milliseconds] [DEADLINE \
-             milliseconds] [ACKS nodes] [META] DO command [argument...]",
+             milliseconds] [ACKS nodes] [META [TEXT]] DO command [argument...]",
     )
     .keys(1, 1, 1, &["RW update"])
     .acl(&[])];
@@ -30,14 +30,17 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
     if !argv[3..].iter().any(|word| is(word, "DO")) {
         return Err(Reply::error("ERR syntax error, WITH needs DO before the command"));
     }
-    let (mut client, mut session, mut meta) = (None, InSession::Connection, false);
+    let (mut client, mut session, mut meta) = (None, InSession::Connection, Meta::Off);
     let mut at = 3;
     let inner = loop {
         let word = argv.get(at).ok_or_else(syntax)?;
         if is(word, "DO") {
             break &argv[at + 1..];
         } else if is(word, "META") {
-            meta = true;
+            meta = Meta::Integers;
+            at += 1;
+        } else if is(word, "TEXT") && meta == Meta::Integers {
+            meta = Meta::Text;
             at += 1;
         } else if is(word, "ID") {
             client = Some(parse_request_id(argv.get(at + 1).ok_or_else(syntax)?)?);
@@ -68,7 +71,7 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
     if client.is_some() && !matches!(command, Command::Write { .. } | Command::Script(_)) {
         return Err(Reply::error("ERR ID requires a write whose keys are in one slot, or a script"));
     }
-    let mut request = Request { session, wants_token: meta, client, ..Request::new(command) };
+    let mut request = Request { session, wants_token: meta != Meta::Off, client, ..Request::new(command) };
     consistency.fill(&mut request);
     Ok(ParsedRequest { request, meta })
 }
@@ -77,7 +80,7 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
 pub(super) fn inner_position(argv: &[Bytes]) -> Option<usize> {
     let mut at = 3;
     while !is(argv.get(at)?, "DO") {
-        at += if is(&argv[at], "META") { 1 } else { 2 };
+        at += if is(&argv[at], "META") || is(&argv[at], "TEXT") { 1 } else { 2 };
     }
     (at + 1 < argv.len()).then_some(at + 1)
 }

@@ -118,6 +118,8 @@ pub enum ItemPart {
     Member(Bytes),
     /// Nothing: only the version.
     Nothing,
+    /// What a watch reports. The reply is that of DESCRIBE.
+    Summary,
 }
 
 /// A read of a whole database.

@@ -32,6 +32,7 @@ use crate::session::Session;
 use crate::subscribers::SubscribersStep;
 use crate::tentative::{Dot, Dots, Origin, PendingWatermark, Watermark};
 use crate::two_phase::TwoPhaseStep;
+use crate::watch::{Pull, PullId, Pulled};
 use crate::wire::SharedOperation;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -432,5 +433,23 @@ pub enum Message {
         group: GroupId,
         /// The key's hash for each access.
         hashes: Vec<u32>,
+    },
+    /// Asks a shard's leader for the changes of a watch (`Versions::WATCHES`).
+    Pull {
+        /// The shard.
+        group: GroupId,
+        /// The sender's feed or probe.
+        id: PullId,
+        /// The request.
+        pull: Pull,
+    },
+    /// The reply to a pull.
+    Pulled {
+        /// The shard.
+        group: GroupId,
+        /// The receiver's feed or probe.
+        id: PullId,
+        /// The reply.
+        pulled: Pulled,
     },
 }

@@ -20,11 +20,15 @@
 //! This module is a driver: [`core`](crate::core) handles routing and retries.
 
 mod connection;
+mod lock;
 mod pinned_session;
+mod watch;
 
 pub use crate::core::PinnedAnswer;
 pub use connection::Connection;
+pub use lock::Lock;
 pub use pinned_session::{PinnedSession, Place};
+pub use watch::Watch;
 
 use crate::answer::{Answer, Ttl};
 use crate::connector::{Connector, is_logged_in, maybe_sent};

@@ -165,6 +165,10 @@ impl Call {
             }
             Verdict::Behind(message) => {
                 self.behind = true;
+                if !self.command.wait.is_zero() {
+                    // The next read of the watch should not wait at this node again.
+                    routing.failed(now, &from);
+                }
                 self.again(now, message, Some(from));
             }
             Verdict::Elsewhere(message) => {

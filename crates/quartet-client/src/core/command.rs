@@ -46,6 +46,8 @@ pub struct Command {
     /// The level suffix of the command name (`GET@sequential`).
     ladder: Option<Ladder>,
     access: Access,
+    /// How long the node may hold it, if it reads a change stream.
+    pub(crate) wait: Duration,
 }
 
 impl Command {
@@ -64,7 +66,7 @@ impl Command {
                 first.len()
             )));
         }
-        Command { words, key: Some(first), ladder: None, access }.within_limits()
+        Command { words, key: Some(first), ladder: None, access, wait: Duration::ZERO }.within_limits()
     }
 
     /// Creates a command without a key.
@@ -75,7 +77,7 @@ impl Command {
         if words.is_empty() {
             return Err(Error::invalid("the command is empty; specify a command name, such as PING"));
         }
-        Command { words, key: None, ladder: None, access }.within_limits()
+        Command { words, key: None, ladder: None, access, wait: Duration::ZERO }.within_limits()
     }
 
     /// Creates a command from its name and arguments. The command table determines its keys and
@@ -165,9 +167,14 @@ impl Command {
         Ok(Command { ladder, ..command })
     }
 
+    /// Marks a read that the node may hold for this long. That time is added to the timeouts.
+    pub(crate) fn waiting(self, wait: Duration) -> Command {
+        Command { access: Access::Read, wait, ..self }
+    }
+
     /// A command whose first key is `words[1]`. The node checks the limits.
     pub(crate) fn unchecked(words: Vec<Bytes>, access: Access) -> Command {
-        Command { key: words.get(1).cloned(), words, ladder: None, access }
+        Command { key: words.get(1).cloned(), words, ladder: None, access, wait: Duration::ZERO }
     }
 
     fn within_limits(self) -> Result<Command, Error> {
@@ -263,6 +270,7 @@ fn changes(command: &Parsed) -> bool {
         | Parsed::Exists { .. }
         | Parsed::Watch { .. }
         | Parsed::Items { .. }
+        | Parsed::Changes(_)
         | Parsed::ToSubscribers(_)
         | Parsed::DbSize
         | Parsed::Keys { .. }

@@ -65,6 +65,8 @@ impl Core {
         attempt: Duration,
     ) -> Call {
         let number = command.needs_request_id().then(|| self.lanes.take());
+        // A second node must get its turn after the first has used up the wait.
+        let (deadline, attempt) = (deadline + 2 * command.wait, attempt + command.wait);
         Call::new(command, terms, number, now + deadline, attempt)
     }
 

@@ -22,8 +22,12 @@
 //! [`core`](crate::core) handles routing and retries.
 
 mod connection;
+mod lock;
+mod watch;
 
 use connection::Connection;
+pub use lock::Lock;
+pub use watch::Watch;
 
 use crate::answer::{Answer, Ttl};
 use crate::connector::{Connector, is_logged_in, maybe_sent};

@@ -204,6 +204,7 @@ mod tests {
         let operation = operation(number);
         let entry = LogEntry::Tentative { proposed: Timestamp(60), operation };
         AppliedEntry {
+            keys: Vec::new(),
             group: GroupId(2),
             index: LogIndex(index),
             offset: 0,

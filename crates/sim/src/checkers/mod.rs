@@ -30,6 +30,7 @@ mod replicas;
 mod sequentiality;
 mod sessions;
 pub(crate) mod users;
+pub(crate) mod watches;
 mod weak;
 
 use crate::runner::verdict::Failure;
@@ -66,6 +67,8 @@ pub struct Checkers {
     contents: contents::Contents,
     commit_times: commit_times::CommitTimes,
     pub(crate) users: users::UserHistory,
+    pub(crate) writes: watches::CommittedWrites,
+    pub(crate) watched_changes: u64,
 }
 
 /// How much was checked. A run in which one of these stays 0 proves less than it seems.
@@ -81,6 +84,8 @@ pub struct Evidence {
     pub contents: u64,
     /// Commands that changed users and were acknowledged.
     pub user_changes: u64,
+    /// Changes that watchers received and that were compared with the log.
+    pub watched_changes: u64,
     /// Verdicts on tentative writes.
     pub verdicts: Verdicts,
 }
@@ -99,6 +104,8 @@ impl Checkers {
             contents: contents::Contents::default(),
             commit_times: commit_times::CommitTimes::default(),
             users: users::UserHistory::default(),
+            writes: watches::CommittedWrites::default(),
+            watched_changes: 0,
         }
     }
 
@@ -154,6 +161,7 @@ impl Checkers {
             numbered: self.entries.numbered(),
             contents: self.contents.compared(),
             user_changes: self.users.acknowledged_count(),
+            watched_changes: self.watched_changes,
             verdicts: self.fates.verdicts(),
         }
     }
@@ -169,7 +177,8 @@ impl Checkers {
     }
 
     fn look(&mut self, node: usize, core: &mut Core, now: Instant) -> Result<(), Failure> {
-        for entry in core.take_applied() {
+        for mut entry in core.take_applied() {
+            self.writes.applied(&mut entry, now);
             self.fates.applied(node, &entry, now)?;
             self.contents.applied(&entry)?;
             self.commit_times.applied(&entry);
@@ -217,6 +226,7 @@ impl World {
     /// Whether the cluster is quiescent after healing. An error names what is missing.
     pub fn is_converged(&self) -> Result<(), Failure> {
         convergence::check(self)?;
+        self.are_watchers_current()?;
         self.is_transacted()
     }
 

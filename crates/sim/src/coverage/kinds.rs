@@ -226,6 +226,7 @@ kinds! {
         ToSubscribers "publish" = Command::ToSubscribers(_),
         SessionToken "session token" = Command::SessionToken,
         SessionResume "session resume" = Command::SessionResume { .. },
+        Changes "change stream" = Command::Changes(_),
         Wait "wait" = Command::Wait { .. },
     }
 }

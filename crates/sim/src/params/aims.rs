@@ -47,11 +47,13 @@ pub enum Aim {
     Members,
     /// A low memory limit, and evictable keys.
     Cache,
+    /// Watchers.
+    Watches,
 }
 
 impl Aim {
     /// All aims.
-    pub const ALL: [Aim; 10] = [
+    pub const ALL: [Aim; 11] = [
         Aim::Nowhere,
         Aim::Elections,
         Aim::StaleLeaders,
@@ -62,6 +64,7 @@ impl Aim {
         Aim::Disasters,
         Aim::Members,
         Aim::Cache,
+        Aim::Watches,
     ];
 
     /// The value for `--aim`.
@@ -77,6 +80,7 @@ impl Aim {
             Aim::Disasters => "disasters",
             Aim::Members => "members",
             Aim::Cache => "cache",
+            Aim::Watches => "watches",
         }
     }
 
@@ -96,6 +100,10 @@ impl Aim {
     pub fn bend(self, params: &mut Params, random: &mut Random) {
         let kinds: &[Kind] = match self {
             Aim::Nowhere => return,
+            Aim::Watches => {
+                params.watch_history_bytes = Some(*random.pick(&super::WATCH_HISTORY_BYTES));
+                return;
+            }
             Aim::Cache => {
                 (params.memory_limit_bytes, params.has_cache) = (Some(random.between(30, 80) * 1_024), true);
                 (params.workload.cold_keys, params.workload.cold_value_bytes) = (20, 64);

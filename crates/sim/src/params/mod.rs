@@ -24,6 +24,9 @@ use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use std::fmt;
 
+/// Sizes of a history of changes. With the smallest, watchers often fall too far behind.
+const WATCH_HISTORY_BYTES: [u64; 3] = [8 << 10, 64 << 10, 256 << 10];
+
 /// How a disk behaves.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskParams {
@@ -127,6 +130,8 @@ pub struct Params {
     pub workload: WorkloadParams,
     /// How many administrators change users during the safety phase.
     pub administrators: usize,
+    /// The size of each shard's history of changes, if the world has watchers.
+    pub watch_history_bytes: Option<u64>,
     /// The direction in which the world is aimed.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
@@ -225,6 +230,10 @@ impl Params {
                 starts_after_disaster: false,
             },
             administrators: *random.fork("administrators", 0).pick(&[0, 0, 0, 0, 2, 3]),
+            watch_history_bytes: random
+                .fork("watchers", 0)
+                .chance(1, 5)
+                .then(|| *random.fork("history", 0).pick(&WATCH_HISTORY_BYTES)),
             aim: Aim::Nowhere,
             limits: Limits::default(),
         };
@@ -334,6 +343,9 @@ impl fmt::Display for Params {
         }
         if self.max_cores > 1 {
             write!(f, ", up to {} cores", self.max_cores)?;
+        }
+        if let Some(bytes) = self.watch_history_bytes {
+            write!(f, ", watchers with {} KiB of history", bytes / 1_024)?;
         }
         if self.administrators > 0 {
             write!(f, ", {} administrators", self.administrators)?;

@@ -49,11 +49,13 @@ pub enum Without {
     Cores,
     /// Changes of users.
     Users,
+    /// Watchers.
+    Watchers,
 }
 
 impl Without {
     /// All of them.
-    pub const ALL: [Without; 15] = [
+    pub const ALL: [Without; 16] = [
         Without::Loss,
         Without::Duplication,
         Without::Reordering,
@@ -69,6 +71,7 @@ impl Without {
         Without::LargeValues,
         Without::Cores,
         Without::Users,
+        Without::Watchers,
     ];
 
     fn word(self) -> &'static str {
@@ -88,6 +91,7 @@ impl Without {
             Without::LargeValues => "large-values",
             Without::Cores => "cores",
             Without::Users => "users",
+            Without::Watchers => "watchers",
         }
     }
 
@@ -112,6 +116,7 @@ impl Without {
             Without::LargeValues => params.workload.cold_value_bytes = 16,
             Without::Cores => params.max_cores = 1,
             Without::Users => params.administrators = 0,
+            Without::Watchers => params.watch_history_bytes = None,
         }
     }
 }

@@ -77,6 +77,7 @@ pub struct Summary {
     batches: Vec<u64>,
     contended: u64,
     user_changes: Vec<u64>,
+    watched_changes: Vec<u64>,
     healing_ns: Vec<u64>,
     elections: Vec<u64>,
     /// The kinds of things that the runs have reached.
@@ -108,6 +109,7 @@ impl Summary {
         self.batches.push(stats.batches);
         self.contended += u64::from(stats.has_contended);
         self.user_changes.push(result.evidence.user_changes);
+        self.watched_changes.push(result.evidence.watched_changes);
         self.healing_ns.push(result.healing_ns);
         self.elections.push(result.coverage.elections);
         self.coverage.merge(&result.coverage);
@@ -172,6 +174,12 @@ impl fmt::Display for Summary {
             "  users: {} changes acknowledged in {} runs",
             self.user_changes.iter().sum::<u64>(),
             self.user_changes.iter().filter(|changes| **changes > 0).count()
+        )?;
+        writeln!(
+            f,
+            "  watches: {} changes checked in {} runs",
+            self.watched_changes.iter().sum::<u64>(),
+            self.watched_changes.iter().filter(|changes| **changes > 0).count()
         )?;
         self.coverage.fmt(f)
     }

@@ -227,6 +227,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         world.begin_transacting();
     }
     world.begin_administrators();
+    world.begin_watchers();
     world.run_until(Instant(world.params.safety_ns));
     let healed_at = world.now();
     if world.failure.is_none() {
@@ -249,6 +250,9 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         && let Err(failure) = world.check_contents()
     {
         world.fail(failure);
+    }
+    if world.failure.is_none() {
+        world.end_watchers();
     }
     // A violation in the history explains more than a liveness failure, so it takes precedence.
     let history = match &world.failure {

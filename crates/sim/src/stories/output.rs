@@ -128,6 +128,7 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
             Some(format!("prepares {}", part.writes().map(write).collect::<Vec<_>>().join(", ")))
         }
         LogEntry::BatchCommit { .. } => Some("commits a batch".to_owned()),
+        LogEntry::RecordChanges { scope, .. } => Some(format!("records the changes of {scope:?}")),
         LogEntry::Evict { victims, .. } => Some(format!("evicts {} keys", victims.keys.len())),
         LogEntry::BatchOutcome { committed: Some(_), .. } => Some("applies the prepared writes".to_owned()),
         LogEntry::BatchOutcome { committed: None, .. } => Some("aborts a batch".to_owned()),

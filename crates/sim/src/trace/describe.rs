@@ -100,6 +100,8 @@ fn message(message: &Message) -> String {
         | Message::ResolvedWanted { group, .. }
         | Message::Resolved { group, .. }
         | Message::ChangedKeys { group, .. }
+        | Message::Pull { group, .. }
+        | Message::Pulled { group, .. }
         | Message::OriginState { group, .. } => format!("g{group} {name}"),
         Message::PendingWatermark(pending) => {
             format!("{name} {}:{}", pending.watermark.origin, pending.watermark.number)

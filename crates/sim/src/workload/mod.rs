@@ -9,7 +9,7 @@
 //! * `operations`: keys and kinds of operations. `tentative_mix`: the use of weak levels.
 //! * `together`: wraps some commands in transactions. `transacting`: separate clients for
 //!   cross-shard requests.
-//! * `administrators`: separate clients that change users.
+//! * `administrators`: separate clients that change users. `watchers`: those that watch keys.
 //! * `stats`: operation counts.
 //!
 //! Invariants: an operation is recorded when it is first sent. An unknown outcome can become *ok*
@@ -22,6 +22,7 @@ pub mod stats;
 pub mod tentative_mix;
 pub(crate) mod together;
 pub(crate) mod transacting;
+pub(crate) mod watchers;
 
 use crate::checkers::read_order::{self, ReadOrder};
 use crate::coverage::Coverage;

@@ -92,7 +92,9 @@ impl World {
         {
             return;
         }
-        if let Err(failure) = self.transactor_receives(node, &answer) {
+        if let Err(failure) =
+            self.transactor_receives(node, &answer).and_then(|()| self.watcher_receives(node, &answer))
+        {
             return self.fail(failure);
         }
         let machine = &mut self.machines[node];

@@ -91,6 +91,7 @@ impl World {
         // With 0, every expiry takes the bulk path.
         config.expired_at_once = 0;
         config.record_applied = true;
+        config.watch_history_bytes = self.params.watch_history_bytes.unwrap_or(config.watch_history_bytes);
         config.tail_bytes = self.params.snapshot_log_bytes as usize;
         #[cfg(feature = "planted")]
         {

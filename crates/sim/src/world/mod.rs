@@ -39,6 +39,7 @@ use crate::workload::Workload;
 use crate::workload::administrators::Administrators;
 use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
+use crate::workload::watchers::Watchers;
 use crate::world::clocks::Clocks;
 use crate::world::machine::Machine;
 use crate::world::network::Network;
@@ -87,6 +88,10 @@ pub(crate) enum Event {
     WritersAsk,
     /// The clients of `transacting` begin their next scenario.
     TransactingAsk,
+    /// A watcher sends its next command.
+    WatcherSends { client: usize },
+    /// The watchers check whether their nodes still run.
+    WatchersCheck,
     /// One of them may send.
     TransactorSends { client: usize },
     /// An administrator may change the users.
@@ -149,6 +154,7 @@ pub struct World {
     /// Requests that are sent as transactions.
     pub(crate) together: Together,
     pub(crate) transacting: Option<Transacting>,
+    pub(crate) watchers: Option<Watchers>,
     pub(crate) administrators: Administrators,
     pub(crate) plan: Option<Plan>,
     /// The writers of `write_gaps`, beside the workload.
@@ -211,6 +217,7 @@ impl World {
             faults_due: 0,
             writers: None,
             transacting: None,
+            watchers: None,
             administrators: Administrators::new(params.administrators, seed.fork("administrators", 0)),
             checkers: Checkers::new(),
             coverage: Coverage::default(),
@@ -314,6 +321,8 @@ impl World {
             Event::OriginDies { node, process } => self.origin_dies(node, process),
             Event::WritersAsk => self.writers_ask(),
             Event::TransactingAsk => self.transacting_ask(),
+            Event::WatcherSends { client } => self.watcher_sends(client),
+            Event::WatchersCheck => self.check_watcher_nodes(),
             Event::TransactorSends { client } => self.transactor_sends(client),
             Event::AdministratorActs { number } => self.administrator_acts(number),
             Event::Upgrades { node } => self.upgrade(node),

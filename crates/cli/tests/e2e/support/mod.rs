@@ -4,6 +4,7 @@ pub(crate) mod disks;
 pub(crate) mod frontends;
 pub(crate) mod harness;
 pub(crate) mod hosts;
+pub(crate) mod lines;
 pub(crate) mod manual;
 pub(crate) mod mixed;
 pub(crate) mod ports;

@@ -220,6 +220,7 @@ impl Core {
             coordinator,
             sequencer: Sequencer::default(),
             lender: Lender::default(),
+            watch_sources: Default::default(),
             delayed_outcomes: DelayedOutcomes::default(),
             scripts: None,
             subscriptions: Subscriptions::default(),

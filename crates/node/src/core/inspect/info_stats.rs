@@ -86,7 +86,11 @@ impl<C: Borrow<Core>> WholeNode<C> {
             mean_ttl_ms: u64::try_from(mean_ms).unwrap_or(u64::MAX).saturating_sub(now.wall_ms),
             waiting_clients: self
                 .cores()
-                .map(|core| core.coordinator.waits.count() + core.coordinator.blocked.count())
+                .map(|core| {
+                    core.coordinator.waits.count()
+                        + core.coordinator.blocked.count()
+                        + core.coordinator.watching.count()
+                })
                 .sum(),
             subscriptions: self.first().subscriptions.counts(),
             numbered_keys,

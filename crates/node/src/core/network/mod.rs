@@ -16,5 +16,6 @@ pub(super) mod busy;
 mod forwarded_writes;
 mod key_ownership;
 mod peer_messages;
+mod pulls;
 mod relay;
 pub(super) mod worker_messages;

@@ -234,6 +234,8 @@ impl Core {
             Message::Accessed { group, hashes } => {
                 self.with_group(group, |group, ctx| group.record_accesses(&hashes, ctx.now.wall_ms));
             }
+            Message::Pull { group, id, pull } => self.pull_arrived(group, (sender, id), &pull),
+            Message::Pulled { group, id, pulled } => self.coordinator.pulled(group, id, pulled),
             Message::TimeWanted { group, at } => self.time_wanted(group, at),
             Message::Snapshot { group, step } => self.snapshot_step(from, group, step),
             Message::ProposeMetadata { change } => self.change_arrived(change),

@@ -13,7 +13,7 @@
 pub(crate) mod locks;
 mod outcome;
 mod saved_items;
-mod trial;
+pub(super) mod trial;
 
 use super::ShardMachine;
 use super::dedup::ChannelOrder;
@@ -236,8 +236,12 @@ impl ShardMachine {
         self.batches.begin_use(at);
         self.batches.decided = self.batches.decided.max(id);
         let prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
-        if committed.is_some() {
+        if let Some(committed) = committed {
+            // The writes are applied without the history, which has them from the trial run.
+            let mut history = self.history.take();
+            history.iter_mut().for_each(|history| self.record_part(history, &prepared, committed));
             self.apply_part(at, &prepared);
+            self.history = history;
             self.batches.previous = Some((id, at));
         }
         self.date_expiries(at, &prepared);

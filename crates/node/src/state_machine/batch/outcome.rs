@@ -43,9 +43,9 @@ impl ShardMachine {
     }
 
     fn apply_effect(&mut self, at: Timestamp, Effect { write, cause }: &Effect) {
-        let before = self.before(write, at);
+        let before = self.before(write);
         let (applied, _) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);
-        self.notify_written(before, cause.as_deref().unwrap_or(write), Some(&applied.reply), at);
+        self.notify_written(before, cause.as_deref().unwrap_or(write), Some(&applied.reply));
     }
 
     /// Gives a key the value that the trial run has left.

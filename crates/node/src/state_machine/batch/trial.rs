@@ -17,11 +17,11 @@ use proto::reply::Reply;
 use storage::state::{Item, ShardState};
 
 /// A trial run in progress.
-pub(super) struct Trial<'a> {
+pub(in crate::state_machine) struct Trial<'a> {
     shard: &'a ShardMachine,
     prepared: &'a PreparedPart,
     /// The locked keys, as the writes so far have left them.
-    pub(super) copies: ShardState,
+    pub(in crate::state_machine) copies: ShardState,
     /// The whole shard, once a read has listed or counted keys.
     whole: Option<ShardState>,
     /// The writes that `whole` lacks.
@@ -30,7 +30,7 @@ pub(super) struct Trial<'a> {
 
 impl<'a> Trial<'a> {
     /// Copies the locked keys.
-    pub(super) fn new(shard: &'a ShardMachine, prepared: &'a PreparedPart) -> Trial<'a> {
+    pub(in crate::state_machine) fn new(shard: &'a ShardMachine, prepared: &'a PreparedPart) -> Trial<'a> {
         let is_own_time = shard.arbitration.planted.is(Planted::TimePerShard);
         let mut copies =
             ShardState::sparse(if is_own_time { prepared.locked_at } else { prepared.part.time });
@@ -43,7 +43,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Applies a write to the copies.
-    pub(super) fn write(&mut self, write: &'a Write) -> Reply {
+    pub(in crate::state_machine) fn write(&mut self, write: &'a Write) -> Reply {
         let at = self.copies.last();
         self.pending.push(write);
         let Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }) = write else {

@@ -1,7 +1,9 @@
 //! Commands on keys of any type: deletion, expiry, RENAME, COPY and introspection.
 
+use super::collection::bounded;
 use super::strings::{content, holds};
 use super::{encoding, expiry, scan};
+use crate::state_machine::history::summary_of;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::database::Database;
@@ -11,6 +13,7 @@ use proto::ops::{ItemPart, KeyRead, KeyWrite};
 use proto::reply::Reply;
 use proto::sequencer::Excerpt;
 use proto::slots::slot_of;
+use proto::watch::ItemSummary;
 use std::borrow::Cow;
 use storage::state::{
     Blob, Collection, Elements, Item, List, ListEnd, Member, ShardState, Value, decode_item, encode_item,
@@ -105,6 +108,7 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
             let version = |key| state.get(key).map_or(Reply::Nil, |item| Reply::Int(item.version.0 as i64));
             Reply::Array(keys.iter().map(|key| Reply::Array(vec![version(key), as_of.clone()])).collect())
         }
+        KeyRead::Items { keys, part: ItemPart::Summary } => describe(state, keys),
         KeyRead::Items { keys, part } => items(state, keys, part),
         KeyRead::Database { database, read } => scan::database(state, *database, read),
         KeyRead::CountInSlot { slot } => Reply::Int(state.len_of_main(*slot) as i64),
@@ -112,6 +116,13 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
         // `query::answer` serves this one: the conflict log is not among the values.
         KeyRead::Conflicts { .. } => Reply::Array(Vec::new()),
     }
+}
+
+fn describe(state: &ShardState, keys: &[Bytes]) -> Reply {
+    let fields =
+        |item: &Item| Reply::Map(ItemSummary::fields(Some(&summary_of(item)), item.version).collect());
+    let items = keys.iter().map(|key| state.get(key).map_or(Reply::Nil, fields));
+    bounded(items).map_or_else(|error| error, Reply::Array)
 }
 
 /// The error for a cross-shard command whose values are too large to transfer.
@@ -151,7 +162,9 @@ fn part_of<'a>(item: &'a Item, part: &ItemPart) -> Cow<'a, Item> {
     match part {
         ItemPart::Whole => Cow::Borrowed(item),
         ItemPart::Member(member) => excerpt_of(item, &Excerpt { ends: 1, members: vec![member.clone()] }),
-        ItemPart::Ends | ItemPart::Nothing => excerpt_of(item, &Excerpt { ends: 1, members: Vec::new() }),
+        ItemPart::Ends | ItemPart::Nothing | ItemPart::Summary => {
+            excerpt_of(item, &Excerpt { ends: 1, members: Vec::new() })
+        }
     }
 }
 

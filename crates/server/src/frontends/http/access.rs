@@ -19,9 +19,10 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use bytes::Bytes;
-use proto::acl::{DEFAULT_USER, Denial};
+use proto::acl::{DEFAULT_USER, Denial, Rights};
 use proto::commands::{Row, resolve};
 use proto::database::{Database, plain};
+use proto::watch::WatchTarget;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -182,6 +183,8 @@ fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
         }
         // Every user may run it.
         (path, _) if dashboard::has_path(path) => "HELLO",
+        // The handler checks its target (`Caller::watch_rights`).
+        ("/watch", _) => "HELLO",
         ("/admin/activity", _) => "QUARTET ACTIVITY",
         ("/admin/slowlog", _) => "SLOWLOG GET",
         (path, &Method::PUT) if path.starts_with("/kvs/") => return on_key("SET", "/kvs/", &[Bytes::new()]),
@@ -224,18 +227,37 @@ impl Caller {
         if self.account.is_unrestricted {
             return Ok(());
         }
-        self.account.user.rights.check(row, words, database).map_err(|denial| {
-            let user = self.account.user.name();
-            self.app.security.denied(
-                user,
-                self.remote,
-                row.name,
-                &denial,
-                Context::Http,
-                describe(self.remote),
-            );
-            forbidden(&denial)
+        self.account.user.rights.check(row, words, database).map_err(|denial| self.denied(row, &denial))
+    }
+
+    fn denied(&self, row: &Row, denial: &Denial) -> Problem {
+        let (user, client) = (self.account.user.name(), describe(self.remote));
+        self.app.security.denied(user, self.remote, row.name, denial, Context::Http, client);
+        forbidden(denial)
+    }
+
+    /// Checks a watch as XREAD. Returns the rights that filter its keys, if there are restrictions.
+    pub(super) fn watch_rights(
+        &self,
+        target: &WatchTarget,
+        database: Database,
+    ) -> Result<Option<Rights>, Problem> {
+        if self.account.is_unrestricted {
+            return Ok(None);
+        }
+        let words = ["XREAD".into(), "STREAMS".into(), target.stream(), "$".into()];
+        let (row, rights) = (resolve(&words).map_err(unexpected)?, &self.account.user.rights);
+        rights.for_watch(row, &words, database).map(Some).ok_or_else(|| {
+            let of_key = || Denial::Key(String::from_utf8_lossy(&words[2]).into_owned());
+            self.denied(row, &rights.check(row, &words, database).err().unwrap_or_else(of_key))
         })
+    }
+
+    /// Takes the user's current rights, for a long response. Returns whether they have changed.
+    pub(super) fn refresh(&mut self) -> Result<bool, Problem> {
+        let deleted = || Problem::new(StatusCode::FORBIDDEN, "forbidden", "this user was deleted");
+        let account = self.app.security.users.table().successor(&self.account).ok_or_else(deleted)?;
+        Ok(std::mem::replace(&mut self.account, account).user.rights != self.account.user.rights)
     }
 
     fn audit(&self, row: &Row, detail: &str) -> Option<PendingRecord> {

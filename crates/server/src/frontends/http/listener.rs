@@ -6,6 +6,7 @@
 //! request and still receives the response.
 
 use super::access::Client;
+use super::event_stream::EventStreams;
 use super::handoff::Handoff;
 use super::pause::{PauseControl, PauseGuard};
 use super::problem::Problem;
@@ -60,7 +61,8 @@ impl HttpThread {
         let (stop, stopping) = watch::channel(false);
         let is_local = listener.local_addr()?.ip().is_loopback();
         let handshakes = settings.handshakes.clone();
-        let app = router(handoff, settings, is_local);
+        let streams = EventStreams::new(open, max_clients, stopping.clone());
+        let app = router(handoff, settings, is_local, streams.clone());
         let pause = Arc::new(PauseControl::default());
         let control = pause.clone();
         let thread = std::thread::Builder::new().name("quartet-http".into()).spawn(move || {
@@ -71,7 +73,7 @@ impl HttpThread {
                         serve(
                             (listener, handshakes),
                             app,
-                            open,
+                            streams,
                             max_clients / LIMIT_DIVISOR,
                             metrics,
                             stopping,
@@ -189,7 +191,7 @@ async fn reject_connection(negotiating: impl Future<Output = Option<Opened>>) {
 async fn serve(
     (listener, handshakes): (TcpListener, Option<Arc<Handshakes>>),
     app: axum::Router,
-    open: Arc<AtomicUsize>,
+    streams: Arc<EventStreams>,
     limit: usize,
     metrics: Arc<Metrics>,
     mut stopping: watch::Receiver<bool>,
@@ -209,6 +211,7 @@ async fn serve(
                 continue;
             }
         };
+        let limit = limit + streams.count();
         if connections.len() >= limit {
             metrics.connections_refused.inc();
             if connections.len() < limit + MAX_REJECTING {
@@ -216,7 +219,7 @@ async fn serve(
             }
             continue;
         }
-        let mut counted = Counted::new(&open, &metrics);
+        let mut counted = Counted::new(&streams.clients, &metrics);
         let _ = stream.set_nodelay(true);
         let service = TowerToHyperService::new(app.clone());
         let (mut stopping, negotiating) = (stopping.clone(), negotiate(handshakes.clone(), stream, remote));

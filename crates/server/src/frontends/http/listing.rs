@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use proto::commands::{parse_in, resolve};
 use proto::database::Database;
+use proto::glob::pattern_of_prefix;
 use proto::limits::{MAX_KEY_BYTES, MAX_LISTED_KEYS, MAX_SHOWN_VALUE_BYTES};
 use proto::reply::Reply;
 use serde::Serialize;
@@ -82,7 +83,7 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
     }
     let has_values = query::parsed(uri, "values", "true or false")?.unwrap_or(false);
     let mut cursor: u64 = query::parsed(uri, "cursor", "the cursor of the previous page")?.unwrap_or(0);
-    let pattern = pattern_of(&query::bytes(uri, "prefix")?.unwrap_or_default());
+    let pattern = pattern_of_prefix(&query::bytes(uri, "prefix")?.unwrap_or_default());
     let reader = Reader { caller, options, database: query::database(uri)? };
     let (mut found, mut count) = (Vec::new(), limit);
     for _ in 0..MAX_CALLS {
@@ -102,11 +103,6 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
         keys.push(Entry { key: Text::new(&key, MAX_KEY_BYTES), value });
     }
     Ok(Json(Page { keys, cursor: (cursor != 0).then(|| cursor.to_string()) }).into_response())
-}
-
-fn pattern_of(prefix: &[u8]) -> Bytes {
-    let escaped = |byte: &u8| br"*?[]\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
-    prefix.iter().flat_map(escaped).chain([b'*']).collect()
 }
 
 struct Reader<'a> {

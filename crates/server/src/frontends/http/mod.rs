@@ -9,7 +9,8 @@
 //! * `options`, `query`: request headers and query parameters. `preconditions`: If-Match and
 //!   If-None-Match. `response_headers`: the metadata of a response.
 //! * Handlers: `kvs`, `listing`, `conflicts`, `members`, `settings`, `faults`, `playground`,
-//!   `doctor`, `inspection`, `dashboard`, and `admin` for probes, status and metrics.
+//!   `doctor`, `inspection`, `dashboard`, and `admin` for probes, status and metrics. `watch`
+//!   responds with an `event_stream`.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
@@ -19,6 +20,7 @@ mod conflicts;
 mod cross_site;
 mod dashboard;
 mod doctor;
+mod event_stream;
 mod faults;
 mod handoff;
 mod inspection;
@@ -37,6 +39,7 @@ mod problem;
 mod query;
 mod response_headers;
 mod settings;
+mod watch;
 
 pub(crate) use handoff::{Calls, Completion, Handoff, channel};
 pub(crate) use listener::HttpThread;
@@ -50,6 +53,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use event_stream::EventStreams;
 use problem::Problem;
 use proto::level::Ladder;
 use std::sync::Arc;
@@ -82,12 +86,13 @@ struct AppState {
     is_local: bool,
     /// In KiB, so that it counts in 32 bits.
     bodies: Arc<Semaphore>,
+    streams: Arc<EventStreams>,
 }
 
-fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
+fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<EventStreams>) -> Router {
     let Settings { security, ladder, watchdog, .. } = settings;
     let bodies = Arc::new(Semaphore::new(BODY_BUDGET_KIB));
-    let app = AppState { handoff, security, ladder, watchdog, is_local, bodies };
+    let app = AppState { handoff, security, ladder, watchdog, is_local, bodies, streams };
     let admin = Router::new()
         .route("/admin/status", get(admin::status))
         .route("/admin/doctor", get(doctor::doctor))
@@ -105,6 +110,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
         .route("/kvs/", get(kvs::get).put(kvs::put).delete(kvs::delete))
         .route("/conflicts/{*key}", get(conflicts::get))
         .route("/conflicts/", get(conflicts::get))
+        .route("/watch", get(watch::watch))
         .merge(admin)
         .route("/", get(dashboard::file))
         .route("/dashboard/{file}", get(dashboard::file))
@@ -174,6 +180,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
         }
     }
     let _ = access::credentials(&headers);
+    let _ = watch::follower_of(&headers, &uri);
     let _ = kvs::key_after("/kvs/", &uri);
     let _ = cross_site::check(&axum::http::Method::POST, &headers, true);
     if let Ok(options) = options::Options::read(&headers, &uri) {

@@ -20,13 +20,14 @@ use node::io::Input;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
 use proto::commands::{
-    AclCommand, ConnectionCommand, Family, ParsedRequest, Row, ServerCommand, StoredCall, TransactionCommand,
-    lookup, parse_request_in, resolve, table,
+    AclCommand, ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, StoredCall,
+    TransactionCommand, lookup, parse_request_in, resolve, table,
 };
 use proto::ids::RequestId;
 use proto::reply::Reply;
 use proto::time::Now;
 use proto::versions::Versions;
+use proto::watch::WatchRequest;
 use std::time::Duration;
 
 impl RespFrontend {
@@ -327,6 +328,10 @@ impl RespFrontend {
                 _ => return Dispatch::Reply(rejection),
             }
         }
+        if let Some(mut watch) = WatchRequest::of(&parsed.request.command) {
+            connection.restrict_watch(&mut watch, &table()[meta.row], argv);
+            parsed.request.command = Command::Changes(watch);
+        }
         let awaited = match &parsed.request.command {
             Command::Watch { .. } if connection.session.transaction.is_open() => {
                 return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
@@ -349,6 +354,7 @@ impl RespFrontend {
             // Later commands do not start until it completes.
             Command::Blocking(blocking) if blocking.timeout_ms == Some(0) => Some(Awaited::Attempt),
             Command::Blocking(_) => Some(Awaited::Element),
+            Command::Changes(watch) => Some(if watch.blocks() { Awaited::Element } else { Awaited::Attempt }),
             Command::SessionResume { .. } => Some(Awaited::Session { sends_reply: !meta.is_silent }),
             Command::Script(script) => {
                 if self.keep_script(&script.source) && !table()[meta.row].calls_stored_script() {
@@ -383,7 +389,7 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
-        let parsed = ParsedRequest { request: Request::new(command), meta: false };
+        let parsed = ParsedRequest { request: Request::new(command), meta: Meta::Off };
         self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now)
     }
 
@@ -404,7 +410,7 @@ impl RespFrontend {
             return Dispatch::Reply(connection.session.transaction.queue(queued, argv));
         }
         let submitted = planned.and_then(|(command, transform)| {
-            let parsed = ParsedRequest { request: Request::new(command), meta: false };
+            let parsed = ParsedRequest { request: Request::new(command), meta: Meta::Off };
             self.submit(connection, parsed, meta, transform, core, now)
         });
         submitted.map_or_else(Dispatch::Reply, |_| Dispatch::NoReply)

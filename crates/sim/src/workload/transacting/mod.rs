@@ -170,7 +170,7 @@ impl World {
         2 * network.latency_ns + disk.sync_ns + 2 * disk.operation_ns + self.params.batch_ns
     }
 
-    fn serving_process(&self, node: usize) -> Option<u64> {
+    pub(super) fn serving_process(&self, node: usize) -> Option<u64> {
         let process = self.machines[node].process.as_ref().filter(|_| !self.machines[node].is_lost)?;
         (process.core().is_some() && !process.stopping).then_some(process.number)
     }

@@ -23,6 +23,7 @@ use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, inner_
 use proto::database::Database;
 use proto::reply::Reply;
 use proto::time::Now;
+use proto::watch::{WatchRequest, WatchTarget};
 use std::sync::Arc;
 
 impl Connection {
@@ -39,6 +40,18 @@ impl Connection {
     /// The name of its user; empty if it has not logged in.
     pub(crate) fn user(&self) -> &str {
         self.session.account.as_ref().map_or("", |account| account.user.name())
+    }
+
+    /// Limits a watch to the keys that its user may read.
+    pub(super) fn restrict_watch(&self, watch: &mut WatchRequest, row: &Row, argv: &[Bytes]) {
+        let Some(rights) = self.restrictions() else { return };
+        watch.rights = rights.for_watch(row, argv, self.session.database);
+        if let (None, Ok(streams)) = (&watch.rights, &watch.streams) {
+            watch.streams = Err(Denial::Key(String::from_utf8_lossy(&streams[0].name).into_owned()).reply());
+        }
+        if rights.check(row, argv, self.session.database).is_err() {
+            watch.stored = None;
+        }
     }
 
     /// Hides the keys that its user may not read from the reply to this command.
@@ -128,7 +141,15 @@ impl RespFrontend {
         now: Now,
     ) -> Result<(), Reply> {
         let Some(rights) = connection.restrictions() else { return Ok(()) };
-        rights.check(row, argv, database).map_err(|denial| {
+        let checked = rights.check(row, argv, database);
+        // A transaction reads stored keys only.
+        if checked.is_err()
+            && matches!(context, Context::TopLevel)
+            && rights.for_watch(row, argv, database).is_some()
+        {
+            return Ok(());
+        }
+        checked.map_err(|denial| {
             let client = connection.describe(now.mono);
             let inner =
                 matches!(row.family, Family::Wrapper).then(|| resolve(inner_command(argv)?).ok()).flatten();
@@ -167,6 +188,8 @@ impl RespFrontend {
         let Some(before) = &connection.session.account else {
             return table.anonymous().into_iter().for_each(|default| connection.log_in(default));
         };
+        let has_other_rights =
+            table.successor(before).is_some_and(|after| after.user.rights != before.user.rights);
         connection.session.account =
             table.successor(before).filter(|account| self.may_keep_messages(connection, account));
         if connection.session.account.is_none() {
@@ -174,8 +197,9 @@ impl RespFrontend {
         } else if connection.is_blocked()
             && let Some(argv) = &connection.blocking_command
             && let Ok(row) = resolve(argv)
-            && let Err(error) =
-                self.check(connection, (row, argv, connection.session.database), Context::TopLevel, now)
+            && let Err(error) = self
+                .check(connection, (row, argv, connection.session.database), Context::TopLevel, now)
+                .and_then(|()| check_blocked_watch(argv, has_other_rights))
         {
             connection.denial = Some(error);
             core.step(now, Input::Unblock { connection: connection.id, with_error: false });
@@ -215,6 +239,14 @@ impl RespFrontend {
             core.step(now, Input::StopWaiting { connection: connection.id });
         }
     }
+}
+
+/// A blocked watch filters changes by the rights that it began with, so it ends when they change.
+fn check_blocked_watch(argv: &[Bytes], has_other_rights: bool) -> Result<(), Reply> {
+    if has_other_rights && argv.iter().any(|word| WatchTarget::of_stream(word).is_some()) {
+        return Err(Reply::error("TRYAGAIN this user's permissions have changed; resume from the same ID"));
+    }
+    Ok(())
 }
 
 /// Adds the denial that ended a script to `ACL LOG`. The script may have run on another node.

@@ -10,7 +10,7 @@ use crate::frontends::resp::state::context::Context;
 use crate::frontends::resp::{Port, RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
-use proto::commands::Row;
+use proto::commands::{Meta, Row};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
@@ -40,7 +40,7 @@ impl RespFrontend {
             }
             _ => Request::Doctor,
         };
-        let shape = Connection::shape(false, false);
+        let shape = Connection::shape(Meta::Off, false);
         let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, now.mono);
         pending.is_silent = meta.is_silent;
         self.admin_requests.push((Client::Resp(connection.id, connection.pipeline.push(pending)), request));

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
+use proto::commands::Meta;
 use proto::eviction;
 use proto::ids::{ConnectionId, RequestId};
 use proto::key_events::{self, KeyEvents};
@@ -127,7 +128,7 @@ impl RespFrontend {
         if reply.is_error() || are_stored(core, &settings) && core.is_metadata_everywhere() {
             return Dispatch::Reply(reply);
         }
-        let shape = Connection::shape(false, false);
+        let shape = Connection::shape(Meta::Off, false);
         let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, meta.arrived);
         pending.is_silent = meta.is_silent;
         let request = connection.pipeline.push(pending);

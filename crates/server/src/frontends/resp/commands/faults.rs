@@ -6,6 +6,7 @@ use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::CommandMeta;
 use crate::frontends::resp::connection::pipeline::Pending;
 use bytes::Bytes;
+use proto::commands::Meta;
 use proto::ids::{ConnectionId, RequestId};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
@@ -29,7 +30,7 @@ impl RespFrontend {
             Err(error) => return Some(error_reply(&error)),
         };
         let version = connection.session.version;
-        let shape = Connection::shape(false, false);
+        let shape = Connection::shape(Meta::Off, false);
         let mut pending = Pending::new(version, shape, meta.row, meta.bytes, now.mono);
         pending.is_silent = meta.is_silent;
         let request = connection.pipeline.push(pending);

@@ -20,7 +20,7 @@ use node::core::Core;
 use node::io::Input;
 use proto::admin::AdminMessage;
 use proto::command::{Command, Request};
-use proto::commands::{ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
+use proto::commands::{Meta, ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
 use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SHARED_SCRIPT_BYTES};
 use proto::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
@@ -189,7 +189,7 @@ impl RespFrontend {
         let silent = CommandMeta { row, is_silent: true, bytes: 0, ..meta };
         match self.submit(
             connection,
-            ParsedRequest { request, meta: false },
+            ParsedRequest { request, meta: Meta::Off },
             silent,
             ReplyTransform::Unchanged,
             core,

@@ -16,7 +16,7 @@ use node::core::Core;
 use proto::command::{Command, Request};
 use proto::commands::resolve;
 use proto::commands::{
-    ConnectionCommand, Family, ParsedRequest, PayloadCommand, Row, ScriptCommand, ServerCommand,
+    ConnectionCommand, Family, Meta, ParsedRequest, PayloadCommand, Row, ScriptCommand, ServerCommand,
     TransactionCommand,
 };
 use proto::database::{Database, plain};
@@ -345,7 +345,7 @@ impl RespFrontend {
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
         connection.session.consistency.fill(&mut request);
-        let parsed = ParsedRequest { request, meta: false };
+        let parsed = ParsedRequest { request, meta: Meta::Off };
         let mut transform = ReplyTransform::Transaction { own: known, transforms };
         if let Some(rights) = restrictions {
             let listings = queue.lines.iter().filter(|line| line.row.lists_keys());

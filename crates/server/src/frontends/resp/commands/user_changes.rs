@@ -13,7 +13,7 @@ use metadata::users::{Edit, Progress, Proposal};
 use node::core::Core;
 use node::io::Input;
 use proto::acl::{DEFAULT_USER, User, check_name, file};
-use proto::commands::{AclCommand, resolve};
+use proto::commands::{AclCommand, Meta, resolve};
 use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId};
 use proto::limits::MAX_PENDING_USER_CHANGES;
@@ -83,7 +83,7 @@ impl RespFrontend {
             let why = format!("TRYAGAIN {MAX_PENDING_USER_CHANGES} changes of users are already waiting");
             return Dispatch::Reply(Reply::error(why));
         }
-        let shape = Connection::shape(false, false);
+        let shape = Connection::shape(Meta::Off, false);
         let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, meta.arrived);
         pending.is_silent = meta.is_silent;
         let request = connection.pipeline.push(pending);

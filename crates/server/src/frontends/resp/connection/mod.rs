@@ -27,6 +27,7 @@ use crate::security::users::Account;
 use bytes::{Bytes, BytesMut};
 use mio::net::TcpStream;
 use pipeline::Pipeline;
+use proto::commands::Meta;
 use proto::commands::consistency::Consistency;
 use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId};
@@ -569,7 +570,7 @@ impl Connection {
     }
 
     /// The reply format of a data command.
-    pub(crate) fn shape(meta: bool, level_chosen: bool) -> ReplyShape {
+    pub(crate) fn shape(meta: Meta, level_chosen: bool) -> ReplyShape {
         ReplyShape { meta, level_chosen }
     }
 

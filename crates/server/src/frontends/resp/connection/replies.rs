@@ -2,6 +2,7 @@
 
 use crate::frontends::age::known_age_ms;
 use observe::metrics::OutcomeClass;
+use proto::commands::Meta;
 use proto::error::{ErrorKind, Failure};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
@@ -10,7 +11,7 @@ use proto::reply::Reply;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplyShape {
     /// Adds metadata (`WITH … META`).
-    pub meta: bool,
+    pub meta: Meta,
     /// The client or its port chose a level, so quorum loss is NOQUORUM. Otherwise it is
     /// CLUSTERDOWN, which Redis clients retry automatically.
     pub level_chosen: bool,
@@ -21,8 +22,8 @@ pub(crate) fn reply_to(outcome: Outcome, achieved: &Achieved, shape: ReplyShape)
     match outcome {
         Outcome::Done { reply, certificate } => {
             let class = if reply.is_error() { OutcomeClass::Error } else { OutcomeClass::Ok };
-            let meta = || metadata(&certificate, achieved);
-            (if shape.meta { Reply::Array(vec![reply, meta()]) } else { reply }, class)
+            let meta = || metadata(&certificate, achieved, shape.meta);
+            (if matches!(shape.meta, Meta::Off) { reply } else { Reply::Array(vec![reply, meta()]) }, class)
         }
         Outcome::Failed(failure) => (error_reply(&failure, shape.level_chosen), class_of(failure.kind)),
     }
@@ -62,8 +63,9 @@ pub(crate) fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
 /// `{level, token, age_ms, state, node, version, as_of, dot, dots}`. `dot` identifies a tentative
 /// write, as in the conflict log. `dots` are the possibly unresolved writes that the reply depends
 /// on. `age_ms` is nil if the age is unknown.
-fn metadata(certificate: &Certificate, achieved: &Achieved) -> Reply {
+fn metadata(certificate: &Certificate, achieved: &Achieved, format: Meta) -> Reply {
     let number = |value: u64| Reply::Int(i64::try_from(value).unwrap_or(i64::MAX));
+    let time = |value: u64| if format == Meta::Text { Reply::bulk(value.to_string()) } else { number(value) };
     let pair = |name: &'static str, value| (Reply::bulk(name), value);
     Reply::Map(vec![
         pair("level", Reply::bulk(achieved.level.name())),
@@ -71,8 +73,8 @@ fn metadata(certificate: &Certificate, achieved: &Achieved) -> Reply {
         pair("age_ms", known_age_ms(achieved).map_or(Reply::Nil, number)),
         pair("state", Reply::bulk(achieved.state.name())),
         pair("node", number(certificate.served_by.0)),
-        pair("version", number(certificate.version.0)),
-        pair("as_of", number(certificate.as_of.0)),
+        pair("version", time(certificate.version.0)),
+        pair("as_of", time(certificate.as_of.0)),
         pair("dot", achieved.dot.map_or(Reply::Nil, |dot| Reply::bulk(dot.to_string()))),
         pair("dots", Reply::Array(achieved.dots.iter().map(|dot| Reply::bulk(dot.to_string())).collect())),
     ])
@@ -89,7 +91,7 @@ mod tests {
     #[test]
     fn each_failure_kind_has_its_error_code() {
         let word = |kind, level_chosen| {
-            let shape = ReplyShape { meta: true, level_chosen };
+            let shape = ReplyShape { meta: Meta::Integers, level_chosen };
             let (reply, _) =
                 reply_to(Outcome::Failed(Failure::new(kind, "why")), &Achieved::default(), shape);
             match reply {
@@ -121,7 +123,7 @@ mod tests {
             ..Achieved::default()
         };
         assert_eq!(reply_to(done(), &achieved, ReplyShape::default()), (Reply::OK, OutcomeClass::Ok));
-        let (reply, _) = reply_to(done(), &achieved, ReplyShape { meta: true, level_chosen: true });
+        let (reply, _) = reply_to(done(), &achieved, ReplyShape { meta: Meta::Integers, level_chosen: true });
         let Reply::Array(parts) = reply else { panic!("no pair") };
         let Reply::Map(meta) = &parts[1] else { panic!("no map") };
         let field = |name: &'static str| {
@@ -139,7 +141,9 @@ mod tests {
     #[test]
     fn a_state_that_was_never_written_has_no_age_and_not_that_of_the_epoch() {
         let achieved = Achieved { age_ms: 1_795_893_918_007, ..Achieved::default() };
-        let Reply::Map(meta) = metadata(&Certificate::default(), &achieved) else { panic!("no map") };
+        let Reply::Map(meta) = metadata(&Certificate::default(), &achieved, Meta::Integers) else {
+            panic!("no map")
+        };
         assert!(meta.contains(&(Reply::bulk("age_ms"), Reply::Nil)), "{meta:?}");
     }
 }

@@ -46,6 +46,7 @@ pub(super) fn of(command: &Command) -> Vec<Access> {
         | Command::RandomKey
         | Command::Watch { .. }
         | Command::Items { .. }
+        | Command::Changes(_)
         | Command::ToSubscribers(_)
         | Command::SessionToken
         | Command::SessionResume { .. }

@@ -1,0 +1,180 @@
+//! Records the changes that entries make: one for each write and key, and one for each expiry or
+//! eviction. Their names are those of `key_events`, and are part of the log's semantics.
+//!
+//! The changes of a batch carry its commit time, which is earlier than the entry that applies the
+//! part. No watcher has passed that time, because the locks hold back the safe time.
+
+use super::ChangeHistory;
+use crate::planted::Planted;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::batch::PreparedPart;
+use crate::state_machine::batch::locks::keys_of_write;
+use crate::state_machine::batch::trial::Trial;
+use crate::state_machine::key_events::Before;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_WATCH_VALUE_BYTES;
+use proto::log_entry::LogEntry;
+use proto::ops::{KeyWrite, Step, Write};
+use proto::watch::{ItemSummary, StoredChange};
+use std::collections::BTreeSet;
+use storage::state::{Item, ShardState, Value};
+
+/// What a watch reports about an item.
+pub(crate) fn summary_of(item: &Item) -> ItemSummary {
+    let value = match &item.value {
+        Value::String(text) if text.as_slice().len() <= MAX_WATCH_VALUE_BYTES => Some(text.to_bytes()),
+        _ => None,
+    };
+    ItemSummary { type_name: item.value.type_name().into(), expires_at_ms: item.expires_at_ms(), value }
+}
+
+/// The change that has left a key as it is in `state`.
+fn change_of(state: &ShardState, key: &[u8], event: &'static str) -> StoredChange {
+    let (at, item) = (state.last(), state.get(key));
+    let version = item.map_or(at, |item| item.version);
+    StoredChange {
+        at,
+        key: Bytes::copy_from_slice(key),
+        event: event.into(),
+        version,
+        item: item.map(summary_of),
+    }
+}
+
+impl ChangeHistory {
+    /// Records a write that has turned the keys `before` into those of `state`. `times` replaces
+    /// the commit time and the version. Returns the changed keys.
+    pub(in crate::state_machine) fn record_write<'a>(
+        &mut self,
+        state: &ShardState,
+        before: &'a [Before],
+        write: &Write,
+        times: Option<(Timestamp, Timestamp)>,
+    ) -> Vec<&'a Bytes> {
+        let at = times.map_or(state.last(), |(at, _)| at);
+        match write {
+            Write::Key(KeyWrite::Flush) => self.flush(None, at),
+            Write::Key(KeyWrite::FlushDatabase { database }) => self.flush(Some(*database), at),
+            _ => {}
+        }
+        let mut changed = Vec::new();
+        for before in before {
+            if let Some(event) = before.event(state, write).filter(|_| self.records(&before.key)) {
+                let change = change_of(state, &before.key, event);
+                let version = times.map_or(change.version, |(_, version)| version);
+                self.push(StoredChange { at, version, ..change });
+                changed.push(&before.key);
+            }
+        }
+        changed
+    }
+}
+
+impl ShardMachine {
+    /// Applies an entry's effect on the recorded scopes.
+    pub(in crate::state_machine) fn update_recordings(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
+        match entry {
+            Some(LogEntry::RecordChanges { scope, max_bytes, .. }) => {
+                self.history.get_or_insert_default().renew(scope, at, *max_bytes);
+            }
+            // Forced recovery: a watcher may have received changes that are now lost.
+            Some(LogEntry::Admitted { replica, nonce, .. }) if *nonce == replica.0 => self.history = None,
+            _ => {}
+        }
+        self.history.take_if(|history| history.expire(at));
+    }
+
+    /// Records an expiry or an eviction.
+    pub(in crate::state_machine) fn record_removal(&mut self, key: &[u8], event: &'static str) {
+        if let Some(history) = self.history.as_mut().filter(|history| history.records(key)) {
+            history.push(change_of(&self.state, key, event));
+        }
+    }
+
+    /// Moves the changes of a transaction without a sequencer to its commit time. Its part has
+    /// locked all keys, so the only other changes since then are expiries, which it has seen.
+    pub(in crate::state_machine) fn backdate_changes(&mut self, committed: Timestamp) {
+        let Some(history) = &mut self.history else { return };
+        for change in history.take_after(committed) {
+            history.push(StoredChange { at: committed, ..change });
+        }
+    }
+
+    /// Records a committed part, before it is applied. The changes come from a trial run, like the
+    /// replies that the clients have.
+    ///
+    /// A key that has expired under the lock is reported as the batch saw it. If it was absent for
+    /// the batch, the expiry precedes the batch. Otherwise it follows, unless the batch has changed
+    /// the key: the new item then expires by itself.
+    pub(in crate::state_machine) fn record_part(
+        &self,
+        history: &mut ChangeHistory,
+        prepared: &PreparedPart,
+        committed: Timestamp,
+    ) {
+        let now = self.state.last();
+        let committed = if self.arbitration.planted.is(Planted::ChangeAtEntryTime) { now } else { committed };
+        let (mut later, mut unseen_expiries) = (Vec::new(), Vec::new());
+        for change in history.take_after(prepared.locked_at) {
+            if is_unseen_expiry(prepared, &change)
+                && !self.arbitration.planted.is(Planted::ExpiryPrecedesBatch)
+            {
+                unseen_expiries.push(StoredChange { at: now, version: now, ..change });
+            } else if change.at <= committed || prepared.locks.names(&change.key) {
+                history.push(StoredChange { at: change.at.min(committed), ..change });
+            } else {
+                later.push(change);
+            }
+        }
+        let changed = self.record_trial(history, prepared, committed);
+        unseen_expiries.retain(|expiry| !changed.contains(&expiry.key));
+        later.into_iter().chain(unseen_expiries).for_each(|change| history.push(change));
+    }
+
+    /// Returns the keys that the part has changed.
+    fn record_trial(
+        &self,
+        history: &mut ChangeHistory,
+        prepared: &PreparedPart,
+        committed: Timestamp,
+    ) -> BTreeSet<Bytes> {
+        let (part, mut changed) = (&prepared.part, BTreeSet::new());
+        let is_watched = |write: &Write| {
+            keys_of_write(write).is_none_or(|keys| keys.iter().any(|key| history.records(key)))
+        };
+        if !part.writes().any(is_watched) {
+            return changed;
+        }
+        let mut trial = Trial::new(self, prepared);
+        // A write shows in its key's version, unless that happens to be the batch's time already.
+        for key in prepared.locks.named() {
+            if let Some(item) = trial.copies.get(key).filter(|item| item.version == part.time) {
+                let earlier = Item::new(item.value.clone(), Timestamp::ZERO, item.expires_at_ms());
+                trial.copies.put(key, earlier);
+            }
+        }
+        let effects = part.effects.iter().map(|effect| (&effect.write, effect.cause.as_deref()));
+        for (write, cause) in
+            effects.chain(part.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))
+        {
+            let before = Before::capture(&trial.copies, write, |key| history.records(key));
+            trial.write(write);
+            let times = Some((committed, self.state.last()));
+            changed.extend(
+                history
+                    .record_write(&trial.copies, &before, cause.unwrap_or(write), times)
+                    .into_iter()
+                    .cloned(),
+            );
+        }
+        changed
+    }
+}
+
+/// Whether a change is the expiry of a locked item that was still unexpired at the batch's time.
+fn is_unseen_expiry(prepared: &PreparedPart, change: &StoredChange) -> bool {
+    prepared.saved.get(&change.key).is_some_and(|item| {
+        change.at > item.version && item.changes_at_ms().is_some_and(|ms| ms > prepared.part.time.wall_ms())
+    })
+}

@@ -1,0 +1,88 @@
+//! The pulls of one feed or probe that wait for replies: it sends them to the shards' leaders,
+//! repeats them, and notices a shard that stays silent.
+
+use crate::resources::outbox::Outbox;
+use metadata::routing::Routing;
+use proto::ids::{GroupId, NodeId, Term};
+use proto::limits::MAX_WATCH_SILENCE_MS;
+use proto::peer::Message;
+use proto::time::Mono;
+use proto::watch::{Pull, PullId, PullKind, Scope};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a leader holds a pull for which it has no changes.
+pub(super) const HOLD: Duration = Duration::from_millis(800);
+/// A pull is repeated after this long, not counting `HOLD`.
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The shards that have keys of a scope.
+pub(super) fn groups_of(scope: &Scope, routing: &Routing) -> Vec<GroupId> {
+    match scope.slot() {
+        Some(slot) => vec![routing.shard_of(slot).group()],
+        None => routing.map().shards.iter().map(|placement| placement.shard.group()).collect(),
+    }
+}
+
+/// At most one open pull for each shard.
+#[derive(Debug, Default)]
+pub(super) struct Exchange(BTreeMap<GroupId, OpenPull>);
+
+#[derive(Debug)]
+struct OpenPull {
+    kind: PullKind,
+    /// Since when the shard owes a reply.
+    since: Mono,
+    /// The leader that it was last sent to, and when to send it again.
+    sent: Option<((Term, NodeId), Mono)>,
+}
+
+impl Exchange {
+    /// The open pull of a shard.
+    pub(super) fn open_pull(&self, group: GroupId) -> Option<PullKind> {
+        self.0.get(&group).map(|open| open.kind)
+    }
+
+    /// Opens a pull, or replaces the open one.
+    pub(super) fn open(&mut self, group: GroupId, kind: PullKind, now: Mono) {
+        let since = self.0.get(&group).map_or(now, |open| open.since);
+        self.0.insert(group, OpenPull { kind, since, sent: None });
+    }
+
+    /// Records a shard's reply.
+    pub(super) fn close(&mut self, group: GroupId) {
+        self.0.remove(&group);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// A shard that has not replied in time.
+    pub(super) fn silent_group(&self, now: Mono) -> Option<GroupId> {
+        let limit = Duration::from_millis(MAX_WATCH_SILENCE_MS);
+        self.0.iter().find(|(_, open)| now - open.since >= limit).map(|(group, _)| *group)
+    }
+
+    /// Sends the pulls that are new or overdue, or whose leader has changed.
+    pub(super) fn send(
+        &mut self,
+        (id, scope): (PullId, &Scope),
+        now: Mono,
+        routing: &Routing,
+        outbox: &mut Outbox,
+    ) {
+        for (&group, open) in &mut self.0 {
+            let Some(leader) = routing.group_leader(group) else { continue };
+            if open.sent.is_some_and(|(to, again)| to == leader && now < again) {
+                continue;
+            }
+            let is_held = open.sent.is_none() && matches!(open.kind, PullKind::Changes { wanted: None, .. });
+            open.sent = Some((leader, now + RETRY_INTERVAL + if is_held { HOLD } else { Duration::ZERO }));
+            outbox.send(
+                leader.1,
+                Message::Pull { group, id, pull: Pull { scope: scope.clone(), kind: open.kind } },
+            );
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! Change streams in a small cluster. The simulator checks them under random faults.
+
+use crate::cluster::lines::{transaction, words};
+use crate::cluster::{Cluster, text};
+use metadata::state::Change;
+use node::io::Input;
+use proto::command::Command;
+use proto::commands::parse_request;
+use proto::error::ErrorKind;
+use proto::ids::{ConnectionId, GroupId, NodeId};
+use proto::limits::{MAX_WATCH_HISTORY_BYTES, MAX_WATCH_VALUE_BYTES};
+use proto::outcome::Outcome;
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::sequencer::BatchMessage;
+use proto::stream_id::StreamId;
+use proto::versions::Versions;
+use proto::watch::{TOO_OLD, WatchRequest, position};
+use std::cell::Cell;
+use std::rc::Rc;
+
+fn cluster() -> Cluster {
+    Cluster::new(3, 4).upgraded()
+}
+
+/// Sends a command as the Redis frontend does, on a connection of its own.
+fn send(cluster: &mut Cluster, at: usize, line: &str) -> u64 {
+    let mut body = parse_request(&words(line)).expect(line).request;
+    body.command = Command::Changes(WatchRequest::of(&body.command).expect(line));
+    cluster.send_by(at, ConnectionId(1_000 + cluster.next_request), body)
+}
+
+fn call(cluster: &mut Cluster, at: usize, line: &str) -> Reply {
+    let request = send(cluster, at, line);
+    cluster.reply_to(at, request)
+}
+
+fn failure(cluster: &mut Cluster, at: usize, request: u64) -> ErrorKind {
+    match cluster.outcome_of(at, request, "a failure") {
+        Outcome::Failed(failure) => failure.kind,
+        done => panic!("{done:?}"),
+    }
+}
+
+fn string(reply: &Reply) -> String {
+    let Reply::Bulk(bytes) = reply else { panic!("{reply:?}") };
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+fn present(cluster: &mut Cluster, prefix: &str) -> String {
+    let Reply::Map(info) = call(cluster, 0, &format!("XINFO STREAM __changes__:{prefix}")) else {
+        panic!("no map")
+    };
+    string(&info.iter().find(|(name, _)| *name == text("last-generated-id")).expect("it has the field").1)
+}
+
+/// The IDs of the entries, and their fields without versions and expiries.
+fn entries(reply: Reply) -> (Vec<StreamId>, Vec<String>) {
+    let entry = |entry: &Reply| {
+        let Reply::Array(parts) = entry else { panic!("{entry:?}") };
+        let Reply::Array(fields) = &parts[1] else { panic!("{entry:?}") };
+        let shown =
+            fields.chunks(2).filter(|pair| pair[0] != text("version") && pair[0] != text("expires_at_ms"));
+        let shown: Vec<String> = shown.map(|pair| string(&pair[1])).collect();
+        (StreamId::parse(string(&parts[0]).as_bytes(), 0).expect("an ID"), shown.join(" "))
+    };
+    match reply {
+        Reply::ByKey(mut streams) => entries(streams.remove(0).1),
+        Reply::Array(all) => all.iter().map(entry).unzip(),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn read(cluster: &mut Cluster, at: usize, prefix: &str, after: &str) -> Reply {
+    call(cluster, at, &format!("XREAD STREAMS __changes__:{prefix} {after}"))
+}
+
+#[test]
+fn all_nodes_return_the_same_changes_after_a_restart_of_all() {
+    let mut cluster = cluster();
+    cluster.call(0, "SET k0 before");
+    let start = present(&mut cluster, "k");
+    let large = format!("SET k4 {}", "x".repeat(MAX_WATCH_VALUE_BYTES + 1));
+    for line in [
+        "SET k1 a",
+        "SET other b",
+        "SET k1 b NX",
+        "INCR@causal k2",
+        "RPUSH k3 a",
+        "LPOP k3",
+        &large,
+        "PEXPIRE k1 50",
+    ] {
+        cluster.call(1, line);
+    }
+    cluster.pass(200);
+    let first = read(&mut cluster, 0, "k", &start);
+    let expected = [
+        "k1 set string a",
+        "k2 incrby string 1",
+        "k3 rpush list",
+        "k3 del none",
+        "k4 set string",
+        "k1 expire string a",
+        "k1 expired none",
+    ];
+    assert_eq!(entries(first.clone()).1, expected);
+    (0..3).for_each(|at| cluster.kill(at));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.ready();
+    (0..3).for_each(|at| assert_eq!(read(&mut cluster, at, "k", &start), first));
+    assert_eq!(entries(call(&mut cluster, 2, "XRANGE __changes__:k - +")), entries(first));
+}
+
+#[test]
+fn a_cross_shard_transaction_is_never_cut() {
+    let mut cluster = cluster();
+    let start = present(&mut cluster, "");
+    let request =
+        cluster.send_request(1, transaction(Vec::new(), &["SET a 1", "SET b 1", "INCR a", "SET c 1"]));
+    cluster.reply_to(1, request);
+    cluster.call(1, "SET b later");
+    let (ids, changes) =
+        entries(call(&mut cluster, 2, &format!("XREAD COUNT 1 STREAMS __changes__: {start}")));
+    assert_eq!(changes, ["b set string 1", "c set string 1", "a set string 1", "a incrby string 2"]);
+    assert_eq!(
+        ids.iter().map(|id| position::ends_time(*id)).collect::<Vec<_>>(),
+        [false, false, false, true]
+    );
+    let rest = entries(read(&mut cluster, 0, "", &ids[2].to_string())).1;
+    assert_eq!(rest, ["a incrby string 2", "b set string later"], "a client may stop within it");
+}
+
+#[test]
+fn a_key_that_expires_under_a_lock_expires_after_the_batch() {
+    let mut cluster = cluster();
+    cluster.call(0, "SET a 5 PX 300");
+    let start = present(&mut cluster, "a");
+    cluster.lost = Some(Box::new(|message| {
+        matches!(message, Message::Batch { message: BatchMessage::Vote { .. }, .. })
+    }));
+    let request = cluster.send_request(1, transaction(Vec::new(), &["INCR a", "INCR c"]));
+    cluster.pass(500);
+    assert!(!cluster.answers.contains_key(&(1, request)), "the batch still holds its locks");
+    cluster.lost = None;
+    assert_eq!(cluster.reply_to(1, request), Reply::Array(vec![Reply::Int(6), Reply::Int(1)]));
+    cluster.pass(200);
+    assert_eq!(entries(read(&mut cluster, 0, "a", &start)).1, ["a incrby string 6", "a expired none"]);
+}
+
+#[test]
+fn a_superseded_write_never_appears() {
+    let mut cluster = cluster();
+    let start = present(&mut cluster, "k");
+    cluster.part(&[2]);
+    cluster.pass(2_000);
+    cluster.call(2, "SET@eventual k1 weak");
+    cluster.call(2, "SET@eventual k2 weak");
+    cluster.call(0, "SET k1 strong");
+    cluster.part(&[]);
+    cluster.pass(2_000);
+    assert_eq!(entries(read(&mut cluster, 2, "k", &start)).1, ["k1 set string strong", "k2 set string weak"]);
+}
+
+#[test]
+fn only_a_watcher_that_has_missed_a_change_is_too_old() {
+    let mut cluster = cluster();
+    let (busy, quiet) = (present(&mut cluster, "{t}busy"), present(&mut cluster, "{t}quiet"));
+    cluster.call(0, "SET {t}quiet 1");
+    let received = entries(read(&mut cluster, 0, "{t}quiet", &quiet)).0[0].to_string();
+    for _ in 0..=MAX_WATCH_HISTORY_BYTES / MAX_WATCH_VALUE_BYTES {
+        cluster.call(0, &format!("SET {{t}}busy {}", "x".repeat(MAX_WATCH_VALUE_BYTES)));
+    }
+    assert_eq!(read(&mut cluster, 1, "{t}busy", &busy), Reply::error(TOO_OLD));
+    assert_eq!(read(&mut cluster, 1, "{t}quiet", &quiet), Reply::error(TOO_OLD));
+    assert_eq!(read(&mut cluster, 1, "{t}quiet", &received), Reply::NilArray);
+    assert_eq!(read(&mut cluster, 1, "never-watched", &received), Reply::error(TOO_OLD));
+}
+
+#[test]
+fn a_flush_ends_earlier_watches_only() {
+    let mut cluster = cluster();
+    let blocked = send(&mut cluster, 1, "XREAD BLOCK 0 STREAMS __changes__: $");
+    cluster.pass(100);
+    cluster.call(0, "FLUSHALL");
+    let start = present(&mut cluster, "");
+    assert_eq!(cluster.reply_to(1, blocked), Reply::error(TOO_OLD));
+    assert_eq!(read(&mut cluster, 1, "", &start), Reply::NilArray);
+}
+
+#[test]
+fn forced_recovery_ends_all_watches() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let start = present(&mut cluster, "");
+    (1..3).for_each(|at| cluster.kill(at));
+    cluster.pass(5_000);
+    cluster.inputs.push_back((0, Input::RecoverMetadata { lost: vec![NodeId(2), NodeId(3)] }));
+    cluster.pass(5_000);
+    let (group, core) = (GroupId(1), cluster.cores[0].as_ref().expect("the node is running"));
+    let from = core.metadata().membership.groups[&group].now.clone();
+    cluster.inputs.push_back((0, Input::Change { change: Change::Recover { group, from, node: NodeId(1) } }));
+    cluster.pass(5_000);
+    assert_eq!(read(&mut cluster, 0, "", &start), Reply::error(TOO_OLD));
+}
+
+#[test]
+fn an_isolated_node_does_not_look_quiet_and_the_others_continue() {
+    let mut cluster = cluster();
+    let line = "XREAD BLOCK 0 STREAMS __changes__: $";
+    let (isolated, other) = (send(&mut cluster, 0, line), send(&mut cluster, 1, line));
+    cluster.pass(100);
+    cluster.part(&[0]);
+    let short = send(&mut cluster, 0, "XREAD BLOCK 10 STREAMS __changes__: $");
+    assert_eq!(failure(&mut cluster, 0, isolated), ErrorKind::Behind);
+    assert_eq!(failure(&mut cluster, 0, short), ErrorKind::Behind);
+    cluster.call(2, "SET k v");
+    assert_eq!(entries(cluster.reply_to(1, other)).1, ["k set string v"]);
+}
+
+#[test]
+fn a_thousand_watchers_share_their_pulls_and_write_nothing_at_rest() {
+    let mut cluster = cluster();
+    let line = "XREAD BLOCK 0 STREAMS __change__:k $";
+    let requests: Vec<(usize, u64)> =
+        (0..1_000).map(|nth| (nth % 3, send(&mut cluster, nth % 3, line))).collect();
+    present(&mut cluster, "");
+    cluster.pass(5_000);
+    let indexes = |cluster: &Cluster| -> Vec<_> {
+        cluster.cores.iter().flatten().flat_map(|core| core.views().map(|(.., applied)| applied)).collect()
+    };
+    let (before, pulls) = (indexes(&cluster), Rc::new(Cell::new(0)));
+    let counter = pulls.clone();
+    cluster.lost = Some(Box::new(move |message| {
+        counter.set(counter.get() + usize::from(matches!(message, Message::Pull { .. })));
+        false
+    }));
+    assert_eq!(call(&mut cluster, 0, "XREAD BLOCK 2000 STREAMS __changes__: $"), Reply::NilArray);
+    assert_eq!(indexes(&cluster), before);
+    cluster.call(0, "SET k v");
+    for (at, request) in requests {
+        assert_eq!(entries(cluster.reply_to(at, request)).1, ["k set string v"]);
+    }
+    assert!((1..60).contains(&pulls.get()), "{} pulls", pulls.get());
+}
+
+#[test]
+fn a_stored_stream_takes_precedence_and_an_old_cluster_has_no_watches() {
+    let mut cluster = Cluster::new(3, 4).speaking(Versions::WATCHES - 1).upgraded();
+    cluster.call(0, "XADD __changes__:own 1-1 field value");
+    assert_eq!(entries(call(&mut cluster, 1, "XREAD BLOCK 0 STREAMS __changes__:own 0")).1, ["value"]);
+    assert_eq!(call(&mut cluster, 1, "XGROUP CREATE __changes__:own group 0"), Reply::OK);
+    let request = send(&mut cluster, 1, "XREAD STREAMS __changes__: $");
+    assert_eq!(failure(&mut cluster, 1, request), ErrorKind::Retry);
+}
+
+#[test]
+fn an_id_from_the_future_is_rejected() {
+    let mut cluster = cluster();
+    let line = format!("XREAD BLOCK 0 STREAMS __changes__: {}", cluster.now.wall_ms + 300);
+    assert!(matches!(call(&mut cluster, 0, &line), Reply::Error(text) if text.contains("future")));
+}
+
+#[test]
+fn a_blocking_pop_that_times_out_returns_the_session_token() {
+    let mut cluster = cluster();
+    assert_eq!(cluster.call(0, "WITH q linearizable META DO BLPOP q 0.1"), Reply::NilArray);
+    assert!(cluster.achieved.token.is_some());
+}

@@ -1,0 +1,29 @@
+//! Watches: every committed change of a key or a prefix, once and in one order
+//! (`docs/internals/watches.md`). They are unrelated to the `WATCH` command of transactions.
+//!
+//! * `scope`: the keys of a watch. `position`: the IDs of changes. `change`: their content.
+//! * `request`: recognises the stream commands that read a watch.
+//! * `pull`: the messages by which a node gets changes from a shard's leader.
+//! * `follower`: the client's side, with listing and resuming. `event`: what it reports.
+
+mod change;
+mod event;
+mod follower;
+pub mod position;
+mod pull;
+mod request;
+mod scope;
+
+pub use change::{Change, ItemSummary, StoredChange};
+pub use event::WatchEvent;
+pub use follower::{Follower, WatchTarget, is_too_old};
+pub use pull::{Pull, PullId, PullKind, Pulled};
+pub use request::{ChangeStream, Start, WatchQuery, WatchRequest};
+pub use scope::Scope;
+
+/// The beginning of the name of a prefix's change stream.
+pub const PREFIX_STREAM: &str = "__changes__:";
+/// The beginning of the name of one key's change stream.
+pub const KEY_STREAM: &str = "__change__:";
+/// The error for a position whose changes are no longer all recorded.
+pub const TOO_OLD: &str = "TOOOLD some changes after this ID are not in the history; start again from the present, and list the keys";

@@ -1,0 +1,52 @@
+//! Watches of the blocking client: it runs the commands of `crate::watch`, one at a time.
+
+use super::Client;
+use crate::error::Error;
+use crate::watch::{BLOCK, WatchOptions, WatchState};
+use proto::watch::WatchEvent;
+use std::time::Duration;
+
+/// Every committed change of a key or a prefix, once and in order. It continues at another node if
+/// its own fails.
+#[derive(Debug)]
+pub struct Watch {
+    client: Client,
+    state: WatchState,
+}
+
+impl Client {
+    /// Starts a watch. It reports every write that begins after this returns.
+    ///
+    /// # Errors
+    /// See [`Watch::next_event`].
+    pub fn watch(&self, options: WatchOptions) -> Result<Watch, Error> {
+        let mut watch = Watch { client: self.clone(), state: WatchState::new(options) };
+        watch.fetch(BLOCK)?;
+        Ok(watch)
+    }
+}
+
+impl Watch {
+    /// Waits for the next event. A quiet watch reports its progress every two seconds.
+    ///
+    /// # Errors
+    /// After a [temporary](Error::is_temporary) error, call this again: no change is lost. A watch
+    /// that is [too old](Error::is_too_old) cannot continue.
+    pub fn next_event(&mut self) -> Result<WatchEvent, Error> {
+        self.next_within(BLOCK)
+    }
+
+    pub(super) fn next_within(&mut self, block: Duration) -> Result<WatchEvent, Error> {
+        loop {
+            if let Some(event) = self.state.events.pop_front() {
+                return Ok(event);
+            }
+            self.fetch(block)?;
+        }
+    }
+
+    fn fetch(&mut self, block: Duration) -> Result<(), Error> {
+        let result = self.client.run(self.state.command(block)?);
+        self.state.handle(result)
+    }
+}
