@@ -32,6 +32,7 @@ from partitions import SHAPES, partitions
 from profiling import profile
 from recovery import recovery
 from transactions import add_arguments, transactions
+from watches import watches
 
 # The name, the arguments of `quartet bench`, and for loads that only Quartet has, the one of the others that stands next to it.
 LOADS = [
@@ -110,7 +111,7 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, encryption, cache, cores, transactions, applications, levels, idle, size, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, encryption, cache, watches, cores, transactions, applications, levels, idle, size, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
