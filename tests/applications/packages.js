@@ -84,6 +84,26 @@ run({
     assert.ok(!(await store.get('one')));
     await client.close();
   },
+  'keyv: a shared cache with namespaces and expiry': async () => {
+    const { Keyv } = require('keyv');
+    const { default: KeyvRedis } = require('@keyv/redis');
+    const open = ({ host, port, db }, namespace) => new Keyv({ store: new KeyvRedis(`redis://${host}:${port}/${db}`), namespace });
+    const [writer, reader, unrelated] = [open(at, 'pages'), open(other, 'pages'), open(at, 'users')];
+    const entries = Array.from({ length: 20 }, (_, n) => ({ key: `page${n}`, value: { n } }));
+    const keys = entries.map(({ key }) => key);
+    await writer.setMany(entries);
+    await unrelated.set('page0', 'kept');
+    same(await reader.getMany(keys), entries.map(({ value }) => value));
+    same(await writer.set('short', 1, 50), true);
+    await until(async () => !(await reader.has('short')), 60);
+    const listed = [];
+    for await (const [key] of reader.iterator()) listed.push(key);
+    same(listed.sort(), [...keys].sort());
+    await writer.clear();
+    same(await reader.hasMany(keys), keys.map(() => false));
+    same(await unrelated.get('page0'), 'kept');
+    await Promise.all([writer, reader, unrelated].map((cache) => cache.disconnect()));
+  },
   'socket.io: a message for the clients of all servers': async () => {
     const http = require('http');
     const Redis = require('ioredis');

@@ -2,6 +2,7 @@
 """What applications do with Redis, done by the packages that they use, on a cluster of three nodes.
 
 The files `packages.*` do the main job of each package, in database 0, which is in all shards, and in database 1, which is in one.
+`programs.py` does the same for proxies, a shell, a scheduler and further libraries.
 Those named `restarted_worker.*` restart the idle worker of each queue, and then enqueue jobs, in both databases too.
 Those named `killed_leader.*` fill queues, and the leader of their database is killed while they work. `redis-py` are that library's own tests.
 
@@ -103,7 +104,7 @@ def main():
 
     def packages(cluster):
         addresses = [node["resp"] for node in cluster.nodes]
-        scripts = commands("restarted_worker") + commands("packages")
+        scripts = commands("restarted_worker") + commands("packages") + commands("programs")
         return [report(start(command, addresses, database)) for database in (1, 0) for command in scripts]
 
     results = on_a_cluster(packages)

@@ -57,6 +57,12 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step {
+            name: "go-redis",
+            tools: &[PYTHON, Tool::Directory("go"), Tool::Directory("go-redis")],
+            commands: &["python3 tests/clients/run_go.py"],
+            ..RELEASE
+        },
+        Step {
             name: "upgrade",
             tools: &[PYTHON, Tool::Program("git")],
             commands: &["python3 tests/upgrade/run.py", "python3 tests/upgrade/run.py --nodes 5"],
