@@ -1,5 +1,5 @@
 //! `settings`: shows or changes the replication factor, and the time after which an unreachable
-//! node's replicas are replaced.
+//! node's replicas are replaced. Also shows the eviction settings, which CONFIG SET changes.
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;
@@ -10,12 +10,15 @@ use crate::terminal::output;
 use metadata::settings::{REPLACE_AFTER, REPLICAS};
 use quartet_client::Reply;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 /// The reply to `QUARTET SETTINGS`.
 #[derive(Debug, Deserialize)]
 struct Current {
     replicas: u32,
     replace_after_ms: u64,
+    #[serde(default)]
+    eviction: BTreeMap<String, String>,
 }
 
 pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
@@ -38,8 +41,12 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
     }
-    output::print(format_args!("{REPLICAS:<14} {}", now.replicas))?;
-    output::print(format_args!("{REPLACE_AFTER:<14} {}", span(now.replace_after_ms)))?;
+    output::print(format_args!("{REPLICAS:<20} {}", now.replicas))?;
+    output::print(format_args!("{REPLACE_AFTER:<20} {}", span(now.replace_after_ms)))?;
+    for (name, value) in &now.eviction {
+        let value = if value.is_empty() { "(not set)" } else { value };
+        output::print(format_args!("{name:<20} {}", proto::printable::escape(value)))?;
+    }
     Ok(Exit::Done)
 }
 

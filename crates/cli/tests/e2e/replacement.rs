@@ -133,14 +133,16 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
 
     let changed = cluster.quartet(0, &["settings", "--replace-after", "90s", "--deadline", "60s"]);
     expect_exit(&changed, 0);
-    assert_eq!(stdout(&changed), "replicas       3\nreplace-after  90s\n");
+    let shown = stdout(&changed).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(shown.starts_with("replicas 3 replace-after 90s maxmemory 0 "), "{shown}");
     // A failover may lose the request, so it is repeated.
     cluster.until(0, "one replica", |status| {
         assert_eq!(post(&cluster, "/admin/settings", &json!({ "replicas": 1 })).0, 202);
         has_voters(status, 1)
     });
     let settings = get(&cluster.address(0, 100), "/admin/settings").json();
-    assert_eq!(settings, json!({ "replicas": 1, "replace_after_ms": 90_000 }));
+    assert_eq!([&settings["replicas"], &settings["replace_after_ms"]], [1, 90_000]);
+    assert_eq!(settings["eviction"]["maxmemory-policy"], "noeviction");
     assert_eq!(post(&cluster, "/admin/settings", &json!({ "replicas": 8 })).0, 400);
 }
 

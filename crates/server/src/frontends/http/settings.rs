@@ -32,7 +32,7 @@ pub(super) struct NewSettings {
 
 /// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
-    (status = 200, description = "`replicas` and `replace_after_ms`", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`replicas`, `replace_after_ms` and `eviction`", body = serde_json::Value, content_type = "application/json"),
     (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),

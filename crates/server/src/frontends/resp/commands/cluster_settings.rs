@@ -19,6 +19,7 @@ use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// After this time the client gets `UNKNOWN`.
@@ -63,6 +64,13 @@ pub(crate) fn current(core: &Core) -> [(&'static str, String); SETTINGS.len()] {
         (_, "") => (name, default.to_owned()),
         (_, value) => (name, value.to_owned()),
     })
+}
+
+/// The eviction settings of the cluster, regardless of this node's own memory limit.
+pub(crate) fn of_eviction(core: &Core) -> BTreeMap<&'static str, &str> {
+    let value = |name, default| Some(stored(core, name)).filter(|value| !value.is_empty()).unwrap_or(default);
+    let settings = SETTINGS.into_iter().filter(|(name, _)| *name != key_events::SETTING);
+    settings.map(|(name, default)| (name, value(name, default))).collect()
 }
 
 /// The name of the eviction policy.
