@@ -81,7 +81,8 @@ def test_move_has_an_event_in_each_database(cluster: Cluster) -> None:
         after_flush = "redis.call('FLUSHALL') redis.call('SET', 'moved', 'new') return redis.call('MOVE', 'moved', 3)"
         same(wire.do("EVAL", after_flush, 0), 1)
         wire.do("SELECT", 3)
-        is_error(wire.do("EVAL", "return redis.call('MOVE', 'moved', 9)", 0), "ERR a script that starts in databases 1 to 15")
+        same(wire.do("EVAL", "return redis.call('MOVE', 'moved', 9)", 0), 1)
+        wire.do("SELECT", 9)
         same(wire.do("GETDEL", "moved"), b"new")
 
 
@@ -135,3 +136,28 @@ def test_server_commands_in_a_transaction(cluster: Cluster) -> None:
         is_error(run(("CONFIG", "SET", "maxmemory", 1)), "EXECABORT")
         wire.do("WATCH", "watched")
         is_error(run(("SLOWLOG", "RESET")), "EXECABORT")
+
+
+def test_a_flush_or_an_expiry_ends_a_blocked_group_read(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as reader:
+        same([wire.do("SELECT", 7), reader.do("SELECT", 7)], [OK, OK])
+        for removal in (("FLUSHDB",), ("PEXPIRE", "removed", 100)):
+            wire.do("XGROUP", "CREATE", "removed", "g", "$", "MKSTREAM")
+            reader.send("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", "removed", ">")
+            holds(are_silent(reader), "the read did not block")
+            wire.do(*removal)
+            is_error(reader.reply(), "NOGROUP")
+
+
+def test_missing_options_and_modules_name_an_alternative(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        for line in (
+            "XADD s ACKED MAXLEN 9 * a 1",
+            "XADD s IDMP p i * a 1",
+            "XREADGROUP GROUP g c CLAIM 1 STREAMS s 0",
+            "BITOP DIFF a b c",
+            "ZUNION 1 z AGGREGATE COUNT",
+        ):
+            is_error(wire.do(*line.split()), "ERR not supported yet")
+        is_error(wire.do("JSON.GET", "k"), "ERR unknown command 'JSON.GET', because modules are not supported; use")
+        same(wire.do("XTRIM", "no stream", "MAXLEN", 9, "KEEPREF"), 0)

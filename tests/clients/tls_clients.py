@@ -68,7 +68,7 @@ def test_redis_py_with_a_password(cluster):
             value = os.urandom(1 << 20)
             same(client.set("shop:py", value), True)
             holds(client.get("shop:py") == value, "a large value has changed")
-            refused("no permissions", client.get, "robot:py")
+            refused("No permissions", client.get, "robot:py")
             refused("no permissions", client.flushall)
     refused("invalid username-password pair", connect, redis.Redis, cluster, 0, username="shop", password="x", single_connection_client=True)
 
@@ -77,7 +77,7 @@ def test_redis_py_with_a_certificate(cluster):
     with connect(redis.Redis, cluster, 2, **certificate(cluster.robot)) as client:
         same(client.acl_whoami(), "robot")
         same(client.set("robot:py", "v"), True)
-        refused("no permissions", client.get, "shop:py")
+        refused("No permissions", client.get, "shop:py")
 
 
 def test_a_certificate_of_another_ca_is_no_login(cluster):
@@ -101,7 +101,7 @@ def test_redis_py_cluster(cluster):
             same([client.set(key, key) for key in keys], [True] * len(keys))
             same([client.get(key).decode() for key in keys], keys)
             same(client.acl_whoami(target_nodes=client.get_default_node()), user)
-            refused("no permissions", client.get, "other")
+            refused("No permissions", client.get, "other")
             for node in client.get_nodes():
                 pool = node.redis_connection.connection_pool
                 connection = pool.get_connection()

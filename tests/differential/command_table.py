@@ -21,8 +21,8 @@ from templates import FAMILIES
 
 # Accepted differences: a pattern for the request, and the reason. An entry that matches nothing fails the test.
 EXCEPTIONS = {
-    r"COMMAND GETKEYSANDFLAGS SET \S+ .+ IF(EQ|NE) .*": "the reply reveals the old value, so Quartet also requires `access`",
-    r"COMMAND GETKEYSANDFLAGS DELEX .+ IF(EQ|NE) .*": "likewise",
+    r"COMMAND GETKEYSANDFLAGS SET \S+ .+ IFD?(EQ|NE) .*": "the reply reveals the old value, so Quartet also requires `access`",
+    r"COMMAND GETKEYSANDFLAGS DELEX .+ IFD?(EQ|NE) .*": "likewise",
     r"COMMAND GETKEYSANDFLAGS GEORADIUS .* STORE b STORE(DIST)? c": "only the last target is written, but Redis names the first",
     r"COMMAND GETKEYSANDFLAGS S(PUBLISH|SUBSCRIBE|UNSUBSCRIBE) .*": "Quartet lists channels as `not_key`, Redis returns an error",
 }

@@ -117,8 +117,8 @@ def number(value: Reply) -> float | None:
 
 @effect
 def xsetid_below_deleted(case: Case) -> bool:
-    """XSETID accepts an ID below that of a deleted entry."""
-    return case.named("XSETID") and error(case.redis, "smaller than current max_deleted_entry_id")
+    """With ENTRIESADDED, XSETID accepts an ID below that of a deleted entry."""
+    return case.named("XSETID") and case.command.has("ENTRIESADDED") and error(case.redis, "smaller than current max_deleted_entry_id")
 
 
 @hidden
@@ -127,13 +127,6 @@ def restored_active_time(case: Case) -> PartPredicate | None:
     if case.named("RESTORE") and case.command.argv[3].startswith(b"\x13") and not case.redis.is_error:
         return lambda redis, quartet: quartet.kind == "~ms" and (redis.kind == "~ms" or redis.data == b"-1")
     return None
-
-
-@reply
-def old_encoding_names(case: Case) -> bool:
-    """OBJECT ENCODING has the names of Redis 7.0, which had no listpack for lists, sets, or hashes with expiries."""
-    pairs = {(b"listpack", b"quicklist"), (b"listpack", b"hashtable"), (b"listpackex", b"listpack")}
-    return case.named("OBJECT ENCODING") and (case.redis.data, case.quartet.data) in pairs
 
 
 # Redis 8 has changed or added these.
@@ -195,13 +188,6 @@ def sort_leading_space(case: Case) -> bool:
 # Scripts and transactions.
 
 
-@effect
-def flushall_in_numbered_script(case: Case) -> bool:
-    """FLUSHALL is rejected in the scripts of a numbered database."""
-    in_numbered_script = case.context.mode == "script" and case.context.database != 0
-    return case.named("FLUSHALL") and in_numbered_script and error(case.quartet, "reads all shards")
-
-
 @part
 def binary_verbatim_string(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
     """A verbatim string must be UTF-8. Other bytes from a script are returned as a bulk string."""
@@ -216,7 +202,6 @@ def script_arity_error_text(case: Case) -> bool:
     texts = [
         ("wrong number of arguments for", "Wrong number of args calling"),
         ("Unknown Redis command called", "unknown subcommand"),
-        ("Wrong number of args calling|arguments for 'ping'", "not allowed from script"),
     ]
     return case.context.mode == "script" and any(
         error(case.redis, redis) and error(case.quartet, quartet) for redis, quartet in texts
@@ -225,12 +210,9 @@ def script_arity_error_text(case: Case) -> bool:
 
 @reply
 def deferred_publish_count(case: Case) -> bool:
-    """PUBLISH returns 0 in a script or transaction, because the message is sent after the commit."""
-    return (
-        case.named("S?PUBLISH")
-        and case.context.mode in ("script", "multi")
-        and (case.redis.kind, case.quartet) == (":", Reply(":", b"0"))
-    )
+    """PUBLISH in a script or transaction may not yet count a recent change of subscriptions."""
+    is_deferred = case.named("S?PUBLISH") and case.context.mode in ("script", "multi")
+    return is_deferred and case.redis.kind == case.quartet.kind == ":"
 
 
 def script_cache_is_local(command: Command) -> bool:
@@ -389,6 +371,7 @@ def encoding_has_no_history(case: Case) -> bool:
     """OBJECT ENCODING is derived from the content; in Redis it also depends on the commands that built the value."""
     pairs = {(b"raw", b"embstr"), (b"raw", b"int"), (b"embstr", b"int"), (b"embstr", b"raw"), (b"int", b"raw")}
     pairs |= {(b"listpack", b"intset"), (b"hashtable", b"intset"), (b"hashtable", b"listpack"), (b"skiplist", b"listpack")}
+    pairs |= {(b"quicklist", b"listpack"), (b"listpackex", b"listpack")}
     return case.named("OBJECT ENCODING") and (case.redis.data, case.quartet.data) in pairs
 
 

@@ -41,6 +41,9 @@ FAMILIES = {
         DECRBY num integer
         DELEX str [IFEQ member | IFNE member]
         DELIFEQ str member
+        DELEX str (IFDEQ | IFDNE) (F7042BE43FB80714 | member)
+        SET str value (IFDEQ | IFDNE) (F7042BE43FB80714 | member)
+        DIGEST (str | num)
         GETDEL str
         GETEX str [{EXPIRY} | PERSIST]
         GETRANGE str index index

@@ -81,6 +81,11 @@ impl Subscriptions {
         (self.subscribers.len() - self.patterns, self.patterns)
     }
 
+    /// How many clients have this subscription.
+    pub(crate) fn count(&self, subscription: &Subscription) -> u32 {
+        self.subscribers.get(subscription).map_or(0, BTreeSet::len) as u32
+    }
+
     /// The subscriptions of a client.
     pub(crate) fn of(&self, client: Client) -> BTreeSet<Subscription> {
         self.by_connection.get(&client).cloned().unwrap_or_default()
@@ -101,10 +106,7 @@ impl Subscriptions {
                 Reply::Array(channels.filter(is_asked).cloned().map(Reply::Bulk).collect())
             }
             ToSubscribers::Count { channels, is_sharded } => {
-                let count = |channel: &Bytes| {
-                    let subscription = of_channel(channel, *is_sharded);
-                    Reply::Int(self.subscribers.get(&subscription).map_or(0, BTreeSet::len) as i64)
-                };
+                let count = |channel| Reply::Int(self.count(&of_channel(channel, *is_sharded)).into());
                 Reply::Array(channels.iter().map(count).collect())
             }
             ToSubscribers::Patterns => {
@@ -247,11 +249,11 @@ impl Subscriptions {
 }
 
 /// As in Redis, only the empty pattern matches the channel with the empty name.
-fn matches(pattern: &[u8], channel: &[u8]) -> bool {
+pub(crate) fn matches(pattern: &[u8], channel: &[u8]) -> bool {
     if channel.is_empty() { pattern.is_empty() } else { glob::matches(pattern, channel) }
 }
 
-fn of_channel(channel: &Bytes, is_sharded: bool) -> Subscription {
+pub(crate) fn of_channel(channel: &Bytes, is_sharded: bool) -> Subscription {
     if is_sharded {
         Subscription::ShardChannel(channel.clone())
     } else {

@@ -34,7 +34,7 @@ fn assert_denied_at_every_node(declared: &str, used: &[&str], wrap: fn(Command) 
             let command = wrap(restricted(declared, &format!("{allowed}{call}")));
             let is_transaction = matches!(command, Command::Transaction { .. });
             let request = cluster.send_request(at, Request::new(command));
-            let denied = denial.script_reply();
+            let denied = denial.script_reply("ann");
             let expected = if is_transaction { Reply::Array(vec![denied]) } else { denied };
             assert_eq!(cluster.reply_to(at, request), expected, "{call} at node {at}");
         }

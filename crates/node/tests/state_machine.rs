@@ -186,6 +186,7 @@ scenarios! {
     hsetex_and_hgetex_change_fields_together_with_their_expiries
     keys_of_every_type_are_copied_renamed_and_distinguished
     lists_are_pushed_trimmed_and_searched_from_both_ends
+    a_digest_stands_for_the_value_in_set_and_delex
     msetex_delex_and_move_change_nothing_unless_their_condition_holds
     object_reports_encodings_as_redis_would
     operations_keep_their_released_behaviour_until_the_upgrade

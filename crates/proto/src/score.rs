@@ -28,11 +28,11 @@ impl Score {
         self.0
     }
 
-    /// Reads a score by Redis's rules: C's `strtod` on the whole text, without hexadecimal numbers,
-    /// NaN, and numbers out of range.
+    /// Reads a score by Redis's rules: C's `strtod` on the whole text, without NaN and numbers
+    /// out of range.
     pub fn parse(text: &[u8]) -> Option<Score> {
         if !is_float(text) {
-            return None;
+            return parse_hexadecimal(text).and_then(Score::new);
         }
         let number: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
         let digits = text.split(|byte| byte.eq_ignore_ascii_case(&b'e')).next().unwrap_or_default();
@@ -41,6 +41,23 @@ impl Score {
         let vanished = number == 0.0 && digits.iter().any(|byte| (b'1'..=b'9').contains(byte));
         if overflown || vanished { None } else { Score::new(number) }
     }
+}
+
+/// Reads C's `%a` format, such as `-0x1.8p+3`, with up to 32 digits.
+pub(crate) fn parse_hexadecimal(text: &[u8]) -> Option<f64> {
+    let text = std::str::from_utf8(text).ok()?;
+    let unsigned =
+        text.strip_prefix(['+', '-']).unwrap_or(text).strip_prefix('0')?.strip_prefix(['x', 'X'])?;
+    let (digits, exponent) = unsigned.split_once(['p', 'P']).unwrap_or((unsigned, "0"));
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let digits = Some([whole, fraction].concat()).filter(|all| all.len() <= 32 && !all.starts_with('+'))?;
+    let mantissa = u128::from_str_radix(&digits, 16).ok()?;
+    let exponent = i32::from(exponent.parse::<i16>().ok()?) - 4 * fraction.len() as i32;
+    // Two factors, because the whole power may be out of range although the result is not.
+    let power = |exponent: i32| f64::from_bits(((exponent.clamp(-1_022, 1_023) + 1_023) as u64) << 52);
+    let number = mantissa as f64 * power(exponent / 2) * power(exponent - exponent / 2);
+    let is_in_range = number.is_finite() && (number != 0.0 || mantissa == 0);
+    is_in_range.then_some(if text.starts_with('-') { -number } else { number })
 }
 
 impl Eq for Score {}
@@ -193,7 +210,24 @@ mod tests {
         for valid in ["+inf", "-Infinity", "1.", ".5", "1E3", "-0", "+7", "0e999"] {
             assert!(Score::parse(valid.as_bytes()).is_some(), "{valid}");
         }
-        for bad in ["", "nan", "1e999", "-1e999", "1e-999", " 1", "1 ", "0x10", "str"] {
+        for (text, number) in [("0x10", 16.0), ("-0X1.8p+3", -12.0), ("0x0p0", 0.0), ("0x1p-1074", 5e-324)] {
+            assert_eq!(Score::parse(text.as_bytes()), Score::new(number), "{text}");
+        }
+        for bad in [
+            "",
+            "nan",
+            "1e999",
+            "-1e999",
+            "1e-999",
+            " 1",
+            "1 ",
+            "0x",
+            "0x+1",
+            "0x1p",
+            "0x1p1024",
+            "0x1p-9999",
+            "str",
+        ] {
             assert!(Score::parse(bad.as_bytes()).is_none(), "{bad}");
         }
     }

@@ -20,10 +20,10 @@ impl Header {
         let line = source.strip_prefix(b"#!")?;
         let len_bytes = line.iter().position(|byte| *byte == b'\n').unwrap_or(line.len());
         let line = String::from_utf8_lossy(&line[..len_bytes]);
-        let mut words = line.split_ascii_whitespace();
-        let engine = words.next().unwrap_or_default().to_owned();
+        let mut words = line.split_ascii_whitespace().peekable();
+        let engine = words.next_if(|word| !word.contains('=')).unwrap_or_default().to_owned();
         let options = words.map(|word| word.split_once('=').unwrap_or((word, "")));
-        let options = options.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let options = options.map(|(name, value)| (name.to_owned(), unquoted(value).to_owned())).collect();
         Some(Header { engine, options, len_bytes: len_bytes + 2 })
     }
 
@@ -62,6 +62,10 @@ impl Header {
         }
         Ok(is_read_only)
     }
+}
+
+fn unquoted(value: &str) -> &str {
+    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
 }
 
 /// The flag of scripts and functions that write nothing.

@@ -48,10 +48,23 @@ pub enum SubscribersStep {
     Request(ToSubscribers),
     /// The reply.
     Reply(Reply),
+    /// The sender's numbers of subscribers. Reports are numbered separately from requests.
+    Counts(CountReport),
+    /// A report was lost, so the receiver must report all its counts again.
+    CountsWanted,
+}
+
+/// How many clients of one node have some subscriptions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountReport {
+    /// Whether the node's earlier reports are void.
+    pub replaces_all: bool,
+    /// The current counts. 0 removes a subscription.
+    pub counts: Vec<(Subscription, u32)>,
 }
 
 /// The target of a subscription.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Subscription {
     /// SUBSCRIBE.
     Channel(Bytes),
@@ -59,4 +72,18 @@ pub enum Subscription {
     Pattern(Bytes),
     /// SSUBSCRIBE.
     ShardChannel(Bytes),
+}
+
+impl Subscription {
+    /// The channel or pattern.
+    pub fn name(&self) -> &Bytes {
+        let (Subscription::Channel(name) | Subscription::Pattern(name) | Subscription::ShardChannel(name)) =
+            self;
+        name
+    }
+
+    /// The approximate size in a [`CountReport`].
+    pub fn weight_bytes(&self) -> usize {
+        8 + self.name().len()
+    }
 }

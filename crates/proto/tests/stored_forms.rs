@@ -8,6 +8,7 @@
 use bytes::Bytes;
 use proto::commands;
 use proto::database::Database;
+use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
@@ -233,6 +234,7 @@ HGETEX h PERSIST FIELDS 1 f
 HGETDEL h FIELDS 1 f
 MSETEX 1 k v XX KEEPTTL
 DELEX k IFNE v
+DELEX k IFDEQ d
 XDELEX s DELREF IDS 1 5-1
 XACKDEL s g ACKED IDS 1 5-1
 MOVE k 1";
@@ -261,6 +263,7 @@ fn samples() -> Vec<(String, LogEntry)> {
         .map(|(name, operation)| (name.to_owned(), write(None, EntryAction::Apply(operation))))
         .collect();
     let watermark = Watermark { origin: Origin::first_of(NodeId(2)), number: 77, at: at(1_699_999_999_999) };
+    let victims = Victims { keys: vec![(b("k"), at(5))], max_history_bytes: Some(9) };
     let others = [
         ("empty", LogEntry::Empty { proposed }),
         ("numbered", write(client, EntryAction::Nothing)),
@@ -281,6 +284,7 @@ fn samples() -> Vec<(String, LogEntry)> {
             "admitted",
             LogEntry::Admitted { proposed, replica: ReplicaId(2), nonce: u64::MAX, data_dir: 3, base: 9 },
         ),
+        ("evict", LogEntry::Evict { proposed, victims }),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));
@@ -323,7 +327,7 @@ fn samples() -> Vec<(String, LogEntry)> {
     all.push(("decided".to_owned(), LogEntry::Decided { proposed, id, committed: Some(at(5)) }));
     all.push(("given up".to_owned(), LogEntry::Decided { proposed, id, committed: None }));
     all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
-    for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5"] {
+    for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5"] {
         let mut command = proto::command::Command::of_keys(vec![b("s")], Step::Write(parsed(line)));
         command.revise(13);
         let Some(Step::Write(revised)) = command.into_step() else { panic!("{line} is a write") };

@@ -142,6 +142,9 @@ fn set_counters(key: &Bytes, Counters { last, more }: Counters, is_first: bool) 
         let arguments = [word("ENTRIESADDED"), text(added), word("MAXDELETEDID"), text(deleted)];
         step.push(command("XSETID", key, [text(last.max(deleted))].into_iter().chain(arguments)));
     }
-    step.push(command("XSETID", key, [text(last)]));
+    // Only with ENTRIESADDED does XSETID accept such an ID.
+    let added =
+        more.filter(|(_, deleted)| last < *deleted).map(|(added, _)| [word("ENTRIESADDED"), text(added)]);
+    step.push(command("XSETID", key, [text(last)].into_iter().chain(added.into_iter().flatten())));
     step
 }

@@ -81,12 +81,12 @@ fn every_command_key_and_channel_is_denied_on_every_path() {
     for row in &with_keys {
         let argv: Vec<Bytes> = call_of(row).split(' ').map(|word| word.to_owned().into()).collect();
         assert!(!row.key_positions(&argv).is_empty(), "`call_of` gives {} no key", row.name);
-        assert_denied(&mut user, row, "keys");
+        assert_denied(&mut user, row, "a key");
     }
     for row in rows()
         .filter(|row| ["publish", "spublish", "subscribe", "ssubscribe", "psubscribe"].contains(&row.name))
     {
-        assert_denied(&mut user, row, "channels");
+        assert_denied(&mut user, row, "a channel");
     }
 
     admin.ok("ACL SETUSER ann allkeys db=1");

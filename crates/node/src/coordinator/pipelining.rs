@@ -15,6 +15,7 @@
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::transactions::cross_shard;
+use crate::coordinator::transactions::homes::ScriptHash;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
@@ -175,7 +176,7 @@ fn join(body: &Request, planned: &mut RequestPlan) -> bool {
             several.steps.iter().all(|step| keys_of_step(step).is_some())
         }
         // A script of a numbered database may list its keys, which the sequencer cannot do.
-        Operation::Together(_) => planned.scripts.is_some(),
+        Operation::Together(_) => planned.scripts.is_some_and(|scripts| scripts != ScriptHash::NUMBERED),
     };
     // A batch does not report the version of a key, and has no table of request IDs.
     let is_plain = !body.wants_token && body.client.is_none() && body.session == InSession::Connection;

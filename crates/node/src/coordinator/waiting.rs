@@ -271,6 +271,10 @@ fn route_scripts(
     homes: &Homes,
     has_sequencer: bool,
 ) {
+    if scripts == ScriptHash::NUMBERED {
+        planned.may_cross_shards = true;
+        return;
+    }
     let body = &connection.waiting[0].body;
     let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
     planned.may_cross_shards = is_alone || !homes.stays(scripts);

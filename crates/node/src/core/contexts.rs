@@ -38,6 +38,7 @@ impl Core {
             knows_time: self.time.is_known_for_logs(),
             step: self.time.newest_step(),
             scripts: &mut self.scripts,
+            subscribers: &self.subscriber_counts,
             protocol: self.routing.protocol(),
             tentative: &self.tentative,
             key_events: self.key_events,
@@ -60,6 +61,7 @@ impl Core {
             routing: &self.routing,
             groups: &self.groups,
             scripts: &mut self.scripts,
+            subscribers: &self.subscriber_counts,
         };
         body(&mut self.coordinator, &mut ctx)
     }
@@ -78,6 +80,7 @@ impl Core {
             clock: &mut self.clock,
             outbox: &mut self.outbox,
             scripts: &mut self.scripts,
+            subscribers: &self.subscriber_counts,
             watermarks: &self.coordinator.watermarks,
             knows_time: self.time.is_known_for_logs(),
             planted: self.config.planted,

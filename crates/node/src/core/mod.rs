@@ -78,6 +78,7 @@ use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::StateMachine;
+use crate::subscriber_counts::{CountExchange, SubscriberCounts};
 use crate::subscriptions::Subscriptions;
 use crate::tentative::Tentative;
 use crate::watch::source::Sources;
@@ -167,6 +168,8 @@ pub struct Core {
     tentative: Tentative,
     scripts: Option<Box<dyn Interpreter>>,
     subscriptions: Subscriptions,
+    subscriber_counts: SubscriberCounts,
+    count_exchange: CountExchange,
     changed: ChangedKeys,
     watch_sources: Sources,
     mesh: Mesh,
@@ -288,6 +291,7 @@ impl Core {
                 }
             }
             self.credit_busy_time();
+            self.report_subscribers();
             self.serve_queued_requests();
             self.timers();
             self.settle();

@@ -1,12 +1,14 @@
 //! Routes Pub/Sub requests to the subscribers of all nodes, and their replies to the requester.
+//! Also exchanges the numbers of subscribers (`crate::subscriber_counts`).
 
 use crate::core::Core;
 use crate::siblings::messages::WorkerMessage;
+use crate::subscriber_counts::SubscriberCounts;
 use crate::subscriptions::Requester;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId};
 use proto::peer::Message;
 use proto::reply::Reply;
-use proto::subscribers::{SubscribersStep, Subscription, ToSubscribers};
+use proto::subscribers::{CountReport, SubscribersStep, Subscription, ToSubscribers};
 use proto::versions::Versions;
 
 impl Core {
@@ -16,7 +18,56 @@ impl Core {
             self.outbox
                 .post(CoreId::FIRST, WorkerMessage::Subscribe(connection, subscription.clone(), is_on));
         }
-        self.subscriptions.set((self.layout.me, connection), subscription, is_on);
+        self.set_subscription((self.layout.me, connection), subscription, is_on);
+    }
+
+    /// Subscribes or unsubscribes a client of any worker.
+    pub(super) fn set_subscription(
+        &mut self,
+        client: (CoreId, ConnectionId),
+        subscription: Subscription,
+        is_on: bool,
+    ) {
+        self.subscriptions.set(client, subscription.clone(), is_on);
+        if self.layout.is_first() {
+            let count = self.subscriptions.count(&subscription);
+            self.count_exchange.changed(subscription.clone(), count);
+            self.update_counts(
+                self.me,
+                CountReport { replaces_all: false, counts: vec![(subscription, count)] },
+            );
+        }
+    }
+
+    /// The numbers of subscribers on all nodes, as last reported.
+    pub fn subscriber_counts(&self) -> &SubscriberCounts {
+        &self.subscriber_counts
+    }
+
+    fn update_counts(&mut self, node: NodeId, report: CountReport) {
+        self.outbox.post_to_all(|| WorkerMessage::SubscriberCounts(node, report.clone()));
+        self.subscriber_counts.update(node, report);
+    }
+
+    /// Sends this node's counts if they are due, and drops those that have timed out.
+    pub(super) fn report_subscribers(&mut self) {
+        let (now, incarnation) = (self.now.mono, self.config.identity.incarnation);
+        if !self.count_exchange.is_due(now) || !self.layout.is_first() {
+            return;
+        }
+        while let Some(node) = self.count_exchange.take_expired(now) {
+            self.update_counts(node, CountReport { replaces_all: true, counts: Vec::new() });
+        }
+        let is_understood = self.metadata.protocol() >= Versions::SUBSCRIBER_COUNTS;
+        let others = self.metadata.members.keys().copied().filter(|node| is_understood && *node != self.me);
+        for (to, number, report) in
+            self.count_exchange.reports((self.me, &self.subscriber_counts), others, now)
+        {
+            self.outbox.send(
+                to,
+                Message::Subscribers { incarnation, number, step: SubscribersStep::Counts(report) },
+            );
+        }
     }
 
     /// Removes all subscriptions of a closed connection.
@@ -58,7 +109,7 @@ impl Core {
         }
     }
 
-    /// Handles another node's broadcast request or reply.
+    /// Handles another node's broadcast request, reply or counts.
     pub(super) fn subscribers_step(
         &mut self,
         from: NodeId,
@@ -87,6 +138,17 @@ impl Core {
                 }
             }
             SubscribersStep::Reply(_) => {}
+            SubscribersStep::Counts(report) => {
+                let now = self.now.mono;
+                if let Some(report) = self.count_exchange.accept(from, (incarnation, number), report, now) {
+                    self.update_counts(from, report);
+                }
+                if self.count_exchange.take_request(from, now) {
+                    let step = SubscribersStep::CountsWanted;
+                    self.outbox.send(from, Message::Subscribers { incarnation, number, step });
+                }
+            }
+            SubscribersStep::CountsWanted => self.count_exchange.resend_to(from),
         }
     }
 

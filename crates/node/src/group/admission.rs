@@ -16,6 +16,7 @@ use crate::resources::outbox::Outbox;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::locks::{KeyLocks, keys_of_step};
 use crate::state_machine::split::counted_writes;
+use crate::subscriber_counts::SubscriberCounts;
 use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -53,6 +54,8 @@ pub(super) struct Admitter<'a> {
     pub(super) growing: &'a mut GroupGrowth,
     pub(super) memory: &'a mut Memory,
     pub(super) scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// For PUBLISH and PUBSUB in scripts.
+    pub(super) subscribers: &'a SubscriberCounts,
     pub(super) outbox: &'a mut Outbox,
     pub(super) planted: Planted,
     /// The locks after the entries so far.
@@ -169,7 +172,7 @@ impl Admitter<'_> {
 
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
     fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Transaction> {
-        let ran = sandbox.run(program, self.scripts, None);
+        let ran = sandbox.run(program, self.scripts, self.subscribers, None);
         let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
         let keys = Some(looked_at.chain(&ran.rejected_after)).filter(|_| !ran.uses_unnamed_keys);
         let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));

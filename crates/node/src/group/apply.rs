@@ -127,6 +127,6 @@ impl Group {
             ctx.changed.touched(self.id, self.machine.last(), &touched, cause);
             ctx.changed.complete(self.id, self.machine.safe_time());
         }
-        self.waiting_pops.touched(touched.keys);
+        self.waiting_pops.touched(touched);
     }
 }

@@ -34,6 +34,7 @@ mod propose;
 pub(crate) mod reading;
 mod script_costs;
 mod script_replies;
+mod script_server_commands;
 pub(crate) mod scripts;
 pub(crate) mod two_phase;
 mod work_limit;
@@ -56,6 +57,7 @@ use crate::resources::memory::{GroupGrowth, Memory};
 use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
+use crate::subscriber_counts::SubscriberCounts;
 use crate::tentative::Tentative;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
@@ -97,6 +99,8 @@ pub struct GroupContext<'a> {
     pub step: Step,
     /// Runs scripts; `None` if this node runs none.
     pub scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// For PUBLISH and PUBSUB in scripts.
+    pub subscribers: &'a SubscriberCounts,
     /// The protocol version that the cluster uses.
     pub protocol: u8,
     /// The unresolved tentative writes of this node.

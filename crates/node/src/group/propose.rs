@@ -11,15 +11,17 @@ use proto::versions::Versions;
 impl Group {
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
     /// it. Further ones follow until no overdue item is left. An `Expire` is also queued without
-    /// other proposals for expiry notifications and watches, and when a hash field expires.
+    /// other proposals for expiry notifications, watches and blocked clients, and when a hash field
+    /// expires.
     fn spread_expiry(&mut self, ctx: &GroupContext<'_>) {
         let Some(ShardMachine { state, history, .. }) = self.machine.as_shard() else { return };
         let at_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
         let comes = || state.next_expiry_ms().is_some_and(|next| next <= at_ms);
         let most = ctx.expired_at_once;
         let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
-        let is_told =
-            history.is_some() || ctx.key_events.is_enabled() && ctx.key_events.contains(KeyEvents::EXPIRED);
+        let is_told = ctx.key_events.is_enabled() && ctx.key_events.contains(KeyEvents::EXPIRED)
+            || history.is_some()
+            || !self.waiting_pops.is_empty();
         // A queued proposal removes them itself.
         let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };
         let has_due_fields = state.next_field_expiry_ms().is_some_and(|next| next <= at_ms);
@@ -64,6 +66,7 @@ impl Group {
             growing: &mut self.growing,
             memory: ctx.memory,
             scripts: ctx.scripts,
+            subscribers: ctx.subscribers,
             outbox: ctx.outbox,
             planted: ctx.planted,
             locks: self.batch_leader.locks.clone(),

@@ -115,6 +115,7 @@ fn of_read(state: &ShardState, read: &Read) -> Cost {
             let most = if *max_len == 0 { u64::MAX } else { *max_len };
             return Cost::searching(effort().min(most), ReplyMeaning::Position);
         }
+        Read::String(StringRead::Digest { .. }) => work::of_read(state, read) / NS_PER_UNIT,
         // The effort of LCS is in 64 cells.
         Read::String(StringRead::Lcs { .. }) => effort().min(MAX_LCS_CELLS as u64 / 64) * 32,
         Read::Key(KeyRead::Keys { .. } | KeyRead::Scan { .. } | KeyRead::Database { .. }) => {
@@ -172,6 +173,9 @@ fn of_write(state: &ShardState, write: &Write) -> Cost {
             Cost::of(WRITE_UNITS)
         }
         Write::Stream(StreamWrite::DeleteEx { .. }) => Cost::of(work::of_write(state, write) / NS_PER_UNIT),
+        Write::String(string) if string.compared_digest().is_some() => {
+            Cost::of(work::of_write(state, write) / NS_PER_UNIT)
+        }
         // These copy the whole value.
         Write::String(StringWrite::Append { .. } | StringWrite::SetRange { .. })
         | Write::Bitmap(_)

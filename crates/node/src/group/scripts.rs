@@ -12,12 +12,14 @@
 //!
 //! See `proto::script::Interpreter` for the language, and `script_costs` for the cost of commands.
 
-use super::{script_costs, script_replies};
+use super::{script_costs, script_replies, script_server_commands};
+use crate::restore::{self, Restore};
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::apply_split;
 use crate::state_machine::types::keys::too_large;
 use crate::state_machine::types::{sort, work};
 use crate::state_machine::{apply, arbitration, dump, query};
+use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use proto::batch::Effect;
 use proto::command::Command;
@@ -31,15 +33,17 @@ use proto::limits::{
     MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, SLOT_COUNT,
 };
 use proto::log_entry::EntryAction;
-use proto::ops::{KeyRead, KeyWrite, NewId, Read, ScriptResult, Step, StreamWrite, Transaction, Write};
+use proto::ops::{
+    KeyRead, KeyWrite, NewId, Read, ScriptResult, SelectionRead, Step, StreamWrite, Transaction, Write,
+};
 use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Part, Program, Script};
 use proto::stream_id::StreamId;
-use proto::subscribers::Publication;
-use proto::versions::{REDIS_VERSION, UPGRADE_INCOMPLETE, Versions};
+use proto::subscribers::ToSubscribers;
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use storage::state::{Item, ShardState};
+use storage::state::{Item, ShardState, Value};
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
 /// writes. Coordinators of all releases compare the whole text, so it must not change.
@@ -49,7 +53,7 @@ const KEY_SPACE: &str = "this command reads all shards and cannot run in a scrip
 /// The error for a command on all keys of a numbered database, in a program that spans shards.
 const OTHER_KEY_SPACE: &str = "ERR a command on all keys of a numbered database cannot run in a script or transaction that also uses another database; send it separately";
 /// The error for a script of a numbered database that leaves its shard.
-const OTHER_DATABASE: &str = "ERR a script that starts in databases 1 to 15 cannot use another database; run it in database 0, or use MULTI";
+const OTHER_DATABASE: &str = "ERR a script that starts in databases 1 to 15 cannot use another database through a computed command name, or during an upgrade; write 'SELECT', 'MOVE', 'COPY' or 'FLUSHALL' as a quoted string";
 
 /// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
@@ -58,6 +62,20 @@ const PANICKED: &str = "ERR internal error while running the script; nothing was
 /// entries of this many bytes. The size of a request shows neither.
 const BATCH_UNITS: u64 = 10_000_000;
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
+
+/// Whether a script of a numbered database may need other shards: a quoted string or an argument
+/// names a command that can leave the database. All others can be pipelined without a risk of
+/// having to restart at the sequencer.
+pub(crate) fn may_leave_its_database(script: &Script) -> bool {
+    const COMMANDS: [&[u8]; 4] = [b"select", b"move", b"copy", b"flushall"];
+    let is_command = |word: &[u8]| COMMANDS.iter().any(|name| word.eq_ignore_ascii_case(name));
+    let mut start = 0;
+    let ends_command =
+        |quote: usize| is_command(&script.source[std::mem::replace(&mut start, quote + 1)..quote]);
+    !matches!(script.database, Database::MAIN | Database::SCRIPTS)
+        && (memchr::memchr2_iter(b'"', b'\'', &script.source).any(ends_command)
+            || script.arguments.iter().any(|word| is_command(word)))
+}
 
 /// Supplies the keys of a sandbox that spans shards.
 pub(crate) trait Originals {
@@ -173,6 +191,7 @@ impl Sandbox {
         &'a mut self,
         program: &Program,
         interpreter: &mut Option<Box<dyn Interpreter>>,
+        subscribers: &SubscriberCounts,
         originals: Option<&'a mut dyn Originals>,
     ) -> Ran {
         self.entries += 1;
@@ -207,7 +226,13 @@ impl Sandbox {
                     (Part::Script(script), Some(interpreter)) => {
                         let (work, mut data) = (
                             run.work,
-                            ScriptData { run: &mut run, script, calls: 0, database: script.database },
+                            ScriptData {
+                                run: &mut run,
+                                script,
+                                subscribers,
+                                calls: 0,
+                                database: script.database,
+                            },
                         );
                         // The script runs on a copy of the state, so a panic leaves nothing behind.
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
@@ -292,9 +317,16 @@ impl Run<'_> {
     }
 
     /// Executes a command of a script, and charges it to the budget.
-    fn run_charged(&mut self, step: Step) -> Reply {
+    fn run_charged(&mut self, mut step: Step) -> Reply {
         if let Err(rejection) = self.prepare(&step) {
             return rejection;
+        }
+        // As in Redis, a script gets a set in lexical order even from a SORT that keeps the order.
+        if let Step::Read(Read::Selection(SelectionRead::Sorted { key, query })) = &mut step
+            && query.by.as_ref().is_some_and(|pattern| !pattern.contains(&b'*'))
+            && self.sandbox.state.get(key).is_some_and(|item| matches!(item.value, Value::Set(_)))
+        {
+            (query.by, query.as_text) = (None, true);
         }
         if !matches!(step, Step::Read(_)) {
             self.effect_bytes += step.weight_bytes();
@@ -461,13 +493,19 @@ fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
 struct ScriptData<'a, 'b> {
     run: &'a mut Run<'b>,
     script: &'a Script,
+    subscribers: &'a SubscriberCounts,
     /// The database that it has selected.
     database: Database,
     calls: u64,
 }
 
-/// DUMP encodes a value, decodes it and encodes it again.
+/// DUMP and RESTORE convert a value several times.
 const DUMPED_BYTE_UNITS: u64 = 4;
+/// Examining one subscription.
+const SUBSCRIPTION_UNITS: u64 = 10;
+/// Describing one command, or searching the table, for COMMAND.
+const DESCRIPTION_UNITS: u64 = 5_000;
+const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 
 impl ScriptData<'_, '_> {
@@ -480,6 +518,7 @@ impl ScriptData<'_, '_> {
             // It cannot wait, and no copy of the script's writes exists yet.
             Ok(Command::Wait { .. }) if argv.len() == 3 => Reply::Int(0),
             Ok(Command::Wait { .. }) => Reply::Array(vec![Reply::Int(0); 2]),
+            Ok(Command::ToSubscribers(request)) => self.pubsub(request),
             Ok(command) => self.run_command(command),
             Err(rejection) => to_script_error(rejection),
         }
@@ -490,13 +529,14 @@ impl ScriptData<'_, '_> {
             return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
         if !self.run.has(command.slots()) {
-            // The coordinator sends only the scripts of database 0 on to the sequencer.
-            let may_move =
-                self.run.sandbox.protocol >= Versions::BATCHES && self.script.database == Database::MAIN;
-            if command.slots().is_none() && !may_move {
+            // The coordinator must be prepared to send the script on to the sequencer.
+            let has_sequencer = self.run.sandbox.protocol >= Versions::BATCHES;
+            if command.slots().is_none() && !has_sequencer {
                 return Reply::error(format!("ERR {KEY_SPACE}"));
             }
-            if self.script.database != Database::MAIN {
+            if self.script.database != Database::MAIN
+                && !(has_sequencer && may_leave_its_database(self.script))
+            {
                 return Reply::error(OTHER_DATABASE);
             }
             self.run.is_elsewhere = true;
@@ -507,7 +547,7 @@ impl ScriptData<'_, '_> {
             return Reply::error(NOT_ALLOWED);
         };
         if matches!(step, Step::Write(_)) && !self.script.may_write {
-            return Reply::error("ERR Write commands are not allowed from read-only scripts.");
+            return Reply::error(READ_ONLY);
         }
         self.calls += 1;
         self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
@@ -519,24 +559,48 @@ impl ScriptData<'_, '_> {
         self.run.budget.error().unwrap_or_else(|| dump::dumped(item))
     }
 
+    fn restore(&mut self, argv: &[Bytes]) -> Result<Reply, Reply> {
+        if !self.script.may_write {
+            return Err(Reply::error(READ_ONLY));
+        }
+        self.charge(DUMPED_BYTE_UNITS * argv[3].len() as u64)?;
+        let Restore { absent, commands } = restore::parse(self.database, argv)?;
+        match absent.map(|key| self.run_command(Command::Exists { keys: vec![key] })) {
+            None | Some(Reply::Int(0)) => {}
+            Some(Reply::Int(_)) => return Err(Reply::error(restore::BUSY)),
+            Some(error) => return Err(error),
+        }
+        Ok(commands?
+            .into_iter()
+            .map(|command| self.run_command(command))
+            .find(Reply::is_error)
+            .unwrap_or(Reply::OK))
+    }
+
+    /// PUBLISH and PUBSUB. A message is sent after the commit.
+    fn pubsub(&mut self, request: ToSubscribers) -> Reply {
+        self.run.budget.spend(SUBSCRIPTION_UNITS * self.subscribers.examined(&request) as u64);
+        if let ToSubscribers::Publish(message) = &request {
+            self.run.run_charged(Step::Publish(message.clone()));
+        }
+        self.run.budget.error().unwrap_or_else(|| self.subscribers.reply(&request))
+    }
+
+    fn charge(&mut self, units: u64) -> Result<(), Reply> {
+        self.run.budget.spend(units);
+        self.run.budget.error().map_or(Ok(()), Err)
+    }
+
     /// Executes a command that has no parser. Returns `None` for a data command.
     fn own(&mut self, argv: &[Bytes]) -> Option<Reply> {
-        let Some(row) = lookup(&argv[0]) else {
-            return Some(Reply::error("ERR Unknown Redis command called from script"));
+        let row = match resolve(argv) {
+            Ok(row) => row,
+            Err(_) if lookup(&argv[0]).is_none() => {
+                return Some(Reply::error("ERR Unknown Redis command called from script"));
+            }
+            Err(rejection) => return Some(to_script_error(rejection)),
         };
         match (row.name, argv) {
-            ("time", [_]) => {
-                let ms = self.time_ms();
-                let part = |number: u64| Reply::bulk(number.to_string());
-                Some(Reply::Array(vec![part(ms / 1_000), part(ms % 1_000 * 1_000)]))
-            }
-            ("ping", [_]) => Some(Reply::Simple("PONG")),
-            ("echo" | "ping", [_, message]) => Some(Reply::Bulk(message.clone())),
-            ("publish" | "spublish", [_, channel, message]) => {
-                let (channel, message, is_sharded) =
-                    (channel.clone(), message.clone(), row.name == "spublish");
-                Some(self.run.run_charged(Step::Publish(Publication { channel, message, is_sharded })))
-            }
             ("select", [_, number]) => Some(match parse_i64(number).map(Database::selected) {
                 Some(Some(database)) => {
                     self.database = database;
@@ -546,26 +610,17 @@ impl ScriptData<'_, '_> {
                 None => Reply::error("ERR value is not an integer or out of range"),
             }),
             ("dump", [_, key]) => Some(self.dump(key)),
-            ("info", [_, sections @ ..]) => Some(info(sections)),
-
+            ("restore", _) => Some(self.restore(argv).unwrap_or_else(|error| error)),
             _ if row.flags.contains(&"noscript") => Some(Reply::error(NOT_ALLOWED)),
-            _ if matches!(row.family, Family::Data(_)) || !row.subcommands().is_empty() => None,
-            _ => Some(Reply::error(NOT_ALLOWED)),
+            _ if matches!(row.family, Family::Data(_)) => None,
+            _ if row.container() == Some("command")
+                && let Err(error) = self.charge(DESCRIPTION_UNITS * argv.len() as u64) =>
+            {
+                Some(error)
+            }
+            _ => Some(script_server_commands::reply(row, argv, self.time_ms())),
         }
     }
-}
-
-/// INFO, with the fields that are the same on every node that could run the script.
-fn info(wanted: &[Bytes]) -> Reply {
-    let is_named = |name: &str| wanted.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-    let wants_all = wanted.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
-    let sections: Vec<String> =
-        [("Server", "redis_version", REDIS_VERSION), ("Replication", "role", "master")]
-            .into_iter()
-            .filter(|(section, ..)| wants_all || is_named(section))
-            .map(|(section, field, value)| format!("# {section}\r\n{field}:{value}\r\n"))
-            .collect();
-    Reply::Verbatim("txt", sections.join("\r\n"))
 }
 
 /// Converts errors to the texts that Redis returns to scripts, because scripts compare them.
@@ -585,7 +640,7 @@ impl Data for ScriptData<'_, '_> {
         // `execute` rejects a command that does not resolve.
         let Ok(row) = resolve(argv) else { return self.execute(argv) };
         if let Err(denial) = rights.check(row, argv, self.database) {
-            return denial.script_reply();
+            return denial.script_reply(rights.user());
         }
         let mut reply = self.execute(argv);
         if row.lists_keys() {
@@ -631,7 +686,7 @@ mod tests {
         let program =
             Program { watches: Vec::new(), parts: vec![Part::Script(script)], is_transaction: false };
         let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), Versions::OURS.newest);
-        sandbox.run(&program, &mut Some(Box::new(interpreter)), None);
+        sandbox.run(&program, &mut Some(Box::new(interpreter)), &SubscriberCounts::default(), None);
         sandbox.is_after(1)
     }
 

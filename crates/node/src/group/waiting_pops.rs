@@ -14,6 +14,7 @@
 //! when it loses leadership.
 
 use crate::resources::outbox::Outbox;
+use crate::state_machine::Touched;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
 use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation};
@@ -74,10 +75,13 @@ impl WaitingPops {
         *self = WaitingPops::default();
     }
 
-    /// An entry has touched these keys.
-    pub fn touched(&mut self, keys: impl IntoIterator<Item = Bytes>) {
+    /// An entry has touched these keys. Removals count too, because they end consumer groups.
+    pub(crate) fn touched(&mut self, Touched { keys, expired, is_everything, .. }: Touched) {
         let queues = &self.queues;
-        self.touched.extend(keys.into_iter().filter(|key| queues.contains_key(key)));
+        if is_everything {
+            self.touched.extend(queues.keys().cloned());
+        }
+        self.touched.extend(keys.into_iter().chain(expired).filter(|key| queues.contains_key(key)));
     }
 
     /// Registers or unregisters a blocked client.

@@ -353,6 +353,9 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 step: SubscribersStep::Request(ToSubscribers::Publish(publication)),
                 ..
             } => publication.message.len(),
+            Message::Subscribers { step: SubscribersStep::Counts(report), .. } => {
+                report.counts.iter().map(|(subscription, _)| subscription.weight_bytes()).sum()
+            }
             Message::ChangedKeys { step: ChangedKeysStep::Reply { changes, .. }, .. } => {
                 changes.iter().map(|change| SMALL + change.key.as_ref().map_or(0, |key| key.len())).sum()
             }

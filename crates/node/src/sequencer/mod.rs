@@ -38,6 +38,7 @@ use crate::resources::outbox::Outbox;
 use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::BatchStatus;
+use crate::subscriber_counts::SubscriberCounts;
 use crate::tentative::watermarks::Watermarks;
 use batch::{Batch, Progress, Stage, screen};
 use cache::CopyCache;
@@ -75,6 +76,8 @@ pub(crate) struct SequencerContext<'a> {
     pub(crate) clock: &'a mut Clock,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// For PUBLISH and PUBSUB in scripts.
+    pub(crate) subscribers: &'a SubscriberCounts,
     pub(crate) watermarks: &'a Watermarks,
     /// Whether cluster time is established.
     pub(crate) knows_time: bool,

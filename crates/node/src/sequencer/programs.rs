@@ -221,7 +221,7 @@ impl Batch {
                 continue;
             }
             loader.accepts_excerpts = needs_only_excerpts(program).is_some();
-            let ran = sandbox.run(program, ctx.scripts, Some(&mut loader));
+            let ran = sandbox.run(program, ctx.scripts, ctx.subscribers, Some(&mut loader));
             if ran.uses_unnamed_keys && !self.needs_all_shards {
                 return (Vec::new(), Some(Interruption::NeedsAllShards(index)));
             }

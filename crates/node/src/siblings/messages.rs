@@ -21,7 +21,7 @@ use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId,
 use proto::ops::Read;
 use proto::peer::Message;
 use proto::reply::Reply;
-use proto::subscribers::{Publication, Subscription, ToSubscribers};
+use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
 use proto::tentative::Watermark;
 use std::collections::BTreeMap;
 use storage::log::Record;
@@ -111,6 +111,8 @@ pub(crate) enum WorkerMessage {
     /// To the first worker: a Pub/Sub request for all nodes.
     Broadcast(ToSubscribers, Option<Requester>),
 
+    /// From the first worker: a node's numbers of subscribers have changed.
+    SubscriberCounts(NodeId, CountReport),
     /// From the first worker: this many more `Records` messages are durable.
     Durable(usize),
     /// From the first worker: a tentative write with this number is durable on some worker.

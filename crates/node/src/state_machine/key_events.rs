@@ -380,7 +380,7 @@ fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>
         StreamWrite::Delete { .. } => "xdel",
         StreamWrite::DeleteEx { .. } if after?.entries < before?.entries => "xdel",
         StreamWrite::Trim { .. } => "xtrim",
-        StreamWrite::SetId { .. } => "xsetid",
+        StreamWrite::SetId { .. } | StreamWrite::RevisedSetId { .. } => "xsetid",
         StreamWrite::CreateGroup { .. } => "xgroup-create",
         StreamWrite::SetGroup { .. } => "xgroup-setid",
         StreamWrite::DestroyGroup { .. } => "xgroup-destroy",

@@ -170,9 +170,10 @@ fn scope_of(read: &Read) -> ReadScope<'_> {
     let one = |key| ReadScope::Keys(std::slice::from_ref(key));
     match read {
         Read::String(read) => match read {
-            StringRead::Get { key } | StringRead::StrLen { key } | StringRead::GetRange { key, .. } => {
-                one(key)
-            }
+            StringRead::Get { key }
+            | StringRead::StrLen { key }
+            | StringRead::Digest { key }
+            | StringRead::GetRange { key, .. } => one(key),
             StringRead::MGet { keys } => ReadScope::Keys(keys),
             StringRead::Lcs { first, second, .. } => ReadScope::Pair(first, second),
         },
@@ -183,6 +184,7 @@ fn scope_of(read: &Read) -> ReadScope<'_> {
             KeyRead::Type { key }
             | KeyRead::Ttl { key, .. }
             | KeyRead::Object { key, .. }
+            | KeyRead::RevisedEncoding { key }
             | KeyRead::MemoryUsage { key }
             | KeyRead::Conflicts { key } => one(key),
             KeyRead::Count

@@ -12,7 +12,6 @@ use crate::reply::Reply;
 use crate::subscribers::Subscription;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 const IN_SCRIPT: &str = "ERR ACL failure in script: ";
 /// Names in a [`Denial`] are truncated to this length.
@@ -217,20 +216,19 @@ fn shown(name: &[u8]) -> String {
 
 impl Denial {
     /// The error for a client. As in Redis, it names no key or channel.
-    pub fn reply(&self) -> Reply {
-        const NOPERM: &str = "NOPERM this user has no permissions to";
+    pub fn reply(&self, user: &str) -> Reply {
         Reply::error(match self {
-            Denial::Command(name) => format!("{NOPERM} run the '{name}' command"),
-            Denial::Database(number) => format!("{NOPERM} access database {number}"),
-            Denial::Key(_) => format!("{NOPERM} access one of the keys used as arguments"),
-            Denial::Channel(_) => format!("{NOPERM} access one of the channels used as arguments"),
-            Denial::SortOption(_) => format!("ERR {self}"),
+            Denial::Command(_) => format!("NOPERM {}", self.message(user)),
+            Denial::Database(number) => format!("NOPERM No permissions to access database {number}"),
+            Denial::Key(_) => "NOPERM No permissions to access a key".to_owned(),
+            Denial::Channel(_) => "NOPERM No permissions to access a channel".to_owned(),
+            Denial::SortOption(_) => format!("ERR {}", self.message(user)),
         })
     }
 
     /// The error of `redis.call`.
-    pub fn script_reply(&self) -> Reply {
-        Reply::error(format!("{IN_SCRIPT}{self}"))
+    pub fn script_reply(&self, user: &str) -> Reply {
+        Reply::error(format!("{IN_SCRIPT}{}", self.message(user)))
     }
 
     /// The denial in an error that ended a script.
@@ -256,18 +254,16 @@ impl Denial {
             Denial::SortOption(_) => ("key", "*".to_owned()),
         }
     }
-}
 
-/// The reply of `ACL DRYRUN`.
-impl fmt::Display for Denial {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// The reply of `ACL DRYRUN`.
+    pub fn message(&self, user: &str) -> String {
         let (reason, object) = self.reason_and_object();
         match self {
             Denial::SortOption(option) => {
-                write!(f, "{option} option of SORT denied due to insufficient ACL permissions.")
+                format!("{option} option of SORT denied due to insufficient ACL permissions.")
             }
-            Denial::Command(_) => write!(f, "This user has no permissions to run the '{object}' command"),
-            _ => write!(f, "This user has no permissions to access the '{object}' {reason}"),
+            Denial::Command(_) => format!("User {user} has no permissions to run the '{object}' command"),
+            _ => format!("User {user} has no permissions to access the '{object}' {reason}"),
         }
     }
 }

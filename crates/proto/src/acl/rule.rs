@@ -4,6 +4,7 @@ use crate::printable::escape;
 use std::fmt;
 
 pub(super) const SYNTAX: &str = "Syntax error";
+pub(super) const UNMATCHED: &str = "Unmatched parenthesis in acl selector";
 const REDACTED: &str = "(redacted)";
 /// The rules that are a fixed word.
 const KEYWORDS: [&str; 18] = [
@@ -46,6 +47,9 @@ impl RuleError {
 
 impl fmt::Display for RuleError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.why == UNMATCHED {
+            return write!(f, "{UNMATCHED} starting at '{}'.", self.rule);
+        }
         write!(f, "Error in ACL SETUSER modifier '{}': {}", self.rule, self.why)
     }
 }

@@ -142,7 +142,7 @@ impl Selector {
                 (_, Some(numbers)) => self.databases = parse_databases(numbers)?,
                 (Some(b'~'), _) => self.add_keys(&rule[1..], Access::BOTH)?,
                 (Some(b'%'), _) => {
-                    let (letters, pattern) = rule[1..].split_once('~').ok_or(SYNTAX)?;
+                    let (letters, pattern) = rule[1..].split_once('~').unwrap_or((&rule[1..], ""));
                     self.add_keys(pattern, parse_access(letters)?)?;
                 }
                 (Some(b'&'), _) => self.add_channels(&rule[1..])?,
@@ -182,9 +182,7 @@ impl Selector {
     fn add_commands(&mut self, name: &str, allows: bool, names: Names) -> Result<(), String> {
         let target = Target::parse(name, allows, names)?;
         self.commands.retain(|(earlier, _)| !target.replaces(earlier));
-        if allows != self.all_commands || !self.commands.is_empty() {
-            self.commands.push((target, allows));
-        }
+        self.commands.push((target, allows));
         Ok(())
     }
 
@@ -202,7 +200,7 @@ impl Selector {
 
     pub(super) fn is_unrestricted(&self) -> bool {
         self.all_commands
-            && self.commands.is_empty()
+            && self.commands.iter().all(|(_, allows)| *allows)
             && self.has_all_keys()
             && self.has_all_channels()
             && self.has_all_databases()

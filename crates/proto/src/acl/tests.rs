@@ -32,7 +32,7 @@ fn key(name: &str) -> Result<(), Denial> {
 fn rules_are_stored_in_a_form_that_creates_the_same_user() {
     for (rules, stored) in [
         ("", "off resetchannels -@all"),
-        ("on nopass allkeys allchannels allcommands +get", "on nopass ~* &* +@all"),
+        ("on nopass allkeys allchannels allcommands +get", "on nopass ~* &* +@all +get"),
         ("%R~a %W~a %r~b &c db=3,1 +@read -GET", "off ~a %R~b resetchannels &c db=1,3 -@all +@read -get"),
         ("+client|id +select|1 +client -select", "off resetchannels -@all +client -select"),
         (
@@ -80,7 +80,7 @@ fn passwords_are_checked_and_never_shown() {
 #[test]
 fn invalid_rules_and_files_are_rejected() {
     for rules in
-        ["%~a", "%X~a", "%R", "db=16", "db=", "level=strong", "+nope", "+@nope", "+get@causal", "~* ~a"]
+        ["%~a", "%X~a", "%", "db=16", "db=", "level=strong", "+nope", "+@nope", "+get@causal", "~* ~a"]
     {
         assert!(User::new("ann").with_rules(&words(rules)).is_err(), "{rules}");
     }
@@ -167,7 +167,7 @@ fn listings_and_notifications_name_only_readable_keys() {
 #[test]
 fn a_script_error_yields_its_denial() {
     for denial in [Denial::Command("incr".to_owned()), Denial::Key("k".to_owned()), Denial::Database(3)] {
-        let Reply::Error(text) = denial.script_reply() else { panic!("not an error") };
+        let Reply::Error(text) = denial.script_reply("ann") else { panic!("not an error") };
         assert_eq!(Denial::in_script_error(&format!("{text} script: on @user_script:1.")), Some(denial));
     }
 }

@@ -1,7 +1,7 @@
 //! A user: whether and how it logs in, its initial consistency level, and its selectors.
 
 use super::check::Rights;
-use super::rule::{RuleError, SYNTAX};
+use super::rule::{RuleError, SYNTAX, UNMATCHED};
 use super::selector::{Names, Selector};
 use crate::level::Ladder;
 use crate::limits::{MAX_USER_BYTES, MAX_USER_NAME_BYTES};
@@ -98,7 +98,7 @@ impl User {
         while let Some(first) = words.next() {
             let mut rule = first.to_vec();
             while rule.starts_with(b"(") && !rule.ends_with(b")") {
-                let unmatched = || RuleError::new(first, "Unmatched parenthesis in acl selector");
+                let unmatched = || RuleError::new(first, UNMATCHED);
                 rule.extend([b" ", words.next().ok_or_else(unmatched)?].concat());
             }
             user.apply(&rule, Names::Known).map_err(|why| RuleError::new(&rule, why))?;

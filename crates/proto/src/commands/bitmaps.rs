@@ -3,6 +3,7 @@
 use super::arguments::{is, read, syntax, write};
 use super::number::parse_i64;
 use super::sets::{read_of_keys, write_to_keys};
+use super::unsupported::not_supported;
 use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
@@ -122,6 +123,10 @@ fn bitpos(_: &Row, argv: &[Bytes]) -> ParseResult {
         1 => true,
         _ => return Err(Reply::error("ERR The bit argument must be 1 or 0.")),
     };
+    // Unlike BITCOUNT, it reports an invalid unit before an invalid end.
+    if let [start, _, unit] = &argv[3..] {
+        range(&[start.clone(), start.clone(), unit.clone()])?;
+    }
     let range = range(&argv[3..])?.unwrap_or(BitRange { start: 0, end: None, in_bits: false });
     read(&argv[1], Read::Bitmap(BitmapRead::Position { key: argv[1].clone(), bit, range }))
 }
@@ -132,6 +137,9 @@ fn bitop(_: &Row, argv: &[Bytes]) -> ParseResult {
         () if is(&argv[1], "OR") => BitOperation::Or,
         () if is(&argv[1], "XOR") => BitOperation::Xor,
         () if is(&argv[1], "NOT") => BitOperation::Not,
+        () if ["DIFF", "DIFF1", "ANDOR", "ONE"].iter().any(|name| is(&argv[1], name)) => {
+            return Err(not_supported("BITOP DIFF, DIFF1, ANDOR and ONE", "combine AND, OR, XOR and NOT"));
+        }
         () => return Err(syntax()),
     };
     if operation == BitOperation::Not && argv.len() != 4 {

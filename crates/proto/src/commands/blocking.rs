@@ -12,6 +12,7 @@ use crate::command::Command;
 use crate::ids::Slot;
 use crate::ops::{End, ListWrite, ScoreEnd, SortedSetWrite, Step, Write};
 use crate::reply::Reply;
+use crate::score::parse_hexadecimal;
 use crate::slots::slot_of;
 use bytes::Bytes;
 
@@ -63,11 +64,8 @@ pub(super) const ROWS: &[Row] = &[
 /// Parses a timeout in seconds, which can have a fraction. 0 means no timeout.
 fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {
     let bad = || Reply::error("ERR timeout is not a float or out of range");
-    if !is_float(argument) {
-        return Err(bad());
-    }
-    let seconds: f64 =
-        std::str::from_utf8(argument).ok().and_then(|text| text.parse().ok()).ok_or_else(bad)?;
+    let decimal = || std::str::from_utf8(argument).ok()?.parse().ok();
+    let seconds = if is_float(argument) { decimal() } else { parse_hexadecimal(argument) }.ok_or_else(bad)?;
     if seconds < 0.0 {
         return Err(Reply::error("ERR timeout is negative"));
     }

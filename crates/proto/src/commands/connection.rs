@@ -38,13 +38,11 @@ pub(super) const ROWS: &[Row] = &[
         Family::Connection(ConnectionCommand::Tracking(TrackingCommand::GetRedir)),
     )
     .docs("connection", "6.0.0", "Returns the client ID that receives invalidations."),
-    Row::new(
-        "client|help",
-        2,
-        &["noscript", "loading", "stale"],
-        Family::Connection(ConnectionCommand::Help),
-    )
-    .docs("connection", "5.0.0", "Lists the subcommands."),
+    Row::new("client|help", 2, &["loading", "stale"], Family::Connection(ConnectionCommand::Help)).docs(
+        "connection",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
     Row::new(
         "client|id",
         2,

@@ -107,7 +107,8 @@ fn keys_of(argv: &[Bytes]) -> Result<(&'static Row, Vec<Bytes>), Reply> {
         return Err(Reply::error("ERR The command has no key arguments"));
     }
     let positions = row.key_positions(argv);
-    if positions.is_empty() {
+    let fixed = if row.has_movable_keys() { row.keys.positions(argv.len()).count() } else { 0 };
+    if positions.len() == fixed && !row.flags.contains(&"no_mandatory_keys") {
         return Err(Reply::error("ERR Invalid arguments specified for command"));
     }
     Ok((row, positions.into_iter().map(|at| argv[at].clone()).collect()))

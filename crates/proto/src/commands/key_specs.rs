@@ -20,7 +20,7 @@ impl Row {
             argv[from..].iter().any(|word| options.iter().any(|option| is(word, option)))
         };
         match self.name {
-            "set" if has(3, &["GET", "IFEQ", "IFNE"]) => "RW access update",
+            "set" if has(3, &["GET", "IFEQ", "IFNE", "IFDEQ", "IFDNE"]) => "RW access update",
             "set" => "OW update",
             "delex" if argv.len() > 2 => "RW access delete",
             "delex" => "RM delete",

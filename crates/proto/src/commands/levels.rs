@@ -117,7 +117,7 @@ mod tests {
             let words = row.syntax.split(|letter: char| !letter.is_ascii_alphanumeric());
             for option in words.filter(|word| word.starts_with(|first: char| first.is_ascii_uppercase())) {
                 let value = match option {
-                    "IFEQ" | "IFNE" => "w",
+                    "IFEQ" | "IFNE" | "IFDEQ" | "IFDNE" => "w",
                     "EX" | "PX" | "EXAT" | "PXAT" => "9",
                     _ => "",
                 };

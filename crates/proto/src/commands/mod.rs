@@ -67,7 +67,7 @@ pub use family::{
 pub use help::help;
 pub use levels::Levels;
 pub use scripts::StoredCall;
-pub use unsupported::{UNSUPPORTED, alternative_to};
+pub use unsupported::{UNSUPPORTED, UNSUPPORTED_MODULES, alternative_to};
 pub use with::{inner_command, parse_request_id};
 
 pub(crate) use key_positions::sort_patterns;

@@ -238,6 +238,11 @@ impl StoredCall {
         &argv[self.at + 1]
     }
 
+    /// The number of keys, if it is an integer.
+    pub fn key_count(self, argv: &[Bytes]) -> Option<i64> {
+        integer(&argv[self.at + 2]).ok()
+    }
+
     /// The same request as an EVAL or EVAL_RO of this source. The level and all options stay.
     pub fn as_eval(self, argv: &[Bytes], source: Bytes) -> Vec<Bytes> {
         let name: &'static [u8] = if self.is_read_only { b"EVAL_RO" } else { b"EVAL" };

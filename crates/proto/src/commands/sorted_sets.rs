@@ -7,6 +7,7 @@ use super::sets::{
     count_not_negative, counted_keys, element_scan, limit, numkeys_too_few, random_count, read_of_keys,
     write_to_keys,
 };
+use super::unsupported::not_supported;
 use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::ops::{
@@ -286,6 +287,9 @@ fn combination(
                     () if is(how, "SUM") => Aggregate::Sum,
                     () if is(how, "MIN") => Aggregate::Min,
                     () if is(how, "MAX") => Aggregate::Max,
+                    () if is(how, "COUNT") => {
+                        return Err(not_supported("AGGREGATE COUNT", "use SUM on plain sets"));
+                    }
                     () => return Err(syntax()),
                 };
                 more

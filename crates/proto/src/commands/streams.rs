@@ -1,6 +1,7 @@
 //! Rows and parsers of the commands on stream entries. Consumer groups are in `stream_groups`.
 
 use super::arguments::{integer, is, of_keys, one_slot, read, syntax, write, wrong_number};
+use super::unsupported::not_supported;
 use super::{Family, Levels, Row};
 use crate::blocking::Blocking;
 use crate::command::Command;
@@ -137,12 +138,21 @@ struct Options {
     roughly: bool,
     limit: Option<u64>,
     only_if_present: bool,
+    has_keepref: bool,
 }
 
 impl Options {
     /// Consumes one option from the start of `rest`. Returns `false` if there is none.
     fn take(&mut self, rest: &mut &[Bytes]) -> Result<bool, Reply> {
         let [word, after @ ..] = *rest else { return Ok(false) };
+        // KEEPREF names the default.
+        if is(word, "KEEPREF") && !std::mem::replace(&mut self.has_keepref, true) {
+            *rest = after;
+            return Ok(true);
+        }
+        if is(word, "DELREF") || is(word, "ACKED") {
+            return Err(not_supported("trimming with DELREF or ACKED", "use XDELEX"));
+        }
         let (maxlen, minid) = (is(word, "MAXLEN"), is(word, "MINID"));
         if (maxlen || minid) && !after.is_empty() {
             if self.kept.is_some() {
@@ -206,6 +216,9 @@ fn xadd(row: &Row, argv: &[Bytes]) -> ParseResult {
     let [given, pairs @ ..] = rest else { return Err(wrong_number(row.name)) };
     let new = match &given[..] {
         b"*" => NewId::Next,
+        word if is(word, "IDMP") || is(word, "IDMPAUTO") => {
+            return Err(not_supported("XADD with IDMP or IDMPAUTO", "use a request ID (WITH … ID)"));
+        }
         [ms @ .., b'-', b'*'] => NewId::NextIn(id(ms)?.ms),
         other => NewId::Given(id(other)?),
     };
@@ -367,6 +380,9 @@ impl ReadOptions {
                 [group, consumer, rest @ ..] if is(word, "GROUP") => {
                     reading.group = Some((group.clone(), consumer.clone()));
                     rest
+                }
+                _ if is(word, "CLAIM") && has_group => {
+                    return Err(not_supported("XREADGROUP with CLAIM", "use XAUTOCLAIM"));
                 }
                 _ if is(word, "NOACK") && !has_group => return only_with_group("NOACK"),
                 rest if is(word, "NOACK") => {

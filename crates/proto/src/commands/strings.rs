@@ -28,14 +28,19 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
     Row::new("delex", -2, &["write", "fast"], Family::Data(delex))
         .docs("string", "8.4.0", "Deletes a key, optionally depending on its value.")
-        .syntax("key [IFEQ comparison-value | IFNE comparison-value]")
+        .syntax("key [IFEQ comparison-value | IFNE comparison-value | IFDEQ digest | IFDNE digest]")
         .keys(1, 1, 1, &["RW delete variable_flags"])
-        .levels(Levels::AllWithout(&["IFEQ", "IFNE"])),
+        .levels(Levels::AllWithout(&["IFEQ", "IFNE", "IFDEQ", "IFDNE"])),
     Row::new("delifeq", 3, &["write", "fast"], Family::Data(delifeq))
         .docs("string", "Valkey 9.0.0", "Deletes a key if it holds the given string.")
         .syntax("key value")
         .keys(1, 1, 1, &["RW access delete"])
         .levels(Levels::Strong),
+    Row::new("digest", 2, &["readonly", "fast"], Family::Data(digest))
+        .docs("string", "8.4.0", "Returns the XXH3 hash of a string, for IFDEQ and IFDNE.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
     Row::new("get", 2, &["readonly", "fast"], Family::Data(get))
         .docs("string", "1.0.0", "Returns the value of a string key.")
         .syntax("key")
@@ -115,11 +120,12 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("set", -3, &["write", "denyoom"], Family::Data(set))
         .docs("string", "1.0.0", "Sets a string key, with an optional condition and TTL.")
         .syntax(
-            "key value [NX | XX | IFEQ comparison-value | IFNE comparison-value] [GET] [EX seconds | PX \
-             milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+            "key value [NX | XX | IFEQ comparison-value | IFNE comparison-value | IFDEQ digest | IFDNE \
+             digest] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
+             unix-time-milliseconds | KEEPTTL]",
         )
         .keys(1, 1, 1, &["RW access update variable_flags"])
-        .levels(Levels::AllWithout(&["NX", "XX", "IFEQ", "IFNE", "GET", "KEEPTTL"])),
+        .levels(Levels::AllWithout(&["NX", "XX", "IFEQ", "IFNE", "IFDEQ", "IFDNE", "GET", "KEEPTTL"])),
     Row::new("setex", 4, &["write", "denyoom"], Family::Data(setex))
         .docs("string", "2.0.0", "Sets a string key with a TTL in seconds.")
         .syntax("key seconds value")
@@ -200,6 +206,17 @@ impl Unit {
     }
 }
 
+/// For an option that compares the value, the function that builds its condition.
+fn comparison(word: &[u8]) -> Option<fn(Bytes) -> Condition> {
+    Some(match () {
+        () if is(word, "IFEQ") => Condition::Equals,
+        () if is(word, "IFNE") => Condition::NotEquals,
+        () if is(word, "IFDEQ") => |digest| Condition::Digest { digest, if_equal: true },
+        () if is(word, "IFDNE") => |digest| Condition::Digest { digest, if_equal: false },
+        () => return None,
+    })
+}
+
 /// Parses SET's options. As in Redis, a unit can be repeated (the last value wins), but different
 /// units cannot be mixed.
 fn set_options(row: &Row, options: &[Bytes]) -> Result<Options, Reply> {
@@ -217,10 +234,10 @@ fn set_options(row: &Row, options: &[Bytes]) -> Result<Options, Reply> {
             get = true;
         } else if is(word, "KEEPTTL") && given.is_none() {
             keep = true;
-        } else if is(word, "IFEQ") && condition == Condition::Always {
-            condition = Condition::Equals(rest.next().ok_or_else(syntax)?.clone());
-        } else if is(word, "IFNE") && condition == Condition::Always {
-            condition = Condition::NotEquals(rest.next().ok_or_else(syntax)?.clone());
+        } else if condition == Condition::Always
+            && let Some(compare) = comparison(word)
+        {
+            condition = compare(rest.next().ok_or_else(syntax)?.clone());
         } else if let Some(unit) = Unit::named(word)
             && !keep
             && given.is_none_or(|(other, _)| other == unit)
@@ -308,16 +325,16 @@ fn delex(row: &Row, argv: &[Bytes]) -> ParseResult {
     let key = argv[1].clone();
     match &argv[2..] {
         [] => write(&argv[1], Write::Key(KeyWrite::Del { keys: vec![key] })),
-        [word, value] if is(word, "IFEQ") || is(word, "IFNE") => {
-            let (value, if_equal) = (value.clone(), is(word, "IFEQ"));
-            write(&argv[1], Write::String(StringWrite::DelEx { key, value, if_equal }))
-        }
-        [word, _] if is(word, "IFDEQ") || is(word, "IFDNE") => {
-            Err(Reply::error("ERR not supported yet: DELEX with a digest; use IFEQ or IFNE"))
+        [word, value] if let Some(compare) = comparison(word) => {
+            write(&argv[1], Write::String(StringWrite::DelEx { key, condition: compare(value.clone()) }))
         }
         [_, _] => Err(Reply::error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")),
         _ => Err(wrong_number(row.name)),
     }
+}
+
+fn digest(_: &Row, argv: &[Bytes]) -> ParseResult {
+    read(&argv[1], Read::String(StringRead::Digest { key: argv[1].clone() }))
 }
 
 fn getex(row: &Row, argv: &[Bytes]) -> ParseResult {

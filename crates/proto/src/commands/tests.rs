@@ -428,6 +428,8 @@ fn operations_that_protocol_12_lacks_wait_for_the_upgrade() {
         "msetex 1 a 1",
         "msetex 2 a 1 b 2",
         "delex k ifne v",
+        "set k v ifdeq 0123456789abcdef",
+        "digest k",
         "xdelex s ids 1 1",
         "xackdel s g ids 1 1",
         "move k 1",

@@ -37,7 +37,6 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
     ),
     ("config|rewrite", "edit the configuration file"),
     ("debug memory|doctor pfdebug pfselftest", "use `quartet doctor`"),
-    ("digest", "compare the value itself, with IFEQ or IFNE"),
     ("hotkeys", "use MONITOR, or OBJECT FREQ under an LFU policy"),
     ("increx", "use INCRBY and EXPIRE in a transaction or script"),
     ("latency|graph", "use LATENCY HISTORY"),
@@ -60,16 +59,34 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
     ("xnack", "use XCLAIM with IDLE, so that other consumers can claim the entry at once"),
 ];
 
+/// The modules that Redis 8 bundles: the prefixes of their commands, and the alternative.
+pub const UNSUPPORTED_MODULES: &[(&str, &str)] = &[
+    ("bf cf", "use a set, or a Bloom filter on a bitmap"),
+    ("cms tdigest topk", "use a sorted set"),
+    ("ft", "keep indexes in sets or sorted sets, or use a search engine"),
+    ("json", "use a hash, or a string with cjson in a script"),
+    ("ts", "use a stream or a sorted set"),
+];
+
 /// The alternative to an unsupported `command` or `container|subcommand`, ignoring case.
 pub fn alternative_to(name: &str) -> Option<&'static str> {
+    find(UNSUPPORTED, name)
+}
+
+fn find(groups: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
     let has_it = |names: &str| names.split(' ').any(|listed| listed.eq_ignore_ascii_case(name));
-    UNSUPPORTED.iter().find(|(names, _)| has_it(names)).map(|(_, alternative)| *alternative)
+    groups.iter().find(|(names, _)| has_it(names)).map(|(_, alternative)| *alternative)
+}
+
+/// The error for a command or option of Redis that is missing.
+pub(super) fn not_supported(what: &str, alternative: &str) -> Reply {
+    Reply::error(format!("ERR not supported yet: {what}; {alternative}"))
 }
 
 fn rejection(name: &str) -> Option<Reply> {
     let alternative = alternative_to(name)?;
     let name = name.to_ascii_uppercase().replace('|', " ");
-    Some(Reply::error(format!("ERR not supported yet: {name}; {alternative}")))
+    Some(not_supported(&name, alternative))
 }
 
 /// The error for a command that the table does not list.
@@ -83,6 +100,13 @@ pub(super) fn unknown(argv: &[Bytes]) -> Reply {
         && super::lookup(base.as_bytes()).is_some()
     {
         return Reply::error(format!("ERR '{base}' does not accept a consistency level; remove '@{suffix}'"));
+    }
+    // Libraries detect a missing module by the start of this error.
+    if let Some(alternative) = name.split_once('.').and_then(|(prefix, _)| find(UNSUPPORTED_MODULES, prefix))
+    {
+        return Reply::error(format!(
+            "ERR unknown command '{name}', because modules are not supported; {alternative}"
+        ));
     }
     let mut arguments = String::new();
     for argument in &argv[1..] {

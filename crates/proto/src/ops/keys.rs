@@ -105,6 +105,8 @@ pub enum KeyRead {
     /// The state of these keys, for a cross-shard command. For each key: `[version or Nil, newest
     /// deletion in its slot, time of the state, item or Nil]`.
     Items { keys: Vec<Bytes>, part: ItemPart },
+    /// The revised OBJECT ENCODING, with the names of Redis 7.4.
+    RevisedEncoding { key: Bytes },
 }
 
 /// The part of a value that a command needs.

@@ -6,8 +6,8 @@
 //! produce the original, and [`Command::revise`] converts it if the cluster's protocol allows that.
 
 use super::{
-    HashWrite, KeyWrite, Read, SelectionRead, SelectionWrite, SortedSetRead, Step, StreamCursor, StreamRead,
-    StreamWrite, StringWrite, Write,
+    Condition, HashWrite, KeyRead, KeyWrite, Read, SelectionRead, SelectionWrite, SortedSetRead, Step,
+    StreamCursor, StreamRead, StreamWrite, StringRead, StringWrite, Write,
 };
 use crate::command::Command;
 use crate::versions::Versions;
@@ -95,6 +95,9 @@ impl Read {
             Read::SortedSet(SortedSetRead::Scan { key, scan }) => {
                 Read::SortedSet(SortedSetRead::RevisedScan { key: take(key), scan: scan.clone() })
             }
+            Read::Key(KeyRead::Object { key, subcommand }) if *subcommand == "encoding" => {
+                Read::Key(KeyRead::RevisedEncoding { key: take(key) })
+            }
             Read::Stream(StreamRead::Groups { key }) => {
                 Read::Stream(StreamRead::RevisedGroups { key: take(key) })
             }
@@ -108,6 +111,7 @@ impl Read {
     /// Whether earlier protocol versions lack this read in any form.
     pub(crate) fn needs_redis_8(&self) -> bool {
         matches!(self, Read::Stream(StreamRead::Read { after, .. }) if after.contains(&StreamCursor::Last))
+            || matches!(self, Read::String(StringRead::Digest { .. }))
     }
 }
 
@@ -116,6 +120,9 @@ impl Write {
         match self {
             Write::Stream(StreamWrite::Add { trim: Some(trim), .. } | StreamWrite::Trim { trim, .. }) => {
                 trim.roughly.revise()
+            }
+            &mut Write::Stream(StreamWrite::SetId { ref mut key, last, added: None, newest_deleted }) => {
+                *self = Write::Stream(StreamWrite::RevisedSetId { key: take(key), last, newest_deleted });
             }
             Write::Stream(StreamWrite::ReadGroup { no_ack, .. }) => no_ack.revise(),
             Write::Stream(StreamWrite::Claim { options, .. }) => options.only_ids.revise(),
@@ -130,6 +137,7 @@ impl Write {
         matches!(
             self,
             Write::String(StringWrite::MSetEx { .. } | StringWrite::DelEx { .. })
+                | Write::String(StringWrite::Set { condition: Condition::Digest { .. }, .. })
                 | Write::Hash(HashWrite::SetEx { .. } | HashWrite::GetEx { .. } | HashWrite::GetDel { .. })
                 | Write::Key(KeyWrite::Move { .. })
                 | Write::Stream(StreamWrite::DeleteEx { .. })

@@ -138,6 +138,9 @@ pub enum StreamWrite {
     },
     /// XDELEX, or XACKDEL if it has a group.
     DeleteEx { key: Bytes, group: Option<Bytes>, ids: Vec<StreamId>, references: References },
+    /// The revised XSETID, which also rejects an ID below that of a deleted entry. With
+    /// ENTRIESADDED it is not revised, so that an import can recreate a stream in that state.
+    RevisedSetId { key: Bytes, last: StreamId, newest_deleted: Option<StreamId> },
 }
 
 /// A read of streams.
@@ -186,6 +189,7 @@ impl StreamWrite {
             | StreamWrite::DeleteEx { key, .. }
             | StreamWrite::Trim { key, .. }
             | StreamWrite::SetId { key, .. }
+            | StreamWrite::RevisedSetId { key, .. }
             | StreamWrite::CreateGroup { key, .. }
             | StreamWrite::SetGroup { key, .. }
             | StreamWrite::DestroyGroup { key, .. }

@@ -41,6 +41,8 @@ pub enum Condition {
     /// it is present, the condition is met if `among` equals whether its version is one of these.
     /// HTTP needs it for both headers together, and for DELETE, which may find the key absent.
     Version { if_absent: bool, among: bool, versions: Vec<Timestamp> },
+    /// If the value has this digest (IFDEQ, `if_equal`), or if it has another or is absent (IFDNE).
+    Digest { digest: Bytes, if_equal: bool },
 }
 
 /// What a write requires of each of its keys or fields.
@@ -88,8 +90,19 @@ pub enum StringWrite {
     DelIfEq { key: Bytes, value: Bytes },
     /// MSETEX; all keys in one shard. The reply is 1 if all keys were set, and 0 if none was.
     MSetEx { pairs: Vec<(Bytes, Bytes)>, expiry: SetExpiry, presence: Presence },
-    /// DELEX with IFEQ (`if_equal`) or IFNE.
-    DelEx { key: Bytes, value: Bytes, if_equal: bool },
+    /// DELEX with a condition on the value.
+    DelEx { key: Bytes, condition: Condition },
+}
+
+impl StringWrite {
+    /// The key and the digest, if it compares a digest.
+    pub fn compared_digest(&self) -> Option<(&Bytes, &Bytes)> {
+        match self {
+            StringWrite::Set { key, condition: Condition::Digest { digest, .. }, .. }
+            | StringWrite::DelEx { key, condition: Condition::Digest { digest, .. } } => Some((key, digest)),
+            _ => None,
+        }
+    }
 }
 
 /// A read of strings.
@@ -106,4 +119,6 @@ pub enum StringRead {
     MGet { keys: Vec<Bytes> },
     /// LCS of two keys of one shard.
     Lcs { first: Bytes, second: Bytes, len_only: bool, idx: bool, min_match_len: u64, with_match_len: bool },
+    /// DIGEST.
+    Digest { key: Bytes },
 }

@@ -29,7 +29,7 @@ pub enum Step {
     /// May change the state.
     Write(Write),
     /// Changes nothing. The leader sends the message after the transaction has taken effect. The
-    /// reply is 0, because no subscriber has received it yet.
+    /// reply is 0 on every replica, and the frontend replaces it by the number of subscribers.
     Publish(Publication),
 }
 

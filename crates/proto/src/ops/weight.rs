@@ -22,7 +22,9 @@ fn pairs(pairs: &[(Bytes, Bytes)]) -> usize {
 fn condition(condition: &Condition) -> usize {
     match condition {
         Condition::Always | Condition::Absent | Condition::Present => 0,
-        Condition::Equals(value) | Condition::NotEquals(value) => value.len(),
+        Condition::Equals(value) | Condition::NotEquals(value) | Condition::Digest { digest: value, .. } => {
+            value.len()
+        }
         Condition::AnyVersion(versions)
         | Condition::NoVersion(versions)
         | Condition::Version { versions, .. } => versions.len() * 8,
@@ -53,12 +55,12 @@ impl Write {
                     }
                     StringWrite::Append { key, value }
                     | StringWrite::DelIfEq { key, value }
-                    | StringWrite::DelEx { key, value, .. }
                     | StringWrite::SetRange { key, value, .. }
                     | StringWrite::IncrByFloat { key, delta: value } => key.len() + value.len(),
                     StringWrite::GetEx { key, .. }
                     | StringWrite::GetDel { key }
                     | StringWrite::IncrBy { key, .. } => key.len(),
+                    StringWrite::DelEx { key, condition: wanted } => key.len() + condition(wanted),
                     StringWrite::MSet { pairs: many }
                     | StringWrite::MSetNx { pairs: many }
                     | StringWrite::MSetEx { pairs: many, .. } => pairs(many),
@@ -145,7 +147,7 @@ fn stream_write(write: &StreamWrite) -> usize {
         StreamWrite::DeleteEx { group, ids, .. } => {
             group.as_ref().map_or(0, Bytes::len) + ids.len() * ID_BYTES
         }
-        StreamWrite::Trim { .. } | StreamWrite::SetId { .. } => 0,
+        StreamWrite::Trim { .. } | StreamWrite::SetId { .. } | StreamWrite::RevisedSetId { .. } => 0,
         StreamWrite::CreateGroup { group, .. }
         | StreamWrite::SetGroup { group, .. }
         | StreamWrite::DestroyGroup { group, .. } => group.len(),
@@ -182,6 +184,7 @@ impl Read {
                 Read::String(read) => match read {
                     StringRead::Get { key }
                     | StringRead::StrLen { key }
+                    | StringRead::Digest { key }
                     | StringRead::GetRange { key, .. } => key.len(),
                     StringRead::MGet { keys } => all(keys),
                     StringRead::Lcs { first, second, .. } => first.len() + second.len(),
@@ -193,6 +196,7 @@ impl Read {
                     KeyRead::Type { key }
                     | KeyRead::Ttl { key, .. }
                     | KeyRead::Object { key, .. }
+                    | KeyRead::RevisedEncoding { key }
                     | KeyRead::MemoryUsage { key }
                     | KeyRead::Conflicts { key } => key.len(),
                     KeyRead::Keys { pattern }

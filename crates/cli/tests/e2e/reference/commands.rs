@@ -1,7 +1,7 @@
 //! Generates the command reference from the command table.
 
 use super::{assert_generated, cell};
-use proto::commands::{Levels, Row, UNSUPPORTED, table};
+use proto::commands::{Levels, Row, UNSUPPORTED, UNSUPPORTED_MODULES, table};
 use std::fmt::Write as _;
 
 /// The groups of `COMMAND DOCS`, with their headings, in the order of the page.
@@ -68,6 +68,10 @@ fn the_command_reference_matches_the_command_table() {
     for (names, alternative) in UNSUPPORTED {
         let names = names.to_ascii_uppercase().replace(' ', "`, `").replace('|', " ");
         writeln!(text, "| `{names}` | {} |", cell(alternative)).expect("writing to a string cannot fail");
+    }
+    for (prefixes, alternative) in UNSUPPORTED_MODULES {
+        let names = prefixes.to_ascii_uppercase().replace(' ', ".*`, `");
+        writeln!(text, "| `{names}.*` | {} |", cell(alternative)).expect("writing to a string cannot fail");
     }
     assert_generated("reference/commands.md", "unsupported", &text);
 }

@@ -5,9 +5,12 @@
 //! script that has always stayed at home may therefore run concurrently with other requests. If it
 //! does access another shard, its client gets TRYAGAIN, and from then on the script goes straight
 //! to the sequencer.
+//!
+//! A script of a numbered database always starts at home, because the sequencer cannot list the
+//! keys of that database. If it may leave the database, it runs alone.
 
 use crate::coordinator::transactions::plan;
-use crate::group::scripts::ELSEWHERE;
+use crate::group::scripts::{ELSEWHERE, may_leave_its_database};
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::database::Database;
@@ -15,6 +18,7 @@ use proto::error::{ErrorKind, Failure};
 use proto::limits::MAX_OBSERVED_SCRIPTS;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
+use proto::versions::Versions;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -25,10 +29,18 @@ const SURPRISED: &str = "this pipelined script accessed an undeclared key in ano
 pub(crate) struct ScriptHash(u64);
 
 impl ScriptHash {
+    /// Stands for all scripts that may leave a numbered database.
+    pub(crate) const NUMBERED: ScriptHash = ScriptHash(0);
+
     /// `None` if the request has no script that may go on over several shards.
     pub(crate) fn of(request: &Request, routing: &Routing) -> Option<ScriptHash> {
         if request.client.is_some() || routing.map().shards.len() == 1 {
             return None;
+        }
+        let may_leave =
+            |command: &Command| matches!(command, Command::Script(script) if may_leave_its_database(script));
+        if plan::commands(&request.command).iter().any(may_leave) && routing.protocol() >= Versions::BATCHES {
+            return Some(ScriptHash::NUMBERED);
         }
         let more = |hash: Option<u64>, command: &Command| match command {
             Command::Script(script) if script.database == Database::MAIN => {

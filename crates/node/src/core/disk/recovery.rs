@@ -47,6 +47,7 @@ use crate::sequencer::lending::Lender;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
 use crate::state_machine::StateMachine;
+use crate::subscriber_counts::{CountExchange, SubscriberCounts};
 use crate::subscriptions::Subscriptions;
 use crate::tentative::{JOURNAL, Tentative};
 use metadata::routing::Routing;
@@ -224,6 +225,8 @@ impl Core {
             delayed_outcomes: DelayedOutcomes::default(),
             scripts: None,
             subscriptions: Subscriptions::default(),
+            subscriber_counts: SubscriberCounts::default(),
+            count_exchange: CountExchange::default(),
             changed: ChangedKeys::default(),
             mesh: Mesh::new(me, incarnation, config.announce_interval, config.silence),
             peers: Peers::default(),

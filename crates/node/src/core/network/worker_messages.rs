@@ -88,8 +88,9 @@ impl Core {
                     self.with_tentative(|tentative, ctx| tentative.take_share(ctx, from, share))
                 }
                 WorkerMessage::Subscribe(connection, subscription, is_on) => {
-                    self.subscriptions.set((from, connection), subscription, is_on);
+                    self.set_subscription((from, connection), subscription, is_on);
                 }
+                WorkerMessage::SubscriberCounts(node, report) => self.subscriber_counts.update(node, report),
                 WorkerMessage::Broadcast(order, requester) => self.broadcast_to_subscribers(order, requester),
                 WorkerMessage::Durable(worker_messages) => self.records_durable(worker_messages),
                 WorkerMessage::Numbered(number) => self.tentative.numbered(self.config.planted, number),

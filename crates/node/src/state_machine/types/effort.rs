@@ -21,6 +21,7 @@ pub(crate) fn effort(state: &ShardState, read: &Read) -> usize {
     match read {
         Read::String(read) => match read {
             StringRead::MGet { keys } => keys.len(),
+            StringRead::Digest { key } => 1 + state.bytes_of(key).unwrap_or(0) as usize / 1_024,
             StringRead::Lcs { first, second, .. } => {
                 let bytes = |key: &Bytes| state.bytes_of(key).unwrap_or(0) as usize;
                 bytes(first).saturating_mul(bytes(second)) / 64

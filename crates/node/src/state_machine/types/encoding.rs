@@ -17,10 +17,32 @@ const HASH_LISTPACK_ENTRIES: usize = 512;
 const SORTED_SET_LISTPACK_ENTRIES: usize = 128;
 /// The longest element in a listpack.
 const LISTPACK_BYTES: usize = 64;
+/// The most members of a set in a listpack.
+const SET_LISTPACK_ENTRIES: usize = 128;
+/// The most bytes of a list in a listpack, of which each element takes about two for its length.
+const LIST_LISTPACK_BYTES: usize = 8 * 1024;
 
-/// The name of the encoding.
+fn short(blob: &Blob) -> bool {
+    blob.as_slice().len() <= LISTPACK_BYTES
+}
+
+/// The name of the encoding in Redis 7.4.
+pub(super) fn revised_name(item: &Item) -> &'static str {
+    let subtract = |left: usize, element: &Blob| left.checked_sub(element.as_slice().len() + 2);
+    match (&item.value, name(item)) {
+        (Value::List(list), _) if list.iter().try_fold(LIST_LISTPACK_BYTES, subtract).is_some() => "listpack",
+        (Value::Set(set), "hashtable")
+            if set.len() <= SET_LISTPACK_ENTRIES && set.iter().map(Element::name).all(short) =>
+        {
+            "listpack"
+        }
+        (Value::Hash(hash), "listpack") if hash.first_expiry_ms().is_some() => "listpackex",
+        (_, name) => name,
+    }
+}
+
+/// The name of the encoding in Redis 7.0.
 pub(super) fn name(item: &Item) -> &'static str {
-    let short = |blob: &Blob| blob.as_slice().len() <= LISTPACK_BYTES;
     match &item.value {
         Value::String(_) if item.is_edited() => "raw",
         Value::String(_) if parse_i64(content(item)).is_some() => "int",

@@ -93,6 +93,9 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
         KeyRead::Object { key, subcommand } => {
             state.get(key).map_or(Reply::Nil, |item| object(item, subcommand))
         }
+        KeyRead::RevisedEncoding { key } => {
+            state.get(key).map_or(Reply::Nil, |item| Reply::bulk(encoding::revised_name(item)))
+        }
         KeyRead::MemoryUsage { key } => {
             state.bytes_of(key).map_or(Reply::Nil, |bytes| Reply::Int(bytes as i64))
         }

@@ -30,6 +30,12 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) 
             delete_each(state, ts, key, group.as_deref(), ids, *references)
         }
         StreamWrite::Trim { key, trim } => cut(state, ts, key, *trim),
+        StreamWrite::RevisedSetId { key, last, .. } if matches!(look::<Stream>(state, key), Ok(Some(stream)) if *last < stream.counters().newest_deleted) => {
+            Err(Reply::error("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"))
+        }
+        StreamWrite::RevisedSetId { key, last, newest_deleted } => {
+            set_id(state, ts, key, *last, None, *newest_deleted)
+        }
         StreamWrite::SetId { key, last, added, newest_deleted } => {
             set_id(state, ts, key, *last, *added, *newest_deleted)
         }

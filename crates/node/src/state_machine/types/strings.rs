@@ -7,6 +7,9 @@ use proto::limits::MAX_VALUE_BYTES;
 use proto::ops::{Condition, SetExpiry, StringRead, StringWrite};
 use proto::reply::Reply;
 use storage::state::{Blob, Item, ShardState, Value};
+use xxhash_rust::xxh3::xxh3_64;
+
+const DIGEST_DIGITS: usize = 16;
 
 pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) -> Reply {
     if let Some(key) = reads_a_string(write)
@@ -26,6 +29,15 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
         } => {
             set(state, ts, key, value, *expiry);
             Reply::OK
+        }
+        StringWrite::DelEx { key, .. } if !holds_string_or_nothing(state, key) => {
+            Reply::error("ERR Key should be of string type if conditions are specified")
+        }
+        _ if write
+            .compared_digest()
+            .is_some_and(|(key, digest)| digest.len() != DIGEST_DIGITS && state.get(key).is_some()) =>
+        {
+            Reply::error(format!("ERR must be exactly {DIGEST_DIGITS} hexadecimal characters"))
         }
         StringWrite::Set { key, value, expiry, condition, get, integer_reply } => {
             let old = state.get(key);
@@ -84,11 +96,8 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
             }
             Reply::Int(i64::from(is_met))
         }
-        StringWrite::DelEx { key, .. } if !holds_string_or_nothing(state, key) => {
-            Reply::error("ERR Key should be of string type if conditions are specified")
-        }
-        StringWrite::DelEx { key, value, if_equal } => {
-            let is_met = state.get(key).is_some_and(|item| (content(item) == value) == *if_equal);
+        StringWrite::DelEx { key, condition } => {
+            let is_met = holds(condition, state.get(key));
             Reply::Int(i64::from(is_met && state.remove(key, ts).is_some()))
         }
         StringWrite::DelIfEq { key, value } => {
@@ -104,6 +113,7 @@ fn reads_a_string(write: &StringWrite) -> Option<&Bytes> {
     match write {
         StringWrite::Set { key, get: true, .. }
         | StringWrite::Set { key, condition: Condition::Equals(_) | Condition::NotEquals(_), .. }
+        | StringWrite::Set { key, condition: Condition::Digest { .. }, .. }
         | StringWrite::Put { key, condition: Condition::Equals(_) | Condition::NotEquals(_), .. }
         | StringWrite::GetEx { key, .. }
         | StringWrite::GetDel { key }
@@ -128,7 +138,10 @@ fn holds_string_or_nothing(state: &ShardState, key: &[u8]) -> bool {
 
 pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
     match read {
-        StringRead::Get { key } | StringRead::StrLen { key } | StringRead::GetRange { key, .. }
+        StringRead::Get { key }
+        | StringRead::StrLen { key }
+        | StringRead::Digest { key }
+        | StringRead::GetRange { key, .. }
             if !holds_string_or_nothing(state, key) =>
         {
             Reply::wrong_type()
@@ -139,6 +152,7 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
             Reply::error("ERR The specified keys must contain string values")
         }
         StringRead::Get { key } => bulk_or_nil(state.get(key)),
+        StringRead::Digest { key } => state.get(key).map_or(Reply::Nil, |item| Reply::bulk(digest_of(item))),
         StringRead::StrLen { key } => Reply::Int(content_of(state, key).len() as i64),
         StringRead::GetRange { key, start, end } => {
             let content = content_of(state, key);
@@ -154,6 +168,10 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
     }
 }
 
+fn digest_of(item: &Item) -> String {
+    format!("{:0DIGEST_DIGITS$x}", xxh3_64(content(item)))
+}
+
 /// Whether a conditional write takes effect.
 pub(super) fn holds(condition: &Condition, old: Option<&Item>) -> bool {
     match condition {
@@ -162,6 +180,9 @@ pub(super) fn holds(condition: &Condition, old: Option<&Item>) -> bool {
         Condition::Present => old.is_some(),
         Condition::Equals(wanted) => old.is_some_and(|item| content(item) == wanted),
         Condition::NotEquals(unwanted) => old.is_none_or(|item| content(item) != unwanted),
+        Condition::Digest { digest, if_equal } => {
+            old.is_some_and(|item| digest.eq_ignore_ascii_case(digest_of(item).as_bytes())) == *if_equal
+        }
         Condition::AnyVersion(versions) => old.is_some_and(|item| versions.contains(&item.version)),
         Condition::NoVersion(versions) => old.is_none_or(|item| !versions.contains(&item.version)),
         Condition::Version { if_absent, among, versions } => {

@@ -93,7 +93,9 @@ pub(crate) fn of_read(state: &ShardState, read: &Read) -> u64 {
         | Read::SortedSet(SortedSetRead::InterCard { keys, .. }) => {
             combined(state, keys, SetOperation::Intersection)
         }
-        Read::Bitmap(BitmapRead::Count { key, range: None }) => bytes(state, key) / BYTES_AT_ONCE,
+        Read::Bitmap(BitmapRead::Count { key, range: None }) | Read::String(StringRead::Digest { key }) => {
+            bytes(state, key) / BYTES_AT_ONCE
+        }
         Read::Bitmap(BitmapRead::HyperLogLogCount { keys }) => keys.len() as u64 * SKETCH,
         Read::Selection(SelectionRead::GeoSearch { key, query }) => located(state, key, query, false),
         Read::Selection(SelectionRead::Sorted { key, query }) => sorted(state, key, query, false),
@@ -107,6 +109,9 @@ pub(crate) fn of_write(state: &ShardState, write: &Write) -> u64 {
         Write::String(StringWrite::Append { key, .. } | StringWrite::SetRange { key, .. })
         | Write::Bitmap(BitmapWrite::Set { key, .. } | BitmapWrite::Fields { key, .. }) => {
             bytes(state, key) / BYTES_AT_ONCE
+        }
+        Write::String(write) => {
+            write.compared_digest().map_or(0, |(key, _)| bytes(state, key) / BYTES_AT_ONCE)
         }
         Write::Bitmap(BitmapWrite::Combine { keys, .. }) => {
             keys.iter().map(|key| bytes(state, key)).max().unwrap_or(0).saturating_mul(keys.len() as u64)
@@ -155,7 +160,9 @@ fn potential_of_read(read: &Read) -> u64 {
         Read::SortedSet(SortedSetRead::Combine { combination, .. }) => {
             potential_of_combining(&combination.keys)
         }
-        Read::Bitmap(BitmapRead::Count { .. }) => LARGE_STRING / BYTES_AT_ONCE,
+        Read::Bitmap(BitmapRead::Count { .. }) | Read::String(StringRead::Digest { .. }) => {
+            LARGE_STRING / BYTES_AT_ONCE
+        }
         Read::Selection(SelectionRead::Sorted { query, .. }) => potential_of_sorting(query),
         _ => 0,
     }
@@ -166,6 +173,7 @@ pub(crate) fn potential_of_write(write: &Write) -> u64 {
     match write {
         Write::String(StringWrite::Append { .. } | StringWrite::SetRange { .. })
         | Write::Bitmap(BitmapWrite::Set { .. } | BitmapWrite::Fields { .. }) => LARGE_STRING / BYTES_AT_ONCE,
+        Write::String(write) if write.compared_digest().is_some() => LARGE_STRING / BYTES_AT_ONCE,
         Write::Bitmap(BitmapWrite::Combine { keys, .. }) => keys.len() as u64 * LARGE_STRING,
         Write::List(ListWrite::Remove { .. } | ListWrite::Insert { .. }) => LARGE_COLLECTION,
         Write::Set(SetWrite::Store { keys, .. }) => potential_of_combining(keys),

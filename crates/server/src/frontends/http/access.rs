@@ -95,7 +95,7 @@ pub(super) async fn authorize(
     let checked = match (row, &command) {
         (Some(row), Some((words, database))) => caller.check(row, words, *database),
         _ if caller.account.is_unrestricted => Ok(()),
-        _ => Err(forbidden(&Denial::Command(request.uri().path().to_owned()))),
+        _ => Err(forbidden(&Denial::Command(request.uri().path().to_owned()), caller.account.user.name())),
     };
     if let Err(problem) = checked {
         return problem.into_response();
@@ -213,8 +213,8 @@ fn unauthorized() -> Response {
         .into_response()
 }
 
-fn forbidden(denial: &Denial) -> Problem {
-    Problem::new(StatusCode::FORBIDDEN, "forbidden", denial.to_string())
+fn forbidden(denial: &Denial, user: &str) -> Problem {
+    Problem::new(StatusCode::FORBIDDEN, "forbidden", denial.message(user))
 }
 
 impl Caller {
@@ -233,7 +233,7 @@ impl Caller {
     fn denied(&self, row: &Row, denial: &Denial) -> Problem {
         let (user, client) = (self.account.user.name(), describe(self.remote));
         self.app.security.denied(user, self.remote, row.name, denial, Context::Http, client);
-        forbidden(denial)
+        forbidden(denial, user)
     }
 
     /// Checks a watch as XREAD. Returns the rights that filter its keys, if there are restrictions.

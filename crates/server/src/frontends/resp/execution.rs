@@ -20,8 +20,8 @@ use node::io::Input;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
 use proto::commands::{
-    AclCommand, ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, StoredCall,
-    TransactionCommand, lookup, parse_request_in, resolve, table,
+    AclCommand, ConnectionCommand, Family, Meta, ParsedRequest, Row, ScriptCommand, ServerCommand,
+    StoredCall, TransactionCommand, lookup, parse_request_in, resolve, table,
 };
 use proto::ids::RequestId;
 use proto::reply::Reply;
@@ -233,9 +233,13 @@ impl RespFrontend {
                 connection.keep_arguments(head.argv, &dispatch);
                 dispatch
             }
+            Family::Scripts(ScriptCommand::Flush) => self.flush_scripts(connection, head, meta, core, now),
             Family::Scripts(command) => self.script_command(connection, command, argv, meta, core, now),
             Family::Payload(command) => self.payload_command(connection, command, argv, meta, core, now),
-            Family::Subscription(command) => self.subscribe(connection, command, row, argv, core, now),
+            Family::Subscription(command) => {
+                let subscribed = self.subscribe(connection, command, row, argv, core, now);
+                subscribed.map_or_else(Dispatch::Reply, |replies| connection.reply_all(replies, now))
+            }
             Family::Server(ServerCommand::QuartetFault) => {
                 self.fault(connection, argv, meta, now).map_or(Dispatch::NoReply, Dispatch::Reply)
             }
@@ -246,12 +250,6 @@ impl RespFrontend {
                 self.set_cluster_settings(connection, argv, meta, core, now)
             }
             Family::Server(ServerCommand::Monitor) => Dispatch::Reply(self.monitor(connection)),
-            Family::Connection(ConnectionCommand::ClientKill) => {
-                self.client_kill(connection, argv, core, others, now)
-            }
-            Family::Connection(ConnectionCommand::ClientUnblock) => {
-                self.client_unblock(argv, core, others, now)
-            }
             Family::Acl(command @ (AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply)) => {
                 self.change_users(connection, command, argv, meta, core, now)
             }
@@ -261,14 +259,14 @@ impl RespFrontend {
         }
     }
 
-    /// Runs a command that the frontend handles without the core.
+    /// Runs a command that the frontend completes at once.
     pub(super) fn run_local(
         &mut self,
         connection: &mut Connection,
         row: &'static Row,
         argv: &[Bytes],
-        core: &Core,
-        others: &[Sibling<'_>],
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
         match row.family {
@@ -277,6 +275,12 @@ impl RespFrontend {
             }
             Family::Acl(command) => {
                 return Dispatch::Reply(acl::run(connection, command, row, argv, &self.shared.security));
+            }
+            Family::Connection(ConnectionCommand::ClientKill) => {
+                return self.client_kill(connection, argv, core, others, now);
+            }
+            Family::Connection(ConnectionCommand::ClientUnblock) => {
+                return self.client_unblock(argv, core, others, now);
             }
             Family::Connection(ConnectionCommand::ClientPause) => {
                 return Dispatch::Reply(self.shared.pause.extend(argv, now.mono));
@@ -468,6 +472,12 @@ impl Connection {
             Dispatch::NoReply => self.pipeline.keep_arguments(words),
             _ => {}
         }
+    }
+
+    /// Sends several replies to one command.
+    pub(super) fn reply_all(&mut self, replies: Vec<Reply>, now: Now) -> Dispatch {
+        replies.into_iter().for_each(|reply| self.reply(reply, self.session.version, now.mono));
+        Dispatch::NoReply
     }
 
     /// Queues a command for EXEC.

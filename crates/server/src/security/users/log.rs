@@ -4,7 +4,7 @@
 use crate::os::clock;
 use proto::limits::MAX_ACL_LOG_ENTRIES;
 use proto::reply::Reply;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// The setting that limits the number of entries.
 pub(crate) const MAX_LEN_SETTING: &str = "acllog-max-len";
@@ -40,16 +40,19 @@ pub(crate) struct AclLog {
     entries: VecDeque<Entry>,
     next_id: u64,
     max_len: usize,
+    /// The number of events for each reason since the start, or since CONFIG RESETSTAT.
+    pub totals: BTreeMap<&'static str, u64>,
 }
 
 impl Default for AclLog {
     fn default() -> AclLog {
-        AclLog { entries: VecDeque::new(), next_id: 0, max_len: DEFAULT_MAX_LEN }
+        AclLog { entries: VecDeque::new(), next_id: 0, max_len: DEFAULT_MAX_LEN, totals: BTreeMap::new() }
     }
 }
 
 impl AclLog {
     pub(crate) fn add(&mut self, what: (&'static str, String), context: Context, user: &str, client: String) {
+        *self.totals.entry(what.0).or_default() += 1;
         let now_ms = clock::wall_us() / 1_000;
         let is_same = |entry: &Entry| {
             (&entry.what, entry.context, entry.user.as_str()) == (&what, context, user)

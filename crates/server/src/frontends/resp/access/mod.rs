@@ -47,7 +47,8 @@ impl Connection {
         let Some(rights) = self.restrictions() else { return };
         watch.rights = rights.for_watch(row, argv, self.session.database);
         if let (None, Ok(streams)) = (&watch.rights, &watch.streams) {
-            watch.streams = Err(Denial::Key(String::from_utf8_lossy(&streams[0].name).into_owned()).reply());
+            watch.streams =
+                Err(Denial::Key(String::from_utf8_lossy(&streams[0].name).into_owned()).reply(rights.user()));
         }
         if rights.check(row, argv, self.session.database).is_err() {
             watch.stored = None;
@@ -161,7 +162,7 @@ impl RespFrontend {
                 context,
                 client,
             );
-            denial.reply()
+            denial.reply(rights.user())
         })
     }
 

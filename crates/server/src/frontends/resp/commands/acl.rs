@@ -61,7 +61,7 @@ pub(crate) fn run(
             (Some(account), Ok(row)) => {
                 match account.user.rights.check(row, words, connection.session.database) {
                     Ok(()) => Reply::OK,
-                    Err(denial) => Reply::bulk(denial.to_string()),
+                    Err(denial) => Reply::bulk(denial.message(account.user.name())),
                 }
             }
         },

@@ -1,34 +1,27 @@
 //! DUMP and RESTORE: values in Redis's serialization format.
 //!
-//! `node::state_machine::dump` encodes values for DUMP. RESTORE becomes a transaction of ordinary
-//! commands, so an imported value is validated like any other. A stream has state that no command
-//! sets, so `restored_stream` builds and validates it, and it is written whole.
+//! `node::state_machine::dump` encodes values, and `node::restore` decodes them. RESTORE becomes a
+//! transaction that requires an absent key. Inside MULTI that condition must not affect the other
+//! commands, so it becomes a script.
 
-use super::restored_stream::RestoredStream;
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::core::Core;
+use node::restore::{self, BUSY, Restore};
 use node::state_machine::dump;
 use proto::command::Command;
-use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{PayloadCommand, parse_in};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_VALUE_BYTES};
-use proto::ops::{KeyWrite, Watch, Write};
+use proto::ops::Watch;
 use proto::reply::Reply;
-use proto::slots::slot_of;
-use proto::stream_id::StreamId;
 use proto::time::Now;
-use rdb::{Counters, Damaged, Elements, Input, Kind, Text};
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 
-/// The maximum number of arguments in one of the commands that build a value.
-const MAX_ARGUMENTS: usize = 8_192;
-
-const BUSY: &str = "BUSYKEY Target key name already exists.";
+const AS_SCRIPT: [&str; 3] = ["EVAL", "return redis.pcall('restore', KEYS[1], unpack(ARGV))", "1"];
 
 /// The reply to RESTORE with an invalid payload, given the reply to EXISTS.
 pub(crate) fn invalid_payload_reply(rejection: Reply, found: &Reply) -> Reply {
@@ -44,164 +37,20 @@ pub(crate) fn restored(reply: Reply) -> Reply {
     }
 }
 
-/// Collects the commands that build a value while its payload is decoded.
-struct ValueBuilder<'a> {
-    kind: Kind,
-    key: &'a Bytes,
-    commands: Vec<Vec<Bytes>>,
-    /// The fields that expire, with their times.
-    expiries: Vec<(Bytes, u64)>,
-    stream: RestoredStream,
-}
-
-fn word(text: &'static str) -> Bytes {
-    Bytes::from_static(text.as_bytes())
-}
-
-impl ValueBuilder<'_> {
-    fn command(&mut self, name: &'static str, words: impl IntoIterator<Item = Bytes>) {
-        self.commands.push([word(name), self.key.clone()].into_iter().chain(words).collect());
-    }
-
-    fn more(&mut self, name: &'static str, words: impl IntoIterator<Item = Bytes>) {
-        if self.commands.last().is_none_or(|command| command.len() >= MAX_ARGUMENTS) {
-            self.command(name, []);
+fn as_transaction(database: Database, argv: &[Bytes]) -> Result<(Command, ReplyTransform), Reply> {
+    let Restore { absent, commands } = restore::parse(database, argv)?;
+    match (commands, absent) {
+        (Ok(commands), absent) => {
+            // The key must be absent now; its history does not matter.
+            let watches =
+                Vec::from_iter(absent.map(|key| Watch { key, version: None, as_of: Timestamp(u64::MAX) }));
+            Ok((Command::Transaction { watches, commands }, ReplyTransform::Restored))
         }
-        self.commands.last_mut().expect("a command was just added").extend(words);
-    }
-}
-
-impl Elements for ValueBuilder<'_> {
-    type Error = Damaged;
-
-    fn has_pairs(&self) -> bool {
-        matches!(self.kind, Kind::Hash | Kind::SortedSet)
-    }
-
-    fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Damaged> {
-        let whole = |text| match text {
-            Text::Whole(text) => Ok(text),
-            Text::TooLong(_) => Err(Damaged(format!("an element has more than {MAX_VALUE_BYTES} bytes"))),
-        };
-        let (first, second) = (whole(first)?, second.map(whole).transpose()?);
-        match self.kind {
-            Kind::List => self.more("RPUSH", [first]),
-            Kind::Set => self.more("SADD", [first]),
-            Kind::Hash => self.more("HSET", [first, second.unwrap_or_default()]),
-            _ => self.more("ZADD", [second.unwrap_or_default(), first]),
+        (Err(invalid), Some(key)) => {
+            Ok((Command::Exists { keys: vec![key] }, ReplyTransform::ErrorUnlessExists(invalid)))
         }
-        Ok(())
+        (Err(invalid), None) => Err(invalid),
     }
-
-    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Damaged> {
-        self.stream.add_entry(id, &pieces)
-    }
-
-    fn end_entries(&mut self, counters: Counters) {
-        self.stream.counters = Some(counters);
-    }
-
-    fn add_group(&mut self, group: rdb::Group) -> Result<(), Damaged> {
-        self.stream.add_group(group)
-    }
-
-    fn skip_producers(&mut self) -> Result<(), Damaged> {
-        Err(Damaged(
-            "the stream has records of XADD IDMP, which Quartet does not support; `quartet import` copies it without them"
-                .to_owned(),
-        ))
-    }
-
-    fn skip_packed(&mut self, _: u64) -> Result<(), Damaged> {
-        Err(Damaged("a packed collection exceeds the size limit".to_owned()))
-    }
-
-    fn expiry(&mut self, field: Bytes, at_ms: u64) {
-        self.expiries.push((field, at_ms));
-    }
-}
-
-/// The commands that build the value of a payload.
-fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Command>, Reply> {
-    let (dialect, value) = rdb::open_payload(payload)
-        .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
-    let bad = |Damaged(why)| Reply::error(format!("ERR Bad data format: {why}"));
-    let none = || Reply::error("ERR Bad data format");
-    let (&byte, rest) = value.split_first().ok_or_else(none)?;
-    let mut input = Input::new(rest);
-    let kind = dialect.kind_of(byte).ok_or_else(none)?;
-    let mut builder = ValueBuilder {
-        kind,
-        key,
-        commands: Vec::new(),
-        expiries: Vec::new(),
-        stream: RestoredStream::default(),
-    };
-    match kind {
-        Kind::Module | Kind::Array => {
-            return Err(bad(Damaged("Quartet does not support arrays or module types".to_owned())));
-        }
-        Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
-            Text::Whole(content) => builder.command("SET", [content]),
-            Text::TooLong(_) => return Err(none()),
-        },
-        _ => rdb::read(&mut input, byte, &mut builder).map_err(bad)?,
-    }
-    if (builder.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
-        return Err(none());
-    }
-    if kind == Kind::Stream {
-        // Parsing any command validates the key.
-        parse_in(database, &[word("TYPE"), key.clone()])?;
-        let key = database.stored(key);
-        let item = builder.stream.encode(&key).map_err(bad)?;
-        let slot = slot_of(&key);
-        return Ok(vec![Command::Write { slot, write: Write::Key(KeyWrite::Restore { key, item }) }]);
-    }
-    for (field, at_ms) in std::mem::take(&mut builder.expiries) {
-        let at_ms = Bytes::from(at_ms.min(MAX_FIELD_EXPIRY_MS).to_string());
-        builder.command("HPEXPIREAT", [at_ms, word("FIELDS"), word("1"), field]);
-    }
-    builder.commands.iter().map(|argv| parse_in(database, argv)).collect()
-}
-
-fn replaces(argv: &[Bytes]) -> bool {
-    argv[4..].iter().any(|word| word.eq_ignore_ascii_case(b"replace"))
-}
-
-fn is_about_payload(rejection: &Reply) -> bool {
-    matches!(rejection, Reply::Error(text) if text.starts_with("ERR DUMP") || text.starts_with("ERR Bad"))
-}
-
-/// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]
-fn restore(database: Database, argv: &[Bytes]) -> Result<Command, Reply> {
-    let (key, ttl_ms, payload) = (&argv[1], parse_i64(&argv[2]), &argv[3]);
-    let (mut replaces, mut is_absolute, mut words) = (false, false, argv[4..].iter());
-    while let Some(option) = words.next() {
-        // Access time and frequency are not stored.
-        match option.to_ascii_lowercase().as_slice() {
-            b"replace" => replaces = true,
-            b"absttl" => is_absolute = true,
-            b"idletime" | b"freq" if words.next().and_then(|number| parse_u64(number)).is_some() => {}
-            _ => return Err(Reply::error("ERR syntax error")),
-        }
-    }
-    let ttl_ms = ttl_ms.ok_or_else(|| Reply::error("ERR value is not an integer or out of range"))?;
-    if ttl_ms < 0 {
-        return Err(Reply::error("ERR Invalid TTL value, must be >= 0"));
-    }
-    let mut commands = commands(database, key, payload)?;
-    if replaces {
-        commands.insert(0, parse_in(database, &[word("DEL"), key.clone()])?);
-    }
-    if ttl_ms > 0 {
-        let name = if is_absolute { "PEXPIREAT" } else { "PEXPIRE" };
-        commands.push(parse_in(database, &[word(name), key.clone(), Bytes::from(ttl_ms.to_string())])?);
-    }
-    // The key must be absent now; its history does not matter.
-    let absent = || Watch { key: database.stored(key), version: None, as_of: Timestamp(u64::MAX) };
-    let watches = if replaces { Vec::new() } else { vec![absent()] };
-    Ok(Command::Transaction { watches, commands })
 }
 
 impl RespFrontend {
@@ -218,19 +67,19 @@ impl RespFrontend {
         if let Some(rejection) = upgrade_required(core) {
             return Dispatch::Reply(rejection);
         }
-        let database = connection.session.database;
+        let transaction = &mut connection.session.transaction;
+        let database =
+            if transaction.is_open() { transaction.database() } else { connection.session.database };
         let planned = if command == PayloadCommand::Dump {
             dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
+        } else if !transaction.is_open() {
+            as_transaction(database, argv)
+        } else if core.metadata().protocol() >= Versions::REDIS_8 {
+            let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
+            parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))
         } else {
-            match restore(database, argv) {
-                Ok(command) => Ok((command, ReplyTransform::Restored)),
-                // BUSYKEY takes precedence over an invalid payload.
-                Err(rejection) if is_about_payload(&rejection) && !replaces(argv) => {
-                    let keys = vec![database.stored(&argv[1])];
-                    Ok((Command::Exists { keys }, ReplyTransform::ErrorUnlessExists(rejection)))
-                }
-                Err(rejection) => Err(rejection),
-            }
+            transaction.abort();
+            return Dispatch::Reply(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
         };
         self.submit_planned(connection, argv, planned, meta, core, now)
     }

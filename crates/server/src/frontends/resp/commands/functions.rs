@@ -83,6 +83,15 @@ end
 return redis.status_reply('OK')
 ";
 
+/// Finds a function by its name in lower case.
+const SEARCH: &str = r"
+for _, name in ipairs(redis.call('hkeys', 'functions')) do
+  if string.lower(name) == ARGV[1] then
+    return redis.call('hget', 'functions', name)
+  end
+end
+";
+
 /// Builds the reply of FUNCTION LIST, STATS or DUMP from all libraries.
 #[derive(Debug)]
 pub(crate) enum Listing {
@@ -220,7 +229,8 @@ fn restore(argv: &[Bytes]) -> Result<Command, Reply> {
         [word] if word.eq_ignore_ascii_case(b"append") => "append",
         [word] if word.eq_ignore_ascii_case(b"replace") => "replace",
         [word] if word.eq_ignore_ascii_case(b"flush") => "flush",
-        _ => return Err(Reply::error(WRONG_POLICY)),
+        [_] => return Err(Reply::error(WRONG_POLICY)),
+        _ => return Err(too_many_arguments("restore")),
     };
     let (_, body) = rdb::open_payload(&argv[2])
         .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
@@ -265,9 +275,21 @@ pub(crate) fn read(name: &Bytes) -> Command {
     on_libraries(HashRead::Get { key: stored(FUNCTIONS), field: name.clone() })
 }
 
+/// Like [`read`], but ignores case, and is slower.
+pub(crate) fn search(name: &Bytes) -> Command {
+    on_scripts(SEARCH, vec![name.to_ascii_lowercase().into()])
+}
+
+fn too_many_arguments(subcommand: &str) -> Reply {
+    Reply::error(format!(
+        "ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try FUNCTION HELP."
+    ))
+}
+
 /// The EVAL that runs a function, from its stored form.
 pub(crate) fn as_eval(call: StoredCall, argv: &[Bytes], function: &Bytes) -> Result<Vec<Bytes>, Reply> {
     match function.first() {
+        _ if call.key_count(argv).is_none() => Err(Reply::error("ERR Bad number of keys provided")),
         Some(b'w') if call.is_read_only => {
             Err(Reply::error("ERR Can not execute a script with write flag using *_ro command."))
         }
@@ -305,7 +327,8 @@ impl RespFrontend {
                 [word] if word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async") => {
                     change(&[b"flush"])
                 }
-                _ => Err(Reply::error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
+                [_] => Err(Reply::error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
+                _ => Err(too_many_arguments("flush")),
             },
             FunctionCommand::List => {
                 list(&argv[2..]).map(|listing| (all(), ReplyTransform::Listing(listing)))
@@ -319,8 +342,12 @@ impl RespFrontend {
 }
 
 impl Connection {
-    /// Handles the result of reading the function that the next command calls.
-    pub(crate) fn found_function(&mut self, outcome: &Outcome) {
+    /// Handles the result of reading the function that the next command calls. An empty result
+    /// stands for a name that may still exist in another case.
+    pub(crate) fn found_function(&mut self, outcome: &Outcome, is_exact: bool) {
         self.found_stored(outcome, UNKNOWN);
+        if is_exact && matches!(self.stored_script, Some(Err(_))) {
+            self.stored_script = Some(Ok(Bytes::new()));
+        }
     }
 }

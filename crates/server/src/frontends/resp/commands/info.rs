@@ -10,6 +10,7 @@ use super::connection_commands::REDIS_VERSION;
 use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
 use crate::os::memory::{Resident, resident};
+use crate::security::locked;
 use bytes::Bytes;
 use node::core::inspect::info_stats::InfoStats;
 use node::resources::status::Status;
@@ -36,6 +37,13 @@ const SECTIONS: [&str; 13] = [
     "latencystats",
     "cluster",
     "keyspace",
+];
+/// The counters of denials, each with its reason in `ACL LOG`.
+const DENIALS: [(&str, &str); 4] = [
+    ("acl_access_denied_auth", "auth"),
+    ("acl_access_denied_cmd", "command"),
+    ("acl_access_denied_key", "key"),
+    ("acl_access_denied_channel", "channel"),
 ];
 /// As in Redis, a plain INFO omits these.
 const LONG_SECTIONS: [&str; 2] = ["commandstats", "latencystats"];
@@ -81,10 +89,13 @@ fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context
             field("connected_clients", context.others().count() + 1),
             field("cluster_connections", if is_cluster { figures.linked_nodes } else { 0 }),
             field("maxclients", context.shared.settings.value("maxclients")),
-            field("blocked_clients", figures.waiting_clients),
+            field(
+                "blocked_clients",
+                figures.waiting_clients + context.shared.pause.count(context.others(), context.now.mono),
+            ),
             field("tracking_clients", tracking(context)[0]),
         ],
-        "memory" => memory(status, cluster_settings::eviction_policy(context.core)),
+        "memory" => memory(status, context),
         "persistence" => vec![
             field("loading", 0),
             field("async_loading", 0),
@@ -158,7 +169,7 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
     ]
 }
 
-fn memory(status: &Status, policy: &str) -> Vec<Field> {
+fn memory(status: &Status, context: &Context<'_>) -> Vec<Field> {
     let Resident { now_bytes: now, peak_bytes: peak } = resident();
     let human = |bytes: u64| format!("{:.2}M", bytes as f64 / 1_048_576.0);
     vec![
@@ -169,8 +180,9 @@ fn memory(status: &Status, policy: &str) -> Vec<Field> {
         field("used_memory_peak_human", human(peak)),
         field("used_memory_dataset", status.data_bytes),
         field("used_memory_lua", 0),
+        field("number_of_cached_scripts", context.shared.scripts.count()),
         field("maxmemory", status.memory_limit_bytes.unwrap_or(0)),
-        field("maxmemory_policy", policy),
+        field("maxmemory_policy", cluster_settings::eviction_policy(context.core)),
         field("mem_fragmentation_ratio", "1.00"),
         field("mem_allocator", "mimalloc"),
         field("lazyfree_pending_objects", 0),
@@ -246,6 +258,8 @@ fn stats(figures: &InfoStats, context: &Context<'_>) -> Vec<Field> {
         field("unexpected_error_replies", 0),
         field("total_error_replies", counts.error_replies),
     ]);
+    let log = locked(&shared.security.users.log);
+    fields.extend(DENIALS.map(|(name, reason)| field(name, log.totals.get(reason).unwrap_or(&0))));
     fields
 }
 

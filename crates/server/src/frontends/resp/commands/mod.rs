@@ -3,7 +3,7 @@
 //!
 //! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`.
-//! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`, `restored_stream`.
+//! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
 
@@ -24,7 +24,6 @@ pub(super) mod pause;
 pub(super) mod pubsub;
 pub(super) mod recovery;
 mod replica;
-mod restored_stream;
 pub(super) mod scripts;
 pub(crate) mod sentinel;
 pub(super) mod server_commands;

@@ -49,6 +49,17 @@ impl Pause {
         Reply::OK
     }
 
+    /// How many of these connections have a command that waits for its end.
+    pub(crate) fn count<'a>(self, connections: impl Iterator<Item = &'a Connection>, now: Mono) -> usize {
+        let is_delayed = |connection: &&Connection| {
+            let head = connection.head.as_ref().filter(|_| self.is_active(now));
+            head.is_some_and(|head| {
+                resolve(&head.argv).is_ok_and(|row| self.delays(connection, row, &head.argv))
+            })
+        };
+        connections.filter(is_delayed).count()
+    }
+
     /// Whether an active pause delays this command. Operators can still log in and end the pause.
     pub(crate) fn delays(self, connection: &Connection, row: &Row, argv: &[Bytes]) -> bool {
         let is_exempt = connection.session.account.is_none()

@@ -4,7 +4,6 @@
 //! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
 //! replies could not be distinguished from messages.
 
-use crate::frontends::resp::connection::dispatch::Dispatch;
 use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::{RespFrontend, index_of};
 use bytes::Bytes;
@@ -24,7 +23,7 @@ use std::time::Duration;
 const MESSAGE_HOLD_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl RespFrontend {
-    /// The subscribe and unsubscribe commands. Each channel gets its own reply.
+    /// The subscribe and unsubscribe commands. Returns a reply for each channel.
     pub(crate) fn subscribe(
         &mut self,
         connection: &mut Connection,
@@ -33,7 +32,7 @@ impl RespFrontend {
         argv: &[Bytes],
         core: &mut Core,
         now: Now,
-    ) -> Dispatch {
+    ) -> Result<Vec<Reply>, Reply> {
         let (kind, is_on): (fn(Bytes) -> Subscription, bool) = match command {
             SubscriptionCommand::Subscribe => (Subscription::Channel, true),
             SubscriptionCommand::Unsubscribe => (Subscription::Channel, false),
@@ -53,12 +52,11 @@ impl RespFrontend {
             named = all.filter(is_kind).cloned().collect();
         }
         if is_on && connection.session.subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
-            return Dispatch::Reply(Reply::error(format!(
+            return Err(Reply::error(format!(
                 "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
             )));
         }
-        let version = connection.session.version;
-        let is_none = named.is_empty();
+        let mut replies = Vec::new();
         for subscription in named {
             let own = &mut connection.session.subscriptions;
             let has_changed =
@@ -68,14 +66,12 @@ impl RespFrontend {
                 let subscription = subscription.clone();
                 core.step(now, Input::Subscribe { connection: id, subscription, is_on });
             }
-            let reply = confirmation(connection, row, Reply::Bulk(name(subscription)));
-            connection.reply(reply, version, now.mono);
+            replies.push(confirmation(connection, row, Reply::Bulk(subscription.name().clone())));
         }
-        if is_none {
-            let reply = confirmation(connection, row, Reply::Nil);
-            connection.reply(reply, version, now.mono);
+        if replies.is_empty() {
+            replies.push(confirmation(connection, row, Reply::Nil));
         }
-        Dispatch::NoReply
+        Ok(replies)
     }
 
     /// Lets held messages overtake a blocking command, which may never complete.
@@ -165,12 +161,6 @@ fn confirmation(connection: &Connection, row: &Row, name: Reply) -> Reply {
     let own = connection.session.subscriptions.iter();
     let count = own.filter(|subscription| is_shard(subscription) == counts_shards).count();
     Reply::Push(vec![Reply::bulk(row.name), name, Reply::Int(count as i64)])
-}
-
-fn name(subscription: Subscription) -> Bytes {
-    match subscription {
-        Subscription::Channel(name) | Subscription::Pattern(name) | Subscription::ShardChannel(name) => name,
-    }
 }
 
 /// The error for a command that a RESP2 subscriber may not send.

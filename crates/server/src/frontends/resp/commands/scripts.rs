@@ -10,6 +10,7 @@
 //! script that was just loaded through another node must be found.
 
 use super::functions;
+use super::transactions::Queued;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use crate::frontends::resp::connection::replies;
@@ -23,7 +24,7 @@ use proto::command::{Command, Request};
 use proto::commands::{Meta, ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
 use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SHARED_SCRIPT_BYTES};
-use proto::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
+use proto::ops::{Condition, KeyWrite, Read, SetExpiry, StringRead, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::time::Now;
@@ -38,6 +39,8 @@ for _, name in ipairs(redis.call('keys', '*')) do
 end
 return redis.status_reply('OK')
 ";
+/// Returns the names of the stored scripts as one string.
+const NAMES: &str = "return table.concat(redis.call('keys', string.rep('?', 40)))";
 const CALL_AFTER_CHANGE: &str =
     "ERR FCALL cannot follow a change of libraries inside MULTI; change them before MULTI";
 const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
@@ -74,6 +77,11 @@ impl ScriptCache {
         }
     }
 
+    /// The number of cached scripts.
+    pub(crate) fn count(&self) -> usize {
+        self.by_name.len()
+    }
+
     fn find(&self, name: &[u8]) -> Option<&Bytes> {
         self.by_name.get(name)
     }
@@ -85,6 +93,16 @@ fn stored(name: &[u8]) -> Bytes {
 
 fn on_scripts(write: Write) -> Command {
     Command::Write { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), write }
+}
+
+/// The read of the script or function that a call names.
+fn read_of(call: StoredCall, name: &Bytes) -> (Command, Awaited) {
+    if call.is_function {
+        return (functions::read(name), Awaited::Function { is_exact: true });
+    }
+    let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
+    let read = Read::String(StringRead::Get { key: stored(name) });
+    (Command::Read { slot, read }, Awaited::Script { name: name.to_ascii_lowercase().into() })
 }
 
 impl RespFrontend {
@@ -104,6 +122,12 @@ impl RespFrontend {
     pub(crate) fn forget_scripts(&mut self) {
         self.shared.scripts = ScriptCache::default();
         self.send_to_siblings(|| SiblingMessage::ForgetScripts);
+    }
+
+    /// Empties the script caches of all nodes.
+    pub(crate) fn forget_scripts_everywhere(&mut self, core: &mut Core, now: Now) {
+        self.forget_scripts();
+        self.send_to_nodes(&AdminMessage::ForgetScripts, core, now);
     }
 
     /// Sends a script to the caches of the other nodes.
@@ -139,6 +163,10 @@ impl RespFrontend {
         }
         let (name, read) = (call.name(&head.argv), connection.stored_script.take());
         let found = if call.is_function {
+            if matches!(&read, Some(Ok(function)) if function.is_empty()) {
+                let search = (functions::search(name), Awaited::Function { is_exact: false });
+                return self.read_stored(connection, head, search, meta, core, now);
+            }
             read.map(|function| functions::as_eval(call, &head.argv, &function?))
         } else if name.len() == SHA1_DIGITS {
             let source =
@@ -149,7 +177,10 @@ impl RespFrontend {
         };
         let is_in_multi = connection.session.transaction.is_open();
         match found {
-            None => self.read_stored(connection, head, call, meta, core, now),
+            None => {
+                let read = read_of(call, name);
+                self.read_stored(connection, head, read, meta, core, now)
+            }
             Some(Err(rejection)) if is_in_multi => Dispatch::Reply(connection.queue_known(rejection)),
             Some(Err(rejection)) => Dispatch::Reply(rejection),
             Some(Ok(eval)) if is_in_multi => {
@@ -163,25 +194,17 @@ impl RespFrontend {
         }
     }
 
-    /// Reads the script of a call. The command is executed again when the reply has arrived.
+    /// Reads from the stored scripts. The command is executed again when the reply has arrived.
     fn read_stored(
         &mut self,
         connection: &mut Connection,
         head: ParsedCommand,
-        call: StoredCall,
+        (command, awaited): (Command, Awaited),
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let name = call.name(&head.argv);
-        let (command, awaited, counted_as) = if call.is_function {
-            (functions::read(name), Awaited::Function, "function")
-        } else {
-            let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
-            let read = Read::String(StringRead::Get { key: stored(name) });
-            let name = Bytes::from(name.to_ascii_lowercase());
-            (Command::Read { slot, read }, Awaited::Script { name }, "script")
-        };
+        let counted_as = if matches!(awaited, Awaited::Function { .. }) { "function" } else { "script" };
         let (deadline_ms, level_chosen) = connection.deadline_and_choice(&head.argv);
         let request = Request { deadline_ms, level_chosen, ..Request::new(command) };
         // The metrics count the call itself once, when it runs.
@@ -205,6 +228,45 @@ impl RespFrontend {
                 Dispatch::Reply(rejection)
             }
         }
+    }
+
+    /// SCRIPT FLUSH. A cross-shard transaction cannot list the stored scripts, so inside MULTI
+    /// their names are read when the command is queued.
+    pub(crate) fn flush_scripts(
+        &mut self,
+        connection: &mut Connection,
+        head: ParsedCommand,
+        meta: CommandMeta,
+        core: &mut Core,
+        now: Now,
+    ) -> Dispatch {
+        let (argv, transaction) = (&head.argv, &mut connection.session.transaction);
+        let is_mode =
+            |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
+        let planned = match connection.stored_script.take() {
+            _ if argv.len() > 3 || !argv[2..].iter().all(is_mode) => {
+                Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"))
+            }
+            _ if !transaction.is_open() => {
+                self.forget_scripts_everywhere(core, now);
+                Ok((functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged))
+            }
+            None => {
+                let read = (functions::on_scripts(NAMES, Vec::new()), Awaited::ScriptNames);
+                return self.read_stored(connection, head, read, meta, core, now);
+            }
+            Some(Err(error)) => Err(error),
+            Some(Ok(names)) => {
+                let loads = transaction.lines().iter().filter(|line| line.row.name == "script|load");
+                // The empty script is added because a deletion needs at least one key.
+                let sources = loads.map(|line| &line.argv[2][..]).chain([&b""[..]]);
+                let queued = sources.map(|source| stored(scripts::sha1_hex(source).as_bytes()));
+                let keys = names.chunks(SHA1_DIGITS).map(stored).chain(queued).collect();
+                let delete = on_scripts(Write::Key(KeyWrite::Del { keys }));
+                return Dispatch::Reply(transaction.queue(Queued::ScriptFlush(delete), argv));
+            }
+        };
+        self.submit_planned(connection, argv, planned, meta, core, now)
     }
 
     /// SCRIPT and FUNCTION.
@@ -231,16 +293,6 @@ impl RespFrontend {
                 };
                 Ok((on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name))))
             }
-            ScriptCommand::Flush => {
-                let is_mode =
-                    |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
-                if argv.len() > 3 || !argv[2..].iter().all(is_mode) {
-                    return Dispatch::Reply(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
-                }
-                self.forget_scripts();
-                self.send_to_nodes(&AdminMessage::ForgetScripts, core, now);
-                Ok((functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged))
-            }
             ScriptCommand::Exists => {
                 let names = &argv[2..];
                 let known =
@@ -255,8 +307,8 @@ impl RespFrontend {
             ScriptCommand::Function(command) => {
                 return self.function_command(connection, command, argv, meta, core, now);
             }
-            // `call_stored` handles calls.
-            ScriptCommand::Help | ScriptCommand::Call => Err(help("script")),
+            // `call_stored` and `flush_scripts` handle the last two.
+            ScriptCommand::Help | ScriptCommand::Flush | ScriptCommand::Call => Err(help("script")),
         };
         self.submit_planned(connection, argv, planned, meta, core, now)
     }

@@ -6,6 +6,7 @@ use crate::faults::StatusWithFaults;
 use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
+use crate::security::locked;
 use bytes::Bytes;
 use observe::level_metrics::{FAILURES, LevelMetrics};
 use proto::commands::{
@@ -43,6 +44,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             context.shared.figures_before = context.node().info_stats(context.now);
             context.shared.counts_before = context.counts();
             context.shared.command_stats = Default::default();
+            locked(&context.shared.security.users.log).totals.clear();
             Reply::OK
         }
         ServerCommand::Info => Reply::Verbatim("txt", info::text(&argv[1..], context)),

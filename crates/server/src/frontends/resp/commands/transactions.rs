@@ -16,8 +16,7 @@ use node::core::Core;
 use proto::command::{Command, Request};
 use proto::commands::resolve;
 use proto::commands::{
-    ConnectionCommand, Family, Meta, ParsedRequest, PayloadCommand, Row, ScriptCommand, ServerCommand,
-    TransactionCommand,
+    AclCommand, ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, TransactionCommand,
 };
 use proto::database::{Database, plain};
 use proto::hlc::Timestamp;
@@ -25,7 +24,10 @@ use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
 use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
+use proto::subscribers::ToSubscribers;
 use proto::time::Now;
+
+const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
 
 /// A command between MULTI and EXEC.
 #[derive(Debug)]
@@ -34,6 +36,8 @@ pub(crate) enum Queued {
     Data(Command),
     /// Runs in the core, as the translation of a frontend command.
     Translated(Command, ReplyTransform),
+    /// SCRIPT FLUSH: empties the caches at EXEC, and deletes the stored scripts in the core.
+    ScriptFlush(Command),
     /// Runs in the frontend, at EXEC.
     Own(&'static Row, Vec<Bytes>),
     /// Its reply is already known.
@@ -109,8 +113,7 @@ impl Transaction {
             | Family::Connection(ConnectionCommand::Quit | ConnectionCommand::Reset) => false,
             Family::Data(_) => row.name != "watch",
             // Their handlers translate them, and queue the result.
-            Family::Payload(command) => command != PayloadCommand::Dump,
-            Family::Scripts(command) => command == ScriptCommand::Flush,
+            Family::Payload(_) | Family::Scripts(_) => false,
             _ => true,
         };
         self.queue.is_some() && is_kept
@@ -161,9 +164,14 @@ impl Transaction {
             return Reply::error("ERR cannot queue a command without MULTI");
         };
         queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
-        if let Queued::Translated(Command::Script(script), _) = &queued {
+        if let Queued::Translated(Command::Script(script), _) = &queued
+            && script.database == Database::SCRIPTS
+        {
             queue.bytes += script.weight_bytes();
             queue.changes_functions = true;
+        }
+        if let Queued::ScriptFlush(Command::Write { write, .. }) = &queued {
+            queue.bytes += write.weight_bytes();
         }
         let rejection = match &queued {
             _ if queue.bytes > MAX_COMMAND_BYTES => {
@@ -175,14 +183,9 @@ impl Transaction {
             Queued::Own(Row { family: Family::Wrapper, .. }, _) => {
                 Some("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI".to_owned())
             }
-            Queued::Own(row, argv) if !may_run_at_exec(row, argv, !self.watches.is_empty()) => {
-                Some("ERR Command not allowed inside a transaction".to_owned())
-            }
-            Queued::Data(command)
-                if command.clone().into_step().is_none() && !matches!(command, Command::Script(_)) =>
-            {
-                Some("ERR Command not allowed inside a transaction".to_owned())
-            }
+            Queued::Own(row, argv) => rejection_of_own(row, argv, !self.watches.is_empty()),
+            Queued::Data(Command::Script(_) | Command::ToSubscribers(_)) => None,
+            Queued::Data(command) if command.clone().into_step().is_none() => Some(NOT_ALLOWED.to_owned()),
             _ => None,
         };
         if let Some(rejection) = rejection {
@@ -228,25 +231,48 @@ impl Transaction {
     }
 }
 
-/// Whether the frontend can run a command as part of EXEC. It does so before the core checks the
-/// watched keys, and without waiting for other nodes.
-fn may_run_at_exec(row: &Row, argv: &[Bytes], has_watches: bool) -> bool {
+/// The error for a command that the frontend cannot run as part of EXEC. It runs them before the
+/// core checks the watched keys, and without waiting for other nodes.
+fn rejection_of_own(row: &Row, argv: &[Bytes], has_watches: bool) -> Option<String> {
+    const IN_METADATA: &str = "users and cluster-wide settings cannot change atomically with keys";
+    let why = match row.family {
+        Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply) => IN_METADATA,
+        Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => IN_METADATA,
+        _ if has_watches && changes_the_node(row, argv) => {
+            "it would take effect even if a watched key has changed"
+        }
+        Family::Acl(_)
+        | Family::Connection(_)
+        | Family::Server(ServerCommand::BgSave | ServerCommand::BgRewriteAof | ServerCommand::Monitor) => {
+            return None;
+        }
+        _ if matches!(row.container(), Some("config" | "latency" | "module" | "slowlog")) => return None,
+        _ => return row.flags.contains(&"admin").then(|| NOT_ALLOWED.to_owned()),
+    };
+    Some(format!("{NOT_ALLOWED}: {why}; send '{}' separately", row.name))
+}
+
+fn changes_the_node(row: &Row, argv: &[Bytes]) -> bool {
+    use ConnectionCommand::{ClientKill, ClientPause, ClientUnblock, ClientUnpause};
+    use ServerCommand::{ConfigResetStat, ConfigSet, LatencyReset, SlowlogReset};
     match row.family {
-        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_) => false,
-        Family::Server(ServerCommand::ConfigSet) => !has_watches && !cluster_settings::is_named(argv),
-        Family::Server(
-            ServerCommand::ConfigResetStat | ServerCommand::LatencyReset | ServerCommand::SlowlogReset,
-        )
-        | Family::Connection(ConnectionCommand::ClientPause | ConnectionCommand::ClientUnpause) => {
-            !has_watches
-        }
-        Family::Server(ServerCommand::BgSave | ServerCommand::BgRewriteAof)
-        | Family::Connection(ConnectionCommand::ClientList) => true,
-        _ => {
-            !row.flags.contains(&"admin")
-                || matches!(row.container(), Some("config" | "latency" | "module" | "slowlog"))
-        }
+        Family::Subscription(_)
+        | Family::Server(ConfigSet | ConfigResetStat | LatencyReset | SlowlogReset)
+        | Family::Connection(ClientKill | ClientPause | ClientUnblock | ClientUnpause) => true,
+        Family::Acl(AclCommand::Log) => argv[2..].iter().any(|word| word.eq_ignore_ascii_case(b"reset")),
+        _ => false,
     }
+}
+
+/// What remains of a transaction after the frontend has done its part. The numbers are positions in
+/// the reply of EXEC.
+#[derive(Default)]
+struct Prepared {
+    commands: Vec<Command>,
+    known: Vec<(usize, Reply)>,
+    transforms: Vec<(usize, ReplyTransform)>,
+    /// Of a subscription command's confirmations, all but the first follow the reply of EXEC.
+    confirmations: Vec<Reply>,
 }
 
 impl RespFrontend {
@@ -257,7 +283,7 @@ impl RespFrontend {
         command: TransactionCommand,
         meta: CommandMeta,
         core: &mut Core,
-        others: &[Sibling<'_>],
+        others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
         let database = connection.session.database;
@@ -288,7 +314,7 @@ impl RespFrontend {
         connection: &mut Connection,
         meta: CommandMeta,
         core: &mut Core,
-        others: &[Sibling<'_>],
+        others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
         let Transaction { queue, watches, is_watch_lost } =
@@ -313,35 +339,18 @@ impl RespFrontend {
         // A queued AUTH takes effect below. The other commands were checked for this user.
         let (account, restrictions) =
             (connection.session.account.clone(), connection.restrictions().cloned());
-        let (mut commands, mut known, mut transforms) = (Vec::new(), Vec::new(), Vec::new());
-        for (queued, at) in queue.commands.into_iter().zip(0..) {
-            match queued {
-                Queued::Data(command) => {
-                    if let Command::Script(script) = &command
-                        && self.keep_script(&script.source)
-                    {
-                        self.share_script(&script.source, core, now);
-                    }
-                    commands.push(command);
-                }
-                Queued::Translated(command, transform) => {
-                    commands.push(command);
-                    transforms.push((at, transform));
-                }
-                Queued::Known(reply) => known.push((at, reply)),
-                Queued::Own(row, argv) => {
-                    let reply = match self.run_local(connection, row, &argv, core, others, now) {
-                        Dispatch::Reply(reply)
-                        | Dispatch::ForcedReply(reply)
-                        | Dispatch::ReplyAndClose(reply) => reply,
-                        Dispatch::NoReply => Reply::OK,
-                    };
-                    known.push((at, reply));
-                }
-            }
-        }
+        let Prepared { commands, known, transforms, confirmations } =
+            self.prepare(connection, queue.commands, core, others, now);
+        let finish = |connection: &mut Connection, reply: Option<Reply>| match reply {
+            Some(reply) if confirmations.is_empty() => Dispatch::Reply(reply),
+            _ => connection
+                .reply_all(reply.filter(|_| !meta.is_silent).into_iter().chain(confirmations).collect(), now),
+        };
         if commands.is_empty() && watches.is_empty() {
-            return Dispatch::Reply(Reply::Array(known.into_iter().map(|(_, reply)| reply).collect()));
+            return finish(
+                connection,
+                Some(Reply::Array(known.into_iter().map(|(_, reply)| reply).collect())),
+            );
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
         connection.session.consistency.fill(&mut request);
@@ -355,10 +364,69 @@ impl RespFrontend {
         let next_account = std::mem::replace(&mut connection.session.account, account);
         let submitted = self.submit(connection, parsed, meta, transform, core, now);
         connection.session.account = next_account;
-        match submitted {
-            Ok(_) => Dispatch::NoReply,
-            Err(rejection) => Dispatch::Reply(rejection),
+        finish(connection, submitted.err())
+    }
+
+    /// Runs the queued commands of the frontend, and collects those of the core.
+    fn prepare(
+        &mut self,
+        connection: &mut Connection,
+        queue: Vec<Queued>,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Prepared {
+        let mut prepared = Prepared::default();
+        let Prepared { commands, known, transforms, confirmations } = &mut prepared;
+        for (queued, at) in queue.into_iter().zip(0..) {
+            match queued {
+                Queued::Data(Command::ToSubscribers(request)) => {
+                    let reply = core.subscriber_counts().reply(&request);
+                    if let ToSubscribers::Publish(_) = request {
+                        commands.push(Command::ToSubscribers(request));
+                        transforms.push((at, ReplyTransform::Replace(reply)));
+                    } else {
+                        known.push((at, reply));
+                    }
+                }
+                Queued::Data(command) => {
+                    if let Command::Script(script) = &command
+                        && self.keep_script(&script.source)
+                    {
+                        self.share_script(&script.source, core, now);
+                    }
+                    commands.push(command);
+                }
+                Queued::Translated(command, transform) => {
+                    commands.push(command);
+                    transforms.push((at, transform));
+                }
+                Queued::Known(reply) => known.push((at, reply)),
+                Queued::ScriptFlush(delete) => {
+                    self.forget_scripts_everywhere(core, now);
+                    commands.push(delete);
+                    transforms.push((at, ReplyTransform::Replace(Reply::OK)));
+                }
+                Queued::Own(row @ Row { family: Family::Subscription(command), .. }, argv) => {
+                    let replies = self.subscribe(connection, *command, row, &argv, core, now);
+                    let mut replies = replies.unwrap_or_else(|error| vec![error]).into_iter();
+                    known.extend(replies.next().map(|first| (at, first)));
+                    confirmations.extend(replies);
+                }
+                Queued::Own(row, argv) => {
+                    let reply = match self.run_local(connection, row, &argv, core, others, now) {
+                        Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) => reply,
+                        Dispatch::ReplyAndClose(reply) => {
+                            connection.is_closing = true;
+                            reply
+                        }
+                        Dispatch::NoReply => Reply::OK,
+                    };
+                    known.push((at, reply));
+                }
+            }
         }
+        prepared
     }
 }
 
@@ -400,7 +468,7 @@ mod tests {
             assert!(!transaction.must_queue(row(line)), "{line}");
         }
         assert!(!transaction.queue.as_ref().expect("open").is_broken);
-        for line in ["SAVE", "SESSION TOKEN", "SCRIPT FLUSH", "CONFIG SET maxmemory 1"] {
+        for line in ["SAVE", "SESSION TOKEN", "ACL DELUSER ann", "CONFIG SET maxmemory 1"] {
             assert!(!queue(&mut transaction, line), "{line}");
         }
         assert!(transaction.queue.as_ref().expect("open").is_broken);

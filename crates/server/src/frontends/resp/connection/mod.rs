@@ -123,7 +123,12 @@ pub(crate) enum Awaited {
         name: Bytes,
     },
     /// The read of the function for the next command, an FCALL.
-    Function,
+    Function {
+        /// Whether it looks only for this spelling of the name.
+        is_exact: bool,
+    },
+    /// The read of the stored scripts' names for the next command, a SCRIPT FLUSH inside MULTI.
+    ScriptNames,
 }
 
 /// Why a connection ended.
@@ -521,7 +526,11 @@ impl Connection {
             }
             Awaited::Attempt | Awaited::UserChange => {}
             Awaited::Element => return self.unblocked(request, outcome),
-            Awaited::Function => self.found_function(&outcome),
+            Awaited::Function { is_exact } => self.found_function(&outcome, is_exact),
+            Awaited::ScriptNames => self.found_stored(
+                &outcome,
+                "ERR cannot list the stored scripts; send SCRIPT FLUSH outside MULTI",
+            ),
             Awaited::Versions { keys } => return self.session.transaction.watch(keys, outcome),
             Awaited::Script { name } => self.found_script(name, &outcome, scripts),
         }

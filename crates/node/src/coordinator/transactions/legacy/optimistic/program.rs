@@ -18,6 +18,7 @@ use crate::resources::outbox::Outbox;
 use crate::siblings::Layout;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::split::assignment;
+use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::command::Command;
@@ -48,6 +49,8 @@ pub(crate) struct ProgramContext<'a> {
     pub(crate) routing: &'a Routing,
     pub(crate) groups: &'a GroupMap<Group>,
     pub(crate) scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// For PUBLISH and PUBSUB in scripts.
+    pub(crate) subscribers: &'a SubscriberCounts,
 }
 
 impl ProgramContext<'_> {
@@ -196,7 +199,9 @@ impl ProgramRun {
         };
         let at_ms = self.run_at_ms.take().unwrap_or(ctx.now.wall_ms);
         let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(at_ms), ctx.routing.protocol());
-        let mut done = sandbox.run(&self.program, ctx.scripts, Some(&mut ByKey(&mut original))).transaction;
+        let mut done = sandbox
+            .run(&self.program, ctx.scripts, ctx.subscribers, Some(&mut ByKey(&mut original)))
+            .transaction;
         self.lags_since = None;
         if !missing.is_empty() {
             self.run_at_ms = Some(at_ms);

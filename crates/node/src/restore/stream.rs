@@ -52,7 +52,11 @@ impl RestoredStream {
         require(read.name.len() <= MAX_KEY_BYTES, "the name of a consumer group is too long")?;
         require(self.stream.group(&read.name).is_none(), "two consumer groups have the same name")?;
         self.count(read.name.len())?;
-        let mut group = Group::new(Blob::from(&read.name[..]), read.last, read.read);
+        // The format of Redis 6 has no counters, so they are derived from the remaining entries.
+        let has_no_counters = matches!(self.counters, Some(rdb::Counters { more: None, .. }));
+        let delivered = || read.last.next().map_or(self.stream.len(), |next| self.stream.place(next)) as u64;
+        let entries_read = read.read.or_else(|| has_no_counters.then(delivered));
+        let mut group = Group::new(Blob::from(&read.name[..]), read.last, entries_read);
         for rdb::Consumer { name, seen_ms, active_ms, pending } in read.consumers {
             require(name.len() <= MAX_KEY_BYTES, "the name of a consumer is too long")?;
             require(group.consumer(&name).is_none(), "two consumers have the same name")?;

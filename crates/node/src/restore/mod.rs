@@ -1,0 +1,186 @@
+//! RESTORE: decodes a value in Redis's serialization format, for the frontend and for scripts.
+//!
+//! The value becomes ordinary commands, so it is validated like any other. A stream has state that
+//! no command sets, so `stream` builds and validates it, and it is written whole.
+
+mod stream;
+
+use bytes::Bytes;
+use proto::command::Command;
+use proto::commands::number::{parse_i64, parse_u64};
+use proto::commands::{check_key, parse_in};
+use proto::database::Database;
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_VALUE_BYTES};
+use proto::ops::{KeyWrite, Write};
+use proto::reply::Reply;
+use proto::slots::slot_of;
+use proto::stream_id::StreamId;
+use rdb::{Counters, Damaged, Elements, Input, Kind, Text};
+use stream::RestoredStream;
+
+/// The maximum number of arguments in one of the commands that build a value.
+const MAX_ARGUMENTS: usize = 8_192;
+
+/// The error for an existing key. It takes precedence over an invalid payload.
+pub const BUSY: &str = "BUSYKEY Target key name already exists.";
+
+/// A RESTORE with valid options.
+#[derive(Debug)]
+pub struct Restore {
+    /// The stored name of the key, if it must be absent.
+    pub absent: Option<Bytes>,
+    /// The commands that write the value, or the error for an invalid payload.
+    pub commands: Result<Vec<Command>, Reply>,
+}
+
+/// Collects the commands that build a value while its payload is decoded.
+struct ValueBuilder<'a> {
+    kind: Kind,
+    key: &'a Bytes,
+    commands: Vec<Vec<Bytes>>,
+    /// The fields that expire, with their times.
+    expiries: Vec<(Bytes, u64)>,
+    stream: RestoredStream,
+}
+
+fn word(text: &'static str) -> Bytes {
+    Bytes::from_static(text.as_bytes())
+}
+
+impl ValueBuilder<'_> {
+    fn command(&mut self, name: &'static str, words: impl IntoIterator<Item = Bytes>) {
+        self.commands.push([word(name), self.key.clone()].into_iter().chain(words).collect());
+    }
+
+    fn more(&mut self, name: &'static str, words: impl IntoIterator<Item = Bytes>) {
+        if self.commands.last().is_none_or(|command| command.len() >= MAX_ARGUMENTS) {
+            self.command(name, []);
+        }
+        self.commands.last_mut().expect("a command was just added").extend(words);
+    }
+}
+
+impl Elements for ValueBuilder<'_> {
+    type Error = Damaged;
+
+    fn has_pairs(&self) -> bool {
+        matches!(self.kind, Kind::Hash | Kind::SortedSet)
+    }
+
+    fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Damaged> {
+        let whole = |text| match text {
+            Text::Whole(text) => Ok(text),
+            Text::TooLong(_) => Err(Damaged(format!("an element has more than {MAX_VALUE_BYTES} bytes"))),
+        };
+        let (first, second) = (whole(first)?, second.map(whole).transpose()?);
+        match self.kind {
+            Kind::List => self.more("RPUSH", [first]),
+            Kind::Set => self.more("SADD", [first]),
+            Kind::Hash => self.more("HSET", [first, second.unwrap_or_default()]),
+            _ => self.more("ZADD", [second.unwrap_or_default(), first]),
+        }
+        Ok(())
+    }
+
+    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Damaged> {
+        self.stream.add_entry(id, &pieces)
+    }
+
+    fn end_entries(&mut self, counters: Counters) {
+        self.stream.counters = Some(counters);
+    }
+
+    fn add_group(&mut self, group: rdb::Group) -> Result<(), Damaged> {
+        self.stream.add_group(group)
+    }
+
+    fn skip_producers(&mut self) -> Result<(), Damaged> {
+        Err(Damaged(
+            "the stream has records of XADD IDMP, which Quartet does not support; `quartet import` copies it without them"
+                .to_owned(),
+        ))
+    }
+
+    fn skip_packed(&mut self, _: u64) -> Result<(), Damaged> {
+        Err(Damaged("a packed collection exceeds the size limit".to_owned()))
+    }
+
+    fn expiry(&mut self, field: Bytes, at_ms: u64) {
+        self.expiries.push((field, at_ms));
+    }
+}
+
+/// The commands that build the value of a payload.
+fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Command>, Reply> {
+    let (dialect, value) = rdb::open_payload(payload)
+        .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
+    let bad = |Damaged(why)| Reply::error(format!("ERR Bad data format: {why}"));
+    let none = || Reply::error("ERR Bad data format");
+    let (&byte, rest) = value.split_first().ok_or_else(none)?;
+    let mut input = Input::new(rest);
+    let kind = dialect.kind_of(byte).ok_or_else(none)?;
+    let mut builder = ValueBuilder {
+        kind,
+        key,
+        commands: Vec::new(),
+        expiries: Vec::new(),
+        stream: RestoredStream::default(),
+    };
+    match kind {
+        Kind::Module | Kind::Array => {
+            return Err(bad(Damaged("Quartet does not support arrays or module types".to_owned())));
+        }
+        Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
+            Text::Whole(content) => builder.command("SET", [content]),
+            Text::TooLong(_) => return Err(none()),
+        },
+        _ => rdb::read(&mut input, byte, &mut builder).map_err(bad)?,
+    }
+    if (builder.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
+        return Err(none());
+    }
+    if kind == Kind::Stream {
+        let key = database.stored(key);
+        let item = builder.stream.encode(&key).map_err(bad)?;
+        let slot = slot_of(&key);
+        return Ok(vec![Command::Write { slot, write: Write::Key(KeyWrite::Restore { key, item }) }]);
+    }
+    for (field, at_ms) in std::mem::take(&mut builder.expiries) {
+        let at_ms = Bytes::from(at_ms.min(MAX_FIELD_EXPIRY_MS).to_string());
+        builder.command("HPEXPIREAT", [at_ms, word("FIELDS"), word("1"), field]);
+    }
+    builder.commands.iter().map(|argv| parse_in(database, argv)).collect()
+}
+
+/// Parses `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`.
+pub fn parse(database: Database, argv: &[Bytes]) -> Result<Restore, Reply> {
+    check_key(&argv[1], database)?;
+    let (key, ttl_ms, payload) = (&argv[1], parse_i64(&argv[2]), &argv[3]);
+    let (mut replaces, mut is_absolute, mut words) = (false, false, argv[4..].iter());
+    while let Some(option) = words.next() {
+        // Access time and frequency are not stored.
+        match option.to_ascii_lowercase().as_slice() {
+            b"replace" => replaces = true,
+            b"absttl" => is_absolute = true,
+            b"idletime" | b"freq" if words.next().and_then(|number| parse_u64(number)).is_some() => {}
+            _ => return Err(Reply::error("ERR syntax error")),
+        }
+    }
+    let ttl_ms = ttl_ms.ok_or_else(|| Reply::error("ERR value is not an integer or out of range"))?;
+    if ttl_ms < 0 {
+        return Err(Reply::error("ERR Invalid TTL value, must be >= 0"));
+    }
+    let absent = (!replaces).then(|| database.stored(key));
+    let mut commands = match commands(database, key, payload) {
+        Ok(commands) => commands,
+        invalid => return Ok(Restore { absent, commands: invalid }),
+    };
+    if replaces {
+        commands.insert(0, parse_in(database, &[word("DEL"), key.clone()])?);
+    }
+    if ttl_ms > 0 {
+        let name = if is_absolute { "PEXPIREAT" } else { "PEXPIRE" };
+        commands.push(parse_in(database, &[word(name), key.clone(), Bytes::from(ttl_ms.to_string())])?);
+    }
+    Ok(Restore { absent, commands: Ok(commands) })
+}

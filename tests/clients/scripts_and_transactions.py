@@ -1,0 +1,104 @@
+"""Commands that need special handling inside a script or a transaction."""
+
+import hashlib
+from contextlib import ExitStack
+
+from cluster import Cluster
+from expect import holds, is_error, same
+from server_commands import OK, wait_until
+from wire import Wire
+
+CALL = "return redis.call(unpack(ARGV))"
+
+
+def transaction(wire: Wire, *commands: tuple[object, ...]) -> object:
+    return [wire.do(*each) for each in (("MULTI",), *commands, ("EXEC",))][-1]
+
+
+def test_publish_and_pubsub_count_the_subscribers_of_all_nodes(cluster: Cluster) -> None:
+    commands = [
+        ("PUBLISH", "counted", "m"),
+        ("SPUBLISH", "counted", "m"),
+        ("PUBSUB", "NUMSUB", "counted"),
+        ("PUBSUB", "CHANNELS", "counte?"),
+        ("PUBSUB", "SHARDCHANNELS", "counte?"),
+    ]
+
+    def everywhere(expected: list[object]) -> bool:
+        replies = []
+        for node in range(3):
+            with Wire(cluster.resp(node)) as wire:
+                replies.append(transaction(wire, *commands))
+                for keys in ([f"key{node}"], ["a", "b", "c"]):
+                    replies.append([wire.do("EVAL", CALL, len(keys), *keys, *each) for each in commands])
+        return all(each == expected for each in replies)
+
+    with ExitStack() as stack:
+        for node, command in enumerate([("SUBSCRIBE", "counted"), ("PSUBSCRIBE", "counte?"), ("SSUBSCRIBE", "counted")]):
+            stack.enter_context(Wire(cluster.resp(node))).do(*command)
+        wait_until(lambda: everywhere([2, 1, [b"counted", 1], [b"counted"], [b"counted"]]))
+    wait_until(lambda: everywhere([0, 0, [b"counted", 0], [], []]))
+
+
+def test_subscribe_in_a_transaction(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as other:
+        wire.do("WATCH", "joined")
+        is_error(transaction(wire, ("SUBSCRIBE", "first")), "EXECABORT")
+        same(transaction(wire, ("INCR", "joined"), ("SUBSCRIBE", "first", "second")), [1, [b"subscribe", b"first", 1]])
+        same(wire.reply(), [b"subscribe", b"second", 2])
+        same(other.do("PUBLISH", "second", "m"), 1)
+        same(wire.reply(), [b"message", b"second", b"m"])
+
+
+def test_restore_in_a_script_and_a_transaction(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        payload = transaction(wire, ("SELECT", 4), ("RPUSH", "dumped", "a", "b"), ("DUMP", "dumped"), ("DEL", "dumped"))[2]
+        for database in (0, 4):
+            wire.do("SELECT", database)
+            restore = ("RESTORE", "restored", 600_000, payload)
+            replies = transaction(wire, restore, restore, ("RESTORE", "invalid", 0, "x"), ("LPOP", "restored"))
+            same([replies[0], replies[3]], [OK, b"a"])
+            is_error(replies[1], "BUSYKEY")
+            is_error(replies[2], "ERR DUMP payload")
+            is_error(wire.do("EVAL", CALL, 0, *restore), "BUSYKEY")
+            is_error(wire.do("EVAL_RO", CALL, 0, *restore), "ERR Write commands")
+            same(wire.do("EVAL", CALL, 0, *restore, "REPLACE"), OK)
+            holds(wire.do("TTL", "restored") > 0, "the key has no expiry")
+            same(wire.do("LPOP", "restored", 9), [b"a", b"b"])
+
+
+def test_script_flush_keeps_its_place_in_a_transaction(cluster: Cluster) -> None:
+    loads = [("SCRIPT", "LOAD", f"return {number}") for number in (811, 812, 813)]
+    names = [hashlib.sha1(source.encode()).hexdigest() for *_, source in loads]
+    with Wire(cluster.resp(0)) as wire:
+        wire.do(*loads[0])
+        same(transaction(wire, loads[1], ("SCRIPT", "FLUSH"), ("DEL", "flush1", "flush2"), loads[2])[1], OK)
+        same(wire.do("SCRIPT", "EXISTS", *names), [0, 0, 1])
+
+
+def test_client_and_acl_commands_in_a_transaction(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as other:
+        number = other.do("CLIENT", "ID")
+        commands = [("CLIENT", "UNBLOCK", number), ("CLIENT", "KILL", "ID", number), ("CLIENT", "NO-EVICT", "ON"), ("ACL", "USERS")]
+        same(transaction(wire, *commands), [0, 1, OK, wire.do("ACL", "USERS")])
+        is_error(transaction(wire, ("ACL", "SETUSER", "queued")), "EXECABORT")
+
+
+def test_server_commands_in_a_script(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        for line in ("COMMAND COUNT", "COMMAND INFO get", "COMMAND GETKEYS get k", "CLUSTER KEYSLOT k", "OBJECT HELP"):
+            same(wire.do("EVAL", CALL, 0, *line.split()), wire.do(*line.split()))
+        is_error(wire.do("EVAL", CALL, 0, "SLOWLOG", "LEN"), "ERR 'slowlog|len' is not allowed from script: it applies")
+        is_error(wire.do("EVAL", CALL, 0, "CLIENT", "UNPAUSE"), "ERR This Redis command is not allowed from script")
+
+
+def test_pipelined_scripts_of_a_numbered_database_use_another_in_order(cluster: Cluster) -> None:
+    script = "local n = redis.call('INCR', 'left') redis.call('SELECT', 6) return {n, redis.call('INCR', 'left')}"
+    with Wire(cluster.resp(1)) as wire:
+        wire.do("SELECT", 5)
+        for _ in range(3):
+            wire.send("EVAL", script, 0)
+            wire.send("INCR", "left")
+        same([wire.reply() for _ in range(6)], [[1, 1], 2, [3, 2], 4, [5, 3], 6])
+        is_error(wire.do("EVAL", "return redis.call('MO' .. 'VE', 'left', 6)", 0), "ERR a script that starts in databases 1 to 15")
+        same(transaction(wire, ("GETDEL", "left"), ("SELECT", 6), ("GETDEL", "left")), [b"6", OK, b"3"])
