@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs test units of Redis 7.0, unchanged, against clusters of three real nodes: a fresh cluster for each unit, each unit through another node.
+# Runs test units of Redis 8.0 against clusters of three real nodes: a fresh cluster for each unit, each unit through another node.
 #
 # A test may be left out only if it is in skip.txt with its reason: `UNIT | NAME | REASON`, where NAME is the whole name, and the reason is
 # mostly a command or a DEBUG subcommand that is not here. What the suite leaves out by itself ("[ignore]") needs a line too. A line that matches nothing is an error,
@@ -11,16 +11,17 @@ set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
 binary=$(realpath "${QUARTET_BIN:?the path of the quartet binary}")
-suite=$(realpath "${REDIS_SOURCE:?the folder of the source of Redis 7.0}")/tests
+suite=$(realpath "${REDIS_SOURCE:?the source directory of Redis 8.0}")/tests
 # The default lies below the ports of outgoing connections.
 IFS=- read -r first_port last_port <<<"${TEST_PORTS:-12000-29999}"
 tls=()
 if [ "${1:-}" = --tls ]; then tls=(--tls) && shift; fi
 
-wanted=1105
+wanted=1786
 units=(type/string type/incr type/set type/hash type/list type/zset keyspace expire scan protocol slowlog dump tracking acl-v2)
+units+=(bitfield pubsubshard quit info-command)
 # These run in database 9, where every transaction and every script may use any keys.
-numbered=(multi pubsub scripting type/stream type/stream-cgroups bitops acl)
+numbered=(multi pubsub scripting type/stream type/stream-cgroups bitops acl functions pause introspection-2 type/hash-field-expire)
 units+=("${numbered[@]}")
 # They take minutes and belong to the soak: run.sh type/list-2 type/list-3 geo hyperloglog sort
 numbered+=(geo hyperloglog sort)
@@ -38,13 +39,13 @@ trap 'exit 130' INT TERM
 # The suite runs from a copy, because it reads certificates and writes temporary files in its own directory.
 cp -R "$suite" "$work/tests" && cd "$work" || exit 1
 mkdir -p tests/tls tests/tmp
-# The ACL units are tagged so that they skip external servers. Only their first blocks can run: the others start Redis with an ACL file.
-# The lines about MIGRATE, which is not supported, are dropped: later tests need the user that their test creates.
-for unit in acl acl-v2; do
-  sed -e '1s/ external:skip//' -e '/ACL DRYRUN .* MIGRATE /d' -e '/^}/q' "$suite/unit/$unit.tcl" >"tests/unit/$unit.tcl"
+# These units are tagged so that they skip external servers. Only their first blocks can run: the others need ACL files, replicas or DEBUG.
+for unit in acl acl-v2 pubsubshard type/hash-field-expire; do
+  sed -E -e '/^start_server/s/external:skip|needs:debug//g' -e '/^start_server/,${/^}/q}' \
+    "$suite/unit/$unit.tcl" >"tests/unit/$unit.tcl"
 done
-# The suite's own search also binds a port 10,000 higher. `run_unit` retries if this one is taken.
-echo 'proc find_available_port {start count} { expr {$start + $count} }' >>tests/support/util.tcl
+sed -i -f "$here/edits.sed" tests/unit/*.tcl tests/unit/type/*.tcl
+cat "$here/support.tcl" >>tests/support/util.tcl
 
 # `quartet dev` also listens up to 388 above its first port.
 random_port() { echo $((first_port + RANDOM % (last_port - first_port - 388))); }
@@ -97,21 +98,17 @@ run_unit() {
     cp data/tls/default.crt tests/tls/client.crt
     cp data/tls/default.key tests/tls/client.key
   fi
-  # These units turn Redis's encodings on and off with CONFIG SET, which here changes nothing, and compare values by DEBUG DIGEST-VALUE, which is not here: everything in
-  # them is tested but the names of encodings and the digests.
-  case "$unit" in
-    type/set | type/hash | type/list* | type/zset | keyspace) inside="--ignore-encoding --ignore-digest" ;;
-    # What needs DEBUG is tagged so, and a whole block of it is outside of any test.
-    scripting) inside="--tags -needs:debug" ;;
-    *) inside= ;;
-  esac
+  # The suite selects Redis's encodings with CONFIG SET, which has no effect here, and compares values with DEBUG DIGEST-VALUE.
+  local options=(--ignore-encoding --ignore-digest --tags -needs:repl)
+  # In this unit, DEBUG is also called outside of any test.
+  [ "$unit" != scripting ] || options+=(--tags -needs:debug)
   field 2 "$unit" | sort >"$work/listed"
   echo "== $unit, through node $((turn % 3 + 1))"
   # --durable: a test that meets an unexpected error has failed, and the unit goes on. --singledb: it stays in database 0, over all shards.
   case " ${numbered[*]} " in *" $unit "*) database= ;; *) database=--singledb ;; esac
   # The suite listens on a port of its own: where that one is taken nothing was tested yet, and another will do.
   for attempt in 1 2 3; do
-    TERM=dumb timeout -k 10 900 tclsh tests/test_helper.tcl --host 127.0.0.1 --port $((port + turn % 3)) --single "unit/$unit" $database --durable $inside --timeout 300 \
+    TERM=dumb timeout -k 10 900 tclsh tests/test_helper.tcl --host 127.0.0.1 --port $((port + turn % 3)) --single "unit/$unit" $database --durable "${options[@]}" --timeout 300 \
       --baseport "$(random_port)" "${tls[@]}" --skipfile "$work/listed" >"$work/output" 2>&1
     code=$?
     grep -q 'address already in use' "$work/output" || break

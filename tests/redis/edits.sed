@@ -1,0 +1,37 @@
+# Edits to the copy of the units. Each allows for one difference from Redis, so that the rest of a test can run.
+
+# MIGRATE is not supported.
+/ACL DRYRUN .* MIGRATE /d
+# INFO has no such fields.
+/assert.*total_blocking_keys/d
+/assert.*expired_subkeys/d
+# RESTORE always validates its payload, so users have no flag for that.
+/assert_equal {user /s/ sanitize-payload//
+# A blocked command that loses its permission counts as a call.
+/rejected_calls=1,failed_calls=0} \[cmdrstat blpop/d
+# The invalidations of a FLUSHALL can arrive after its reply, and must not reach the next test.
+/proc clean_all/,/^    }/s/r FLUSHALL$/&; after 500/
+# A replicated write can take longer than these expiries.
+/preserve expiration time of the field/,/^        }/{
+  s/hpexpire h1 20 /hpexpire h1 9000 /
+  s/] 1 20$/] 1 9000/
+}
+/\(MOVE to another DB\|COPY\) hash with fields to be expired/,/^        }/{
+  s/ 100 NX / 500 NX /
+  s/after 105/after 505/
+  s/wait_for_condition 40 10/wait_for_condition 40 50/
+}
+/Active Expire - deletes hash that all/,/^        }/{
+  s/ 100 FIELDS / 500 FIELDS /
+  s/{70 + /{470 + /
+}
+/hash events test/,/^    }/{
+  s/ PX 10 / PX 400 /
+  s/after 20$/after 500/
+  s/ 100 FIELDS 1 f3_hdel/ 400 FIELDS 1 f3_hdel/
+  s/after 200 /after 500 /
+}
+# An unblocked command is counted with its reply, which can follow that of the other client.
+/test .Blocking command accounted only once/,/^    }/s/assert_match {\*calls=1/$rd read; &/
+# A client counts as blocked from the start of its first attempt, which the next write must not overtake.
+s/^ *wait_for_blocked_client\(s_count [1-9]\)\?$/&; after 50/
