@@ -285,6 +285,14 @@ fn samples() -> Vec<(String, LogEntry)> {
             LogEntry::Admitted { proposed, replica: ReplicaId(2), nonce: u64::MAX, data_dir: 3, base: 9 },
         ),
         ("evict", LogEntry::Evict { proposed, victims }),
+        (
+            "record changes",
+            LogEntry::RecordChanges {
+                proposed,
+                scope: proto::watch::Scope::Prefix("k".into()),
+                max_bytes: 9,
+            },
+        ),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));

@@ -6,7 +6,10 @@ use super::single::Node;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+
+/// The command blocks when it has printed this many lines that the test has not read.
+const MAX_UNREAD_LINES: usize = 100_000;
 
 /// The command is killed when this is dropped.
 pub(crate) struct Running {
@@ -22,7 +25,7 @@ impl Running {
         let mut child =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the command starts");
         let (stdout, (sender, lines)) =
-            (BufReader::new(child.stdout.take().expect("it is piped")), channel());
+            (BufReader::new(child.stdout.take().expect("it is piped")), sync_channel(MAX_UNREAD_LINES));
         std::thread::spawn(move || {
             stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
