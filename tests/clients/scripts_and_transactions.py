@@ -43,7 +43,11 @@ def test_publish_and_pubsub_count_the_subscribers_of_all_nodes(cluster: Cluster)
 def test_subscribe_in_a_transaction(cluster: Cluster) -> None:
     with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as other:
         wire.do("WATCH", "joined")
-        is_error(transaction(wire, ("SUBSCRIBE", "first")), "EXECABORT")
+        other.do("SET", "joined", 0)
+        same(transaction(wire, ("SUBSCRIBE", "first")), None)
+        same(other.do("PUBLISH", "first", "m"), 0)
+        same(transaction(wire, ("SUBSCRIBE", "one"), ("UNSUBSCRIBE",)), [[b"subscribe", b"one", 1], [b"unsubscribe", b"one", 0]])
+        wire.do("WATCH", "joined")
         same(transaction(wire, ("INCR", "joined"), ("SUBSCRIBE", "first", "second")), [1, [b"subscribe", b"first", 1]])
         same(wire.reply(), [b"subscribe", b"second", 2])
         same(other.do("PUBLISH", "second", "m"), 1)
@@ -81,14 +85,29 @@ def test_client_and_acl_commands_in_a_transaction(cluster: Cluster) -> None:
         number = other.do("CLIENT", "ID")
         commands = [("CLIENT", "UNBLOCK", number), ("CLIENT", "KILL", "ID", number), ("CLIENT", "NO-EVICT", "ON"), ("ACL", "USERS")]
         same(transaction(wire, *commands), [0, 1, OK, wire.do("ACL", "USERS")])
-        is_error(transaction(wire, ("ACL", "SETUSER", "queued")), "EXECABORT")
+
+
+def test_users_and_cluster_settings_change_after_the_commit(cluster: Cluster) -> None:
+    setting = b"notify-keyspace-events"
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(1)) as other:
+        changes = [("ACL", "SETUSER", "queued"), ("INCR", "changed"), ("CONFIG", "SET", setting, "lK"), ("CONFIG", "GET", setting)]
+        wire.do("WATCH", "changed")
+        other.do("SET", "changed", 1)
+        same([transaction(wire, *changes), other.do("ACL", "GETUSER", "queued")], [None, None])
+        for command in (("MULTI",), *changes, ("EXEC",), ("GET", "changed")):
+            wire.send(*command)
+        same([wire.reply() for _ in range(7)][-2:], [[OK, 2, OK, [setting, b"lK"]], b"2"])
+        replies = transaction(other, ("ACL", "DELUSER", "queued"), ("CONFIG", "SET", setting, "?"), ("CONFIG", "SET", setting, ""))
+        same([replies[0], replies[2]], [1, OK])
+        is_error(replies[1], "ERR CONFIG SET failed")
 
 
 def test_server_commands_in_a_script(cluster: Cluster) -> None:
     with Wire(cluster.resp(0)) as wire:
         for line in ("COMMAND COUNT", "COMMAND INFO get", "COMMAND GETKEYS get k", "CLUSTER KEYSLOT k", "OBJECT HELP"):
             same(wire.do("EVAL", CALL, 0, *line.split()), wire.do(*line.split()))
-        is_error(wire.do("EVAL", CALL, 0, "SLOWLOG", "LEN"), "ERR 'slowlog|len' is not allowed from script: it applies")
+        is_error(wire.do("EVAL", CALL, 0, "CLUSTER", "MYID"), "ERR 'cluster|myid' is not allowed from script: it applies")
+        same(wire.do("EVAL", "return {redis.call('SLOWLOG', 'RESET'), redis.call('SLOWLOG', 'GET', 0)}", 0), [OK, []])
         is_error(wire.do("EVAL", CALL, 0, "CLIENT", "UNPAUSE"), "ERR This Redis command is not allowed from script")
 
 

@@ -133,9 +133,9 @@ def test_server_commands_in_a_transaction(cluster: Cluster) -> None:
         same(replies, [[b"databases", b"16"], name, 0, OK])
         same(other.do("EVALSHA", name, 0), 803)
         is_error(run(("FUNCTION", "FLUSH"), ("FCALL", "f", 0)), "EXECABORT")
-        is_error(run(("CONFIG", "SET", "maxmemory", 1)), "EXECABORT")
+        same(run(("CONFIG", "SET", "maxmemory", 0)), [OK])
         wire.do("WATCH", "watched")
-        is_error(run(("SLOWLOG", "RESET")), "EXECABORT")
+        same(run(("SLOWLOG", "RESET")), [OK])
 
 
 def test_a_flush_or_an_expiry_ends_a_blocked_group_read(cluster: Cluster) -> None:

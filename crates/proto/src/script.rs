@@ -219,6 +219,10 @@ pub trait Data {
     fn budget(&mut self) -> &mut Budget;
 }
 
+/// The end of the error for a script's command that the core cannot serve.
+pub const NODE_COMMAND: &str =
+    "it applies to one node or connection, and a script runs on its shard's leader; send it directly";
+
 /// Runs scripts.
 pub trait Interpreter: Send {
     /// Returns the script's reply, or `Err` if it exceeded a limit, in which case it has no effect.

@@ -10,6 +10,7 @@ use proto::commands::{
 };
 use proto::glob;
 use proto::reply::Reply;
+use proto::script::NODE_COMMAND;
 use proto::slots::slot_of;
 use proto::versions::REDIS_VERSION;
 
@@ -35,9 +36,7 @@ pub(super) fn reply(row: &Row, argv: &[Bytes], time_ms: u64) -> Reply {
         ("command|getkeysandflags", _) => command_getkeysandflags(rest),
         ("command|list", _) => command_list(rest, glob::matches),
         (name, _) if let Some(container) = name.strip_suffix("|help") => help(container),
-        (name, _) => Reply::error(format!(
-            "ERR '{name}' is not allowed from script: it applies to one node or connection, and a script runs on its shard's leader; send it directly"
-        )),
+        (name, _) => Reply::error(format!("ERR '{name}' is not allowed from script: {NODE_COMMAND}")),
     }
 }
 

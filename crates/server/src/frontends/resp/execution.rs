@@ -46,6 +46,9 @@ impl RespFrontend {
         if connection.is_closing && connection.session.account.is_none() {
             return;
         }
+        if let Some(exec) = connection.session.transaction.deferred.take() {
+            return self.continue_exec(connection, exec, core, others, now);
+        }
         let row = resolve(&head.argv);
         if let Ok(Row {
             family: Family::Connection(ConnectionCommand::Auth | ConnectionCommand::Hello),

@@ -13,7 +13,7 @@ use proto::outcome::Outcome;
 pub(crate) struct Audited(RequestId, Vec<Record>);
 
 impl Audited {
-    /// A queued command gets its record at EXEC.
+    /// A queued command gets its record at EXEC, and a deferred one when it runs.
     pub(crate) fn of(connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<Audited> {
         let record = |row: &Row, argv: &[Bytes]| {
             let record = Record::new(Event::of(row)?, connection.user(), Some(connection.remote), row.name);
@@ -22,7 +22,7 @@ impl Audited {
         let transaction = &connection.session.transaction;
         let records: Vec<Record> = match row.family {
             Family::Transaction(TransactionCommand::Exec) => {
-                transaction.lines().iter().filter_map(|line| record(line.row, &line.argv)).collect()
+                transaction.undeferred_lines().filter_map(|line| record(line.row, &line.argv)).collect()
             }
             _ if transaction.is_open() => return None,
             _ => vec![record(row, argv)?],
@@ -45,7 +45,7 @@ impl RespFrontend {
                     .into_iter()
                     .for_each(|record| self.shared.security.audit.write(|| record.ended_with(reply)));
             }
-            Dispatch::NoReply => drop(self.audited.insert((connection.id, request), records)),
+            Dispatch::NoReply => self.audited.entry((connection.id, request)).or_default().extend(records),
         }
     }
 

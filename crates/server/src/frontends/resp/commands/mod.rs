@@ -3,7 +3,7 @@
 //!
 //! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`.
-//! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`.
+//! * Data: `transactions` with `deferred`, `scripts`, `functions`, `pubsub`, `dump_restore`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
 
@@ -14,6 +14,7 @@ pub(super) mod client_kill;
 pub(super) mod cluster;
 pub(super) mod cluster_settings;
 pub(super) mod connection_commands;
+pub(super) mod deferred;
 pub(super) mod dump_restore;
 pub(super) mod faults;
 pub(super) mod functions;

@@ -4,11 +4,11 @@
 //! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
 //! command with invalid options is queued, and its error is one of the replies.
 
-use super::cluster_settings;
+use super::deferred::{DeferredCommand, DeferredExec, is_deferred};
 use crate::frontends::resp::access::exec_aborted;
-use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::{HiddenKeys, ReplyTransform};
+use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::{RespFrontend, Sibling};
 use crate::security::users::log::Context;
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use node::core::Core;
 use proto::command::{Command, Request};
 use proto::commands::resolve;
 use proto::commands::{
-    AclCommand, ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, TransactionCommand,
+    ConnectionCommand, Family, Meta, ParsedRequest, Row, ServerCommand, TransactionCommand,
 };
 use proto::database::{Database, plain};
 use proto::hlc::Timestamp;
@@ -26,6 +26,7 @@ use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::subscribers::ToSubscribers;
 use proto::time::Now;
+use std::collections::VecDeque;
 
 const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
 
@@ -40,6 +41,8 @@ pub(crate) enum Queued {
     ScriptFlush(Command),
     /// Runs in the frontend, at EXEC.
     Own(&'static Row, Vec<Bytes>),
+    /// Runs in the frontend, after the commit.
+    Deferred(&'static Row, Vec<Bytes>),
     /// Its reply is already known.
     Known(Reply),
 }
@@ -60,6 +63,8 @@ pub(crate) struct Transaction {
     watches: Vec<Watch>,
     /// The versions of a watched key could not be read.
     is_watch_lost: bool,
+    /// The EXEC in progress, if it has deferred commands.
+    pub(crate) deferred: Option<Box<DeferredExec>>,
 }
 
 #[derive(Debug, Default)]
@@ -69,6 +74,7 @@ struct Queue {
     bytes: usize,
     is_broken: bool,
     changes_functions: bool,
+    has_deferred: bool,
     /// The database for the next queued command; a queued SELECT changes it.
     database: Database,
 }
@@ -85,6 +91,13 @@ impl Transaction {
     /// The queued commands as the client sent them.
     pub(crate) fn lines(&self) -> &[QueuedLine] {
         self.queue.as_ref().map_or(&[], |queue| &queue.lines)
+    }
+
+    /// Those that run before or with the commit.
+    pub(crate) fn undeferred_lines(&self) -> impl Iterator<Item = &QueuedLine> {
+        self.queue.iter().flat_map(|queue| {
+            queue.lines.iter().filter(|line| !matches!(queue.commands[line.position], Queued::Deferred(..)))
+        })
     }
 
     /// The line that a command would have if it were queued next.
@@ -183,7 +196,7 @@ impl Transaction {
             Queued::Own(Row { family: Family::Wrapper, .. }, _) => {
                 Some("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI".to_owned())
             }
-            Queued::Own(row, argv) => rejection_of_own(row, argv, !self.watches.is_empty()),
+            Queued::Own(row, _) if !is_allowed(row) => Some(NOT_ALLOWED.to_owned()),
             Queued::Data(Command::Script(_) | Command::ToSubscribers(_)) => None,
             Queued::Data(command) if command.clone().into_step().is_none() => Some(NOT_ALLOWED.to_owned()),
             _ => None,
@@ -197,7 +210,15 @@ impl Transaction {
             let number = proto::commands::number::parse_i64(&argv[1]);
             queue.database = number.and_then(Database::selected).unwrap_or(queue.database);
         }
-        queue.commands.push(queued);
+        queue.commands.push(match queued {
+            Queued::Own(row, argv)
+                if is_deferred(row, &argv, !self.watches.is_empty(), queue.has_deferred) =>
+            {
+                queue.has_deferred = true;
+                Queued::Deferred(row, argv)
+            }
+            queued => queued,
+        });
         Reply::Simple("QUEUED")
     }
 
@@ -231,37 +252,14 @@ impl Transaction {
     }
 }
 
-/// The error for a command that the frontend cannot run as part of EXEC. It runs them before the
-/// core checks the watched keys, and without waiting for other nodes.
-fn rejection_of_own(row: &Row, argv: &[Bytes], has_watches: bool) -> Option<String> {
-    const IN_METADATA: &str = "users and cluster-wide settings cannot change atomically with keys";
-    let why = match row.family {
-        Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply) => IN_METADATA,
-        Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => IN_METADATA,
-        _ if has_watches && changes_the_node(row, argv) => {
-            "it would take effect even if a watched key has changed"
-        }
-        Family::Acl(_)
-        | Family::Connection(_)
-        | Family::Server(ServerCommand::BgSave | ServerCommand::BgRewriteAof | ServerCommand::Monitor) => {
-            return None;
-        }
-        _ if matches!(row.container(), Some("config" | "latency" | "module" | "slowlog")) => return None,
-        _ => return row.flags.contains(&"admin").then(|| NOT_ALLOWED.to_owned()),
-    };
-    Some(format!("{NOT_ALLOWED}: {why}; send '{}' separately", row.name))
-}
-
-fn changes_the_node(row: &Row, argv: &[Bytes]) -> bool {
-    use ConnectionCommand::{ClientKill, ClientPause, ClientUnblock, ClientUnpause};
-    use ServerCommand::{ConfigResetStat, ConfigSet, LatencyReset, SlowlogReset};
-    match row.family {
-        Family::Subscription(_)
-        | Family::Server(ConfigSet | ConfigResetStat | LatencyReset | SlowlogReset)
-        | Family::Connection(ClientKill | ClientPause | ClientUnblock | ClientUnpause) => true,
-        Family::Acl(AclCommand::Log) => argv[2..].iter().any(|word| word.eq_ignore_ascii_case(b"reset")),
-        _ => false,
-    }
+/// Whether the frontend can run a command as part of EXEC.
+fn is_allowed(row: &Row) -> bool {
+    use ServerCommand::{BgRewriteAof, BgSave, Monitor};
+    matches!(
+        row.family,
+        Family::Acl(_) | Family::Connection(_) | Family::Server(BgSave | BgRewriteAof | Monitor)
+    ) || matches!(row.container(), Some("config" | "latency" | "module" | "slowlog"))
+        || !row.flags.contains(&"admin")
 }
 
 /// What remains of a transaction after the frontend has done its part. The numbers are positions in
@@ -273,6 +271,7 @@ struct Prepared {
     transforms: Vec<(usize, ReplyTransform)>,
     /// Of a subscription command's confirmations, all but the first follow the reply of EXEC.
     confirmations: Vec<Reply>,
+    deferred: VecDeque<DeferredCommand>,
 }
 
 impl RespFrontend {
@@ -317,7 +316,7 @@ impl RespFrontend {
         others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
-        let Transaction { queue, watches, is_watch_lost } =
+        let Transaction { queue, watches, is_watch_lost, .. } =
             std::mem::take(&mut connection.session.transaction);
         let queue = queue.unwrap_or_default();
         if queue.is_broken || is_watch_lost {
@@ -339,18 +338,19 @@ impl RespFrontend {
         // A queued AUTH takes effect below. The other commands were checked for this user.
         let (account, restrictions) =
             (connection.session.account.clone(), connection.restrictions().cloned());
-        let Prepared { commands, known, transforms, confirmations } =
+        let Prepared { commands, known, transforms, confirmations, deferred } =
             self.prepare(connection, queue.commands, core, others, now);
-        let finish = |connection: &mut Connection, reply: Option<Reply>| match reply {
-            Some(reply) if confirmations.is_empty() => Dispatch::Reply(reply),
-            _ => connection
-                .reply_all(reply.filter(|_| !meta.is_silent).into_iter().chain(confirmations).collect(), now),
+        let mut exec = DeferredExec {
+            meta,
+            commands: deferred,
+            transform: ReplyTransform::Unchanged,
+            level_chosen: false,
+            reply: Reply::Nil,
+            confirmations,
         };
         if commands.is_empty() && watches.is_empty() {
-            return finish(
-                connection,
-                Some(Reply::Array(known.into_iter().map(|(_, reply)| reply).collect())),
-            );
+            exec.reply = Reply::Array(known.into_iter().map(|(_, reply)| reply).collect());
+            return connection.finish_exec(exec, now);
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
         connection.session.consistency.fill(&mut request);
@@ -361,10 +361,21 @@ impl RespFrontend {
             let listings = listings.map(|line| (Some(line.position), line.row, line.database)).collect();
             transform = ReplyTransform::HideKeys(Box::new(HiddenKeys { rights, listings, first: transform }));
         }
+        let is_deferred = !exec.commands.is_empty();
+        if is_deferred {
+            (exec.transform, exec.level_chosen) =
+                (std::mem::take(&mut transform), parsed.request.level_chosen);
+        }
+        let meta = CommandMeta { is_silent: meta.is_silent || is_deferred, ..meta };
         let next_account = std::mem::replace(&mut connection.session.account, account);
         let submitted = self.submit(connection, parsed, meta, transform, core, now);
         connection.session.account = next_account;
-        finish(connection, submitted.err())
+        match submitted {
+            Ok(request) if is_deferred => connection.awaited = Some((request, Awaited::Exec(None))),
+            Ok(_) => return connection.reply_all(exec.confirmations, now),
+            Err(rejection) => (exec.reply, exec.commands) = (rejection, VecDeque::new()),
+        }
+        connection.finish_exec(exec, now)
     }
 
     /// Runs the queued commands of the frontend, and collects those of the core.
@@ -377,7 +388,7 @@ impl RespFrontend {
         now: Now,
     ) -> Prepared {
         let mut prepared = Prepared::default();
-        let Prepared { commands, known, transforms, confirmations } = &mut prepared;
+        let Prepared { commands, known, transforms, confirmations, deferred } = &mut prepared;
         for (queued, at) in queue.into_iter().zip(0..) {
             match queued {
                 Queued::Data(Command::ToSubscribers(request)) => {
@@ -407,26 +418,62 @@ impl RespFrontend {
                     commands.push(delete);
                     transforms.push((at, ReplyTransform::Replace(Reply::OK)));
                 }
-                Queued::Own(row @ Row { family: Family::Subscription(command), .. }, argv) => {
-                    let replies = self.subscribe(connection, *command, row, &argv, core, now);
-                    let mut replies = replies.unwrap_or_else(|error| vec![error]).into_iter();
-                    known.extend(replies.next().map(|first| (at, first)));
-                    confirmations.extend(replies);
-                }
                 Queued::Own(row, argv) => {
-                    let reply = match self.run_local(connection, row, &argv, core, others, now) {
-                        Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) => reply,
-                        Dispatch::ReplyAndClose(reply) => {
-                            connection.is_closing = true;
-                            reply
-                        }
-                        Dispatch::NoReply => Reply::OK,
-                    };
-                    known.push((at, reply));
+                    let dispatch =
+                        self.run_queued(connection, (row, &argv), confirmations, core, others, now);
+                    known.push((at, connection.reply_in_exec(dispatch)));
+                }
+                Queued::Deferred(row, argv) => {
+                    known.push((at, Reply::Nil));
+                    deferred.push_back((at, row, argv));
                 }
             }
         }
         prepared
+    }
+
+    /// Runs a queued command that needs no other node.
+    pub(super) fn run_queued(
+        &mut self,
+        connection: &mut Connection,
+        (row, argv): (&'static Row, &[Bytes]),
+        confirmations: &mut Vec<Reply>,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Dispatch {
+        let Family::Subscription(command) = row.family else {
+            return self.run_local(connection, row, argv, core, others, now);
+        };
+        let replies = self.subscribe(connection, command, row, argv, core, now);
+        let mut replies = replies.unwrap_or_else(|error| vec![error]).into_iter();
+        let first = replies.next();
+        confirmations.extend(replies);
+        first.map_or(Dispatch::NoReply, Dispatch::Reply)
+    }
+}
+
+impl Connection {
+    /// Sends the reply of EXEC, unless deferred commands must run first.
+    fn finish_exec(&mut self, exec: DeferredExec, now: Now) -> Dispatch {
+        if !exec.commands.is_empty() {
+            self.defer(Box::new(exec));
+            return Dispatch::NoReply;
+        }
+        if exec.confirmations.is_empty() {
+            return Dispatch::Reply(exec.reply);
+        }
+        let reply = (!exec.meta.is_silent).then_some(exec.reply);
+        self.reply_all(reply.into_iter().chain(exec.confirmations).collect(), now)
+    }
+
+    /// The result of a queued command as an element of the reply of EXEC.
+    pub(super) fn reply_in_exec(&mut self, dispatch: Dispatch) -> Reply {
+        self.is_closing |= matches!(dispatch, Dispatch::ReplyAndClose(_));
+        match dispatch {
+            Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => reply,
+            Dispatch::NoReply => Reply::OK,
+        }
     }
 }
 
@@ -468,7 +515,7 @@ mod tests {
             assert!(!transaction.must_queue(row(line)), "{line}");
         }
         assert!(!transaction.queue.as_ref().expect("open").is_broken);
-        for line in ["SAVE", "SESSION TOKEN", "ACL DELUSER ann", "CONFIG SET maxmemory 1"] {
+        for line in ["SAVE", "SESSION TOKEN"] {
             assert!(!queue(&mut transaction, line), "{line}");
         }
         assert!(transaction.queue.as_ref().expect("open").is_broken);

@@ -117,6 +117,8 @@ pub(crate) enum Awaited {
     Attempt,
     /// A change of users.
     UserChange,
+    /// A transaction with deferred commands, or the one at this position.
+    Exec(Option<usize>),
     /// The read of the script for the next command, an EVALSHA.
     Script {
         /// Its SHA-1.
@@ -525,6 +527,9 @@ impl Connection {
                 self.session.rejections.setting(Setting::Session, !is_given, sends_reply);
             }
             Awaited::Attempt | Awaited::UserChange => {}
+            Awaited::Exec(at) => {
+                self.session.transaction.deferred.iter_mut().for_each(|exec| exec.record(at, &outcome))
+            }
             Awaited::Element => return self.unblocked(request, outcome),
             Awaited::Function { is_exact } => self.found_function(&outcome, is_exact),
             Awaited::ScriptNames => self.found_stored(

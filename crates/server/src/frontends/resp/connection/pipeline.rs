@@ -114,7 +114,7 @@ impl HiddenKeys {
 }
 
 impl ReplyTransform {
-    fn apply(self, reply: Reply) -> Reply {
+    pub(crate) fn apply(self, reply: Reply) -> Reply {
         match (self, reply) {
             (ReplyTransform::Dumped, reply) => node::state_machine::dump::dumped(reply),
             (_, reply) if reply.is_error() => reply,

@@ -121,7 +121,6 @@ impl Shared {
 
     /// Takes over another worker's part of the node-wide state, before a command on all workers.
     pub(crate) fn collect(&mut self, other: &mut Shared) {
-        self.slow_log.collect(&mut other.slow_log);
         self.latency.collect(&mut other.latency);
         self.command_stats.collect(&mut other.command_stats);
         self.trace.collect(&mut other.trace);

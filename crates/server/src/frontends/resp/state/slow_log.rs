@@ -8,6 +8,7 @@
 use super::settings::Settings;
 use crate::frontends::resp::connection::Connection;
 use crate::os::clock;
+use crate::security::locked;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::commands::{AclCommand, Family, Row, ServerCommand};
@@ -15,8 +16,7 @@ use proto::limits::MAX_SLOW_COMMANDS;
 use proto::reply::Reply;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The same truncation limits as in Redis.
@@ -30,9 +30,14 @@ pub(crate) struct SlowLog {
     /// `None` disables the log.
     slower_than: Option<Duration>,
     max_len: usize,
-    /// The next entry ID, shared with the clones of other workers.
-    next_id: Arc<AtomicI64>,
-    entries: VecDeque<SlowCommand>,
+    /// Shared with the clones of other workers.
+    entries: Arc<Mutex<Entries>>,
+}
+
+#[derive(Debug, Default)]
+struct Entries {
+    next_id: i64,
+    commands: VecDeque<SlowCommand>,
 }
 
 /// Under overload every command is slow, so logging one must neither allocate nor format.
@@ -73,7 +78,7 @@ impl SlowLog {
             settings.number("slowlog-log-slower-than").try_into().map(Duration::from_micros).ok();
         let max_len = usize::try_from(settings.number("slowlog-max-len")).unwrap_or(usize::MAX);
         self.max_len = max_len.min(MAX_SLOW_COMMANDS);
-        self.entries.truncate(self.max_len);
+        locked(&self.entries).commands.truncate(self.max_len);
     }
 
     /// Whether every command is logged.
@@ -94,33 +99,28 @@ impl SlowLog {
         if may_be_secret || row.flags.contains(&"no_auth") {
             return;
         }
-        let oldest = if self.entries.len() >= self.max_len { self.entries.pop_back() } else { None };
-        self.entries.push_front(SlowCommand {
-            number: self.next_id.fetch_add(1, Ordering::Relaxed),
+        let Entries { next_id, commands } = &mut *locked(&self.entries);
+        let oldest = if commands.len() >= self.max_len { commands.pop_back() } else { None };
+        commands.push_front(SlowCommand {
+            number: *next_id,
             at_s: (clock::wall_us() / 1_000_000) as i64,
             took,
             words: oldest.map(|oldest| oldest.words).unwrap_or_default().refilled(words),
             remote: connection.remote,
             name: connection.session.name.clone(),
         });
-        self.entries.truncate(self.max_len);
-    }
-
-    /// Takes over the entries of another worker.
-    pub(crate) fn collect(&mut self, other: &mut SlowLog) {
-        self.entries.append(&mut other.entries);
-        self.entries.make_contiguous().sort_by_key(|slow| -slow.number);
-        self.entries.truncate(self.max_len);
+        commands.truncate(self.max_len);
+        *next_id += 1;
     }
 
     /// SLOWLOG LEN.
     pub(crate) fn len(&self) -> Reply {
-        Reply::Int(self.entries.len() as i64)
+        Reply::Int(locked(&self.entries).commands.len() as i64)
     }
 
     /// SLOWLOG RESET.
-    pub(crate) fn reset(&mut self) -> Reply {
-        self.entries.clear();
+    pub(crate) fn reset(&self) -> Reply {
+        locked(&self.entries).commands.clear();
         Reply::OK
     }
 
@@ -133,7 +133,8 @@ impl SlowLog {
             Some(_) => return Reply::error("ERR count should be greater than or equal to -1"),
         };
         Reply::Array(
-            self.entries
+            locked(&self.entries)
+                .commands
                 .iter()
                 .take(usize::try_from(count).unwrap_or(usize::MAX))
                 .map(SlowCommand::shown)
