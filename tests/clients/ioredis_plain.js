@@ -84,6 +84,19 @@ run({
     same(await c.call('CONSISTENCY'), 'sequential');
     await refused('LEVEL', a.call('GET@strong', 'io:level'));
   },
+  'a change stream resumes at another node': async () => {
+    const stream = '__changes__:io:watch:';
+    const field = (fields, name) => fields[fields.indexOf(name) + 1];
+    const next = async (client, position) => {
+      const [[name, [[id, fields], ...rest]]] = await client.xread('BLOCK', 0, 'STREAMS', stream, position);
+      same([name, field(fields, 'key'), rest], [stream, 'io:watch:k', []]);
+      return { id, event: field(fields, 'event') };
+    };
+    const start = field(await a.xinfo('STREAM', stream), 'last-generated-id');
+    const [first] = await Promise.all([next(b, start), a.set('io:watch:k', 'v')]);
+    await a.del('io:watch:k');
+    same([first.event, (await next(c, first.id)).event], ['set', 'del']);
+  },
   'server': async () => {
     same(await a.ping(), 'PONG');
     same(await a.echo('hello'), 'hello');

@@ -1,4 +1,4 @@
-// The dashboard's long tests: logins, dead nodes, a proxy, themes, a narrow window and a large cluster.
+// The dashboard's long tests: logins, dead nodes, a watch, a proxy, themes, a narrow window and a large cluster.
 //
 // Arguments select suites by name.
 'use strict';
@@ -101,6 +101,41 @@ async function deadNodes(cluster, browser) {
     await victim.goto(`${cluster.url(3)}#/playground`);
     await see(victim, '#closed', 'The playground is off');
     await audit(victim, 'no-playground');
+  });
+}
+
+async function eventSource(cluster, browser) {
+  const redis = cluster.redis(1);
+  // The deadline outlasts an election.
+  const write = (key, value) => redis.call('WITH', key, 'linearizable', 'DEADLINE', 60_000, 'DO', 'SET', key, value);
+  await write('config/a', 'old');
+  const page = await openPage(browser, cluster.url(3));
+  const receive = (line) => page.waitForFunction((wanted) => globalThis.received.includes(wanted), line);
+
+  await test('an EventSource gets every change once across a restart of its node', async () => {
+    await page.evaluate(() => {
+      globalThis.received = [];
+      const source = new globalThis.EventSource('watch?prefix=config/&initial=true');
+      source.addEventListener('error', () => (globalThis.wasDisconnected = true));
+      for (const name of ['change', 'synced', 'reset', 'failed']) {
+        source.addEventListener(name, ({ data }) => {
+          const { event, value } = JSON.parse(data);
+          globalThis.received.push(name === 'change' ? `${event} ${value}` : name);
+        });
+      }
+    });
+    await receive('synced');
+    await write('config/a', 'before');
+    await receive('set before');
+    cluster.kill(3);
+    await page.waitForFunction(() => globalThis.wasDisconnected);
+    await write('config/a', 'during');
+    cluster.restart(3);
+    await receive('set during');
+    await write('config/b', 'after');
+    await receive('set after');
+    const wanted = ['listed old', 'synced', 'set before', 'set during', 'set after'];
+    assert.deepStrictEqual(await page.evaluate('received'), wanted);
   });
 }
 
@@ -290,6 +325,7 @@ async function manyNodes(cluster, browser) {
 const SUITES = [
   [logins, { password: 'open sesame' }],
   [deadNodes, {}],
+  [eventSource, { options: ['--shards', '4'] }],
   [behindProxy, {}],
   [keysAndClients, {}],
   [looks, {}],
