@@ -204,7 +204,7 @@ fn the_encoding_of_snapshot_tables_is_unchanged() {
 fn the_encoding_of_a_history_of_changes_is_unchanged() {
     const RECORDED: &str = include_str!("fixtures/shard-tables-history.txt");
     let mut before = Life(new_shard(), 0);
-    for scope in [Scope::Prefix("a".into()), Scope::Key("b".into())] {
+    for scope in [Scope::Prefix("a".into()), Scope::Key("b".into())].map(Some) {
         before.enter(&LogEntry::RecordChanges { proposed: Timestamp::ZERO, scope, max_bytes: 700 });
     }
     for line in ["SET b dropped", "SET a1 v PX 9000", "SADD a2 m", "SET unwatched v", "DEL b"] {

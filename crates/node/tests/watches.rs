@@ -7,6 +7,7 @@ use node::io::Input;
 use proto::command::Command;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
+use proto::eviction;
 use proto::ids::{ConnectionId, GroupId, NodeId};
 use proto::limits::{MAX_WATCH_HISTORY_BYTES, MAX_WATCH_VALUE_BYTES};
 use proto::outcome::Outcome;
@@ -265,4 +266,45 @@ fn a_blocking_pop_that_times_out_returns_the_session_token() {
     let mut cluster = cluster();
     assert_eq!(cluster.call(0, "WITH q linearizable META DO BLPOP q 0.1"), Reply::NilArray);
     assert!(cluster.achieved.token.is_some());
+}
+
+#[test]
+fn the_streams_of_one_read_end_at_the_same_time() {
+    let mut cluster = cluster();
+    let (near, far) = (present(&mut cluster, "{a}"), present(&mut cluster, "b"));
+    for line in ["SET b0 0", "MSET {a} 1 b 1", "SET b2 2", "SET {a} 3"] {
+        cluster.call(0, line);
+    }
+    for (count, expected) in [(9, vec![2, 3]), (2, vec![1, 2]), (1, vec![1])] {
+        cluster.pass(3_000);
+        // The node then has the first stream's changes at once.
+        read(&mut cluster, 1, "{a}", &near);
+        let line =
+            format!("XREAD COUNT {count} BLOCK 0 STREAMS __changes__:{{a}} __changes__:b {near} {far}");
+        let Reply::ByKey(streams) = call(&mut cluster, 1, &line) else { panic!("no changes") };
+        assert_eq!(streams.into_iter().map(|(_, all)| entries(all).0.len()).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn the_history_follows_the_memory_limit_without_a_watcher() {
+    let mut cluster = cluster();
+    let limit = |cluster: &mut Cluster, bytes: &str| {
+        let settings = [(eviction::MAXMEMORY, bytes), (eviction::POLICY, "allkeys-lru")];
+        let change =
+            Change::Settings(settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        cluster.inputs.push_back((0, Input::Change { change }));
+        cluster.pass(2_000);
+    };
+    let fill = |cluster: &mut Cluster| {
+        let start = present(cluster, "k");
+        (0..20).for_each(|_| drop(cluster.call(0, &format!("SET k {}", "x".repeat(60_000)))));
+        start
+    };
+    fill(&mut cluster);
+    limit(&mut cluster, "1000000");
+    assert_eq!(cluster.call(0, "DBSIZE"), Reply::Int(1), "nothing is evicted for the history");
+    limit(&mut cluster, "");
+    let start = fill(&mut cluster);
+    assert_eq!(entries(call(&mut cluster, 1, &format!("XRANGE __changes__:k ({start} +"))).0.len(), 20);
 }

@@ -314,8 +314,8 @@ pub enum LogEntry {
     RecordChanges {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
-        /// The keys.
-        scope: Scope,
+        /// The keys; `None` if only the size changes.
+        scope: Option<Scope>,
         /// The size of the shard's whole history from now on.
         max_bytes: u64,
     },

@@ -289,7 +289,7 @@ fn samples() -> Vec<(String, LogEntry)> {
             "record changes",
             LogEntry::RecordChanges {
                 proposed,
-                scope: proto::watch::Scope::Prefix("k".into()),
+                scope: Some(proto::watch::Scope::Prefix("k".into())),
                 max_bytes: 9,
             },
         ),

@@ -10,7 +10,7 @@ use crate::error::{Error, ErrorKind};
 use crate::operations;
 use crate::options::SetOptions;
 use bytes::Bytes;
-use proto::limits::MAX_CLOCK_OFFSET_MS;
+use proto::limits::{MAX_CLOCK_OFFSET_MS, MAX_WATCH_PREFIX_BYTES};
 use proto::watch::WatchEvent;
 use std::time::{Duration, Instant};
 
@@ -59,6 +59,11 @@ pub(crate) struct Claim {
 
 impl Claim {
     pub(crate) fn new(key: &[u8], options: &LockOptions) -> Result<Claim, Error> {
+        if !(1..=MAX_WATCH_PREFIX_BYTES).contains(&key.len()) {
+            return Err(Error::invalid(format!(
+                "the key of a lock must have 1 to {MAX_WATCH_PREFIX_BYTES} bytes"
+            )));
+        }
         if !TTLS.contains(&options.ttl) {
             return Err(Error::invalid("the time to live of a lock must be from one second to one year"));
         }

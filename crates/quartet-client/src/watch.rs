@@ -6,6 +6,7 @@ use crate::error::{Error, ErrorKind};
 use bytes::Bytes;
 use proto::limits::MAX_WATCH_SILENCE_MS;
 use proto::reply::Reply;
+use proto::session::BadToken;
 use proto::stream_id::StreamId;
 use proto::watch::{Follower, WatchEvent, WatchTarget, position};
 use std::collections::VecDeque;
@@ -57,23 +58,35 @@ impl WatchOptions {
 #[derive(Debug)]
 pub(crate) struct WatchState {
     follower: Follower,
+    /// Whether the cluster has rejected the session of the last command.
+    was_foreign: bool,
     pub(crate) events: VecDeque<WatchEvent>,
 }
 
 impl WatchState {
     pub(crate) fn new(WatchOptions { target, after, lists }: WatchOptions) -> WatchState {
-        WatchState { follower: Follower::new(target, after, lists), events: VecDeque::new() }
+        WatchState {
+            follower: Follower::new(target, after, lists),
+            was_foreign: false,
+            events: VecDeque::new(),
+        }
     }
 
     /// The next command. It waits for a change for at most `block`.
     pub(crate) fn command(&self, block: Duration) -> Result<Command, Error> {
         let command = Command::from_words(self.follower.command(block.as_millis() as u64))?;
         let wait = block + Duration::from_millis(MAX_WATCH_SILENCE_MS);
-        Ok(if self.follower.blocks() { command.waiting(wait) } else { command })
+        Ok(command.of_watch(if self.follower.blocks() { wait } else { Duration::ZERO }))
     }
 
     /// Handles the command's result. After an error, the same command is next.
     pub(crate) fn handle(&mut self, result: Result<Answer, Error>) -> Result<(), Error> {
+        // After a restore, the client drops its own session, so a second attempt succeeds.
+        let is_foreign =
+            result.as_ref().is_err_and(|error| error.message.contains(&BadToken::Foreign.to_string()));
+        if !std::mem::replace(&mut self.was_foreign, is_foreign) && is_foreign {
+            return Ok(());
+        }
         let (reply, reached) = match result {
             Ok(Answer { reply, achieved }) => {
                 (reply, achieved.map(|achieved| position::after(achieved.as_of)))
@@ -81,9 +94,22 @@ impl WatchState {
             Err(error) if error.is_too_old() && self.follower.lists() => (Reply::Error(error.message), None),
             Err(error) => return Err(error),
         };
-        let why = "the reply is not that of a change stream; check whether a stored key has its name";
+        let why = "the reply is not that of a change stream";
         self.events
             .extend(self.follower.handle(reply, reached).map_err(|_| Error::new(ErrorKind::Refused, why))?);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_of_another_cluster_gets_one_more_attempt() {
+        let mut state = WatchState::new(WatchOptions::prefix(""));
+        let mut is_repeated =
+            || state.handle(Err(Error::invalid(format!("ERR {}", BadToken::Foreign)))).is_ok();
+        assert_eq!([is_repeated(), is_repeated()], [true, false]);
     }
 }

@@ -11,6 +11,7 @@ use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use job::Job;
 use quartet_client::{LockOptions, blocking};
+use signal_hook::consts::SIGINT;
 use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -34,6 +35,10 @@ pub(crate) fn run(arguments: &Lock) -> Result<ExitCode, Failure> {
     let was_valid = Instant::now() < lock.valid_until();
     let released = lock.release();
     let code = result?;
+    if code == ExitCode::from(128 + SIGINT as u8) {
+        // A shell ends a loop only if its command dies from the signal.
+        let _is_ignored = signal_hook::low_level::emulate_default_handler(SIGINT);
+    }
     match released {
         Ok(true) => Ok(code),
         Err(error) if was_valid => {

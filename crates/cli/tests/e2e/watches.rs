@@ -121,6 +121,7 @@ fn a_user_gets_only_the_changes_that_it_may_read() {
         &format!("XREAD STREAMS __changes__: {start}"),
         "WITH __changes__: eventual DO XRANGE __changes__: - +",
         "XRANGE __changes__:m - +",
+        "WITH __changes__: sequential CHANGES DO XRANGE __changes__: - +",
     ] {
         let reply = format!("{:?}", user.call(line));
         assert!(reply.contains("mine:1") && !reply.contains("secret"), "{line}: {reply}");
@@ -142,9 +143,10 @@ fn a_user_gets_only_the_changes_that_it_may_read() {
     assert!(matches!(user.reply(), Reply::Error(text) if text.starts_with("TRYAGAIN")));
     admin.ok("MSET mine:2 a other:2 b");
     assert_eq!(events.expect("change").1["key"], "other:2");
-    admin.call("ACL DELUSER ann");
+    admin.ok("ACL SETUSER ann off");
     admin.ok("SET other:3 c");
-    assert_eq!(events.expect("failed").1["code"], "forbidden");
+    events.expect("behind");
+    assert_eq!(events.next(), None);
 }
 
 #[test]
@@ -152,6 +154,9 @@ fn a_user_gets_only_the_changes_that_it_may_read() {
 fn the_command_line_watches_one_database_and_a_disconnect_ends_the_read() {
     let cluster = TestCluster::start(1);
     let mut socket = Socket::connect(&cluster.node(1).resp);
+    for line in ["SELECT 2", "SET __change__:k stored", "SELECT 0"] {
+        socket.ok(line);
+    }
     let watch =
         Running::start(&cluster.node(1).resp, &["watch", "k", "--exact", "--db", "2", "--count", "1"]);
     assert_eq!(watch.json()["event"], "ready");

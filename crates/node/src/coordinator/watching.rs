@@ -168,7 +168,7 @@ impl Coordinator {
                 let (session, blocks) = (client.session.hlc, client.blocks);
                 let until = timeout_ms.filter(|_| blocks).map(|ms| now + Duration::from_millis(ms));
                 let clock = Timestamp::from_wall_ms(self.wall_ms + 1).max(session);
-                let terms = Terms { query, rights, session, clock, blocks, until };
+                let terms = Terms { query, rights, session, clock, blocks, until, end: None };
                 return self.watching.watches.begin(connection, Watcher::new(streams, terms));
             }
         };

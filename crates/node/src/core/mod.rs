@@ -537,6 +537,7 @@ impl Core {
             self.next_announce = now + self.config.announce_interval;
             self.announce_soon = false;
             self.announce();
+            self.resize_histories();
         }
     }
 

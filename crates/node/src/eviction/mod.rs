@@ -102,6 +102,11 @@ impl Eviction {
         }
     }
 
+    /// Chooses no victims for a moment, because memory is about to be freed in another way.
+    pub(crate) fn postpone(&mut self, now: Mono) {
+        self.next_sample = self.is_on().then_some(now + STALL_TIMEOUT / 2);
+    }
+
     /// Gives each replica the table that the policy needs, and reports accesses.
     pub(crate) fn tick(&mut self, ctx: &mut EvictionContext<'_>) {
         let order = self.settings.policy.map(|policy| policy.order);

@@ -208,7 +208,14 @@ impl LeaderState {
     /// Proposes to record the changes of a scope, unless the queue is long. The caller retries.
     pub(crate) fn propose_recording(&mut self, scope: Scope, max_bytes: u64) {
         if self.proposals.len() < 4 * MAX_WRITE_CHANNEL_WINDOW {
-            self.push(Proposal::RecordChanges(scope, max_bytes));
+            self.push(Proposal::RecordChanges(Some(scope), max_bytes));
+        }
+    }
+
+    /// Proposes a new size for the history of changes. Queued writes may wait for its memory.
+    pub(crate) fn propose_history_size(&mut self, max_bytes: u64) {
+        if !self.proposals.iter().any(|queued| matches!(queued, Proposal::RecordChanges(None, _))) {
+            self.push_front(Proposal::RecordChanges(None, max_bytes));
         }
     }
 

@@ -57,7 +57,7 @@ pub enum Proposal {
     /// Evicts keys.
     Evict(Victims),
     /// Starts or renews the recording of a scope, with the size of the history.
-    RecordChanges(Scope, u64),
+    RecordChanges(Option<Scope>, u64),
     /// An empty entry, which advances the safe time.
     Empty {
         /// The safe time that is needed.
@@ -119,7 +119,7 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
         Proposal::Evict(victims) => victims.weight_bytes(),
-        Proposal::RecordChanges(scope, _) => 32 + scope.bytes().len(),
+        Proposal::RecordChanges(scope, _) => 32 + scope.as_ref().map_or(0, |scope| scope.bytes().len()),
         Proposal::Metadata(change) => change.len(),
         Proposal::Admitted(..) | Proposal::Closed(_) | Proposal::Left(..) | Proposal::BatchOutcome { .. } => {
             48
@@ -163,7 +163,7 @@ pub(super) fn push_entry(
         Proposal::Empty { .. } => LogEntry::Empty { proposed },
         Proposal::Evict(victims) => LogEntry::Evict { proposed, victims: take(victims) },
         Proposal::RecordChanges(scope, max_bytes) => {
-            LogEntry::RecordChanges { proposed, scope: scope.clone(), max_bytes: *max_bytes }
+            LogEntry::RecordChanges { proposed, scope: scope.take(), max_bytes: *max_bytes }
         }
         &mut Proposal::Expire(most) => LogEntry::Expire { proposed, most },
         Proposal::Metadata(change) => LogEntry::Metadata { proposed, change: take(change) },

@@ -105,7 +105,8 @@ impl StateMachine {
         Frozen { slots, tables: self.tables(history), rebuilds: encode(self.rebuilds()) }
     }
 
-    fn history(&self) -> Option<&ChangeHistory> {
+    /// The history of changes, if any key is watched.
+    pub(crate) fn history(&self) -> Option<&ChangeHistory> {
         self.as_shard()?.history.as_deref()
     }
 

@@ -268,11 +268,8 @@ impl Watches {
 
     fn advance_watcher(&mut self, connection: ConnectionId, ctx: &WatchContext<'_>) {
         let Some(mut watcher) = self.watchers.remove(&connection) else { return };
-        let mut readers = watcher.readers.iter_mut().enumerate();
-        let result = readers.try_for_each(|(index, reader)| {
-            self.advance_reader((connection, index), reader, &watcher.terms, ctx)
-        });
-        if result.is_ok() && !watcher.is_complete() {
+        let result = self.advance_readers(connection, &mut watcher, ctx);
+        if matches!(result, Ok(false)) {
             self.watchers.insert(connection, watcher);
             return;
         }
@@ -280,6 +277,26 @@ impl Watches {
         let (as_of, seen) = watcher.times();
         let outcome = result.err().unwrap_or_else(|| done(watcher.into_reply(), as_of));
         self.finished.push(Finished { connection, outcome, seen });
+    }
+
+    /// Returns whether the request is complete.
+    fn advance_readers(
+        &mut self,
+        connection: ConnectionId,
+        watcher: &mut Watcher,
+        ctx: &WatchContext<'_>,
+    ) -> Result<bool, Outcome> {
+        loop {
+            for (index, reader) in watcher.readers.iter_mut().enumerate() {
+                self.advance_reader((connection, index), reader, &watcher.terms, ctx)?;
+            }
+            if !watcher.is_complete() {
+                return Ok(false);
+            }
+            if watcher.align() {
+                return Ok(true);
+            }
+        }
     }
 
     fn advance_reader(
@@ -301,7 +318,7 @@ impl Watches {
             feed.readers.remove(&id);
         } else {
             feed.readers.insert(id);
-            feed.want(reader.awaited_time());
+            feed.want(reader.awaited_time(terms));
             self.dirty.insert(number);
         }
         Ok(())

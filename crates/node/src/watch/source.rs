@@ -132,7 +132,6 @@ impl HeldPull {
         }
         self.next_proposal = ctx.now.mono + PROPOSAL_INTERVAL;
         let history = group.machine.as_shard().and_then(|shard| shard.history.as_deref());
-        let history = history.filter(|history| history.max_bytes() <= ctx.history_bytes);
         let recording = history.and_then(|history| history.recording(&self.pull.scope));
         if recording.is_none_or(|recording| recording.is_due(ctx.clock.peek(ctx.now.wall_ms).wall_ms())) {
             group.leader_state.propose_recording(self.pull.scope.clone(), ctx.history_bytes);

@@ -2,7 +2,7 @@
 //!
 //! A request that does not block reads up to the present. A blocking one whose timeout has passed
 //! does the same, so an empty reply always means that the leaders have confirmed that nothing has
-//! changed.
+//! changed. The streams of one reply all end at the same commit time, so none can starve another.
 
 use super::feed::Feed;
 use super::probe::Span;
@@ -38,6 +38,8 @@ pub(crate) struct Terms {
     pub(crate) blocks: bool,
     /// When it stops waiting.
     pub(crate) until: Option<Mono>,
+    /// The commit time at which all its streams end, once one has changes.
+    pub(crate) end: Option<Timestamp>,
 }
 
 /// The progress of a request in one stream.
@@ -47,8 +49,10 @@ pub(super) struct Reader {
     pub(super) stream: ChangeStream,
     pub(super) state: ReaderState,
     pub(super) span: Option<Span>,
-    entries: Vec<Reply>,
+    entries: Vec<(Timestamp, Reply)>,
     bytes: usize,
+    /// Whether it has stopped at its count or size.
+    is_full: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +74,7 @@ impl Watcher {
             span: None,
             entries: Vec::new(),
             bytes: 0,
+            is_full: false,
         };
         Watcher { terms, readers: streams.into_iter().map(reader).collect() }
     }
@@ -77,6 +82,30 @@ impl Watcher {
     pub(super) fn is_complete(&self) -> bool {
         self.readers.iter().all(|reader| reader.state == ReaderState::Done)
             || self.terms.blocks && self.readers.iter().any(|reader| !reader.entries.is_empty())
+    }
+
+    /// Cuts the streams of a complete request at a common time. Returns whether all have reached
+    /// it; the others continue.
+    pub(super) fn align(&mut self) -> bool {
+        let last = |reader: &Reader| reader.entries.last().map(|(at, _)| *at);
+        let limit = self.readers.iter().filter(|reader| reader.is_full).filter_map(last).min();
+        let end = limit.or_else(|| self.readers.iter().filter_map(last).max());
+        let Some(end) = end.filter(|_| self.readers.len() > 1) else { return true };
+        (self.terms.end, self.terms.blocks) = (Some(end), false);
+        let mut is_aligned = true;
+        for reader in &mut self.readers {
+            reader.is_full &= last(reader) == Some(end);
+            reader.entries.retain(|(at, _)| *at <= end);
+            if reader.position() >= Some(position::after(end)) {
+                reader.stream.start = Start::After(position::after(end));
+                continue;
+            }
+            is_aligned = false;
+            if reader.state == ReaderState::Done {
+                reader.state = ReaderState::Detached;
+            }
+        }
+        is_aligned
     }
 
     /// The time up to which the reply has all changes of all streams, and the newest time that it
@@ -96,11 +125,16 @@ impl Watcher {
             WatchQuery::Read { .. } => {
                 let streams: Vec<_> = readers
                     .filter(|reader| !reader.entries.is_empty())
-                    .map(|reader| (Reply::Bulk(reader.stream.name), Reply::Array(reader.entries)))
+                    .map(|reader| {
+                        (
+                            Reply::Bulk(reader.stream.name.clone()),
+                            Reply::Array(reader.into_entries().collect()),
+                        )
+                    })
                     .collect();
                 if streams.is_empty() { Reply::NilArray } else { Reply::ByKey(streams) }
             }
-            WatchQuery::Range { .. } => Reply::Array(readers.flat_map(|reader| reader.entries).collect()),
+            WatchQuery::Range { .. } => Reply::Array(readers.flat_map(Reader::into_entries).collect()),
             WatchQuery::Info => readers.filter_map(|reader| reader.span).next().map_or(Reply::Nil, info),
         }
     }
@@ -129,6 +163,10 @@ impl Reader {
         if let Start::After(position) = self.stream.start { Some(position) } else { None }
     }
 
+    fn into_entries(self) -> impl Iterator<Item = Reply> {
+        self.entries.into_iter().map(|(_, entry)| entry)
+    }
+
     /// Whether its position may be one that no shard has reached.
     pub(super) fn may_be_in_future(&self, terms: &Terms) -> bool {
         self.position().is_some_and(|position| position::time_of(position) > terms.clock)
@@ -151,18 +189,20 @@ impl Reader {
     }
 
     /// The time that the feed must reach, apart from changes.
-    pub(super) fn awaited_time(&self) -> Timestamp {
+    pub(super) fn awaited_time(&self, terms: &Terms) -> Timestamp {
         let position = self.position().map(position::complete_time);
-        position.max(self.span.map(|span| span.present)).unwrap_or_default()
+        position.max(self.span.map(|span| span.present)).max(terms.end).unwrap_or_default()
     }
 
     /// Takes the feed's changes after its position. Returns whether it needs no more.
     pub(super) fn read(&mut self, feed: &Feed, terms: &Terms) -> Result<bool, Reply> {
         let Some(mut position) = self.position() else { return Ok(false) };
         let (count, last, max_bytes) = match terms.query {
-            WatchQuery::Read { count } => (count, StreamId::MAX, MAX_WATCH_READ_BYTES),
+            WatchQuery::Read { count } => {
+                (count, terms.end.map_or(StreamId::MAX, position::after), MAX_WATCH_READ_BYTES)
+            }
             WatchQuery::Range { count, last } => (count, last, usize::MAX),
-            WatchQuery::Info => return Ok(feed.up_to() >= self.awaited_time()),
+            WatchQuery::Info => return Ok(feed.up_to() >= self.awaited_time(terms)),
         };
         let mut is_full = count == 0;
         for merged in feed.after(position).take_while(|merged| merged.id <= last) {
@@ -176,7 +216,7 @@ impl Reader {
             }
             let key = &merged.change.key;
             if terms.rights.as_ref().is_none_or(|rights| rights.may_read(Database::of(key), plain(key))) {
-                self.entries.push(merged.entry.clone());
+                self.entries.push((merged.change.at, merged.entry.clone()));
                 self.bytes += merged.change.weight_bytes();
             }
             position = merged.id;
@@ -186,7 +226,7 @@ impl Reader {
         if !is_full {
             position = position.max(position::after(feed.up_to()).min(last));
         }
-        self.stream.start = Start::After(position);
-        Ok(is_full || position >= last || !terms.blocks && feed.up_to() >= self.awaited_time())
+        (self.stream.start, self.is_full) = (Start::After(position), is_full);
+        Ok(is_full || position >= last || !terms.blocks && feed.up_to() >= self.awaited_time(terms))
     }
 }

@@ -1,5 +1,5 @@
 //! Row and parser of `WITH key <ladder> [AFTER token] [ID client:n] [MAXSTALE ms] [DEADLINE ms]
-//! [ACKS n] [META [TEXT]] DO command…`, which sets the options of one request.
+//! [ACKS n] [META [TEXT]] [CHANGES] DO command…`, which sets the options of one request.
 //!
 //! The key is first so that cluster clients and proxies route the whole command by it. It must be
 //! one of the keys of the command after DO. A ladder with spaces is one quoted argument. `AFTER
@@ -14,13 +14,14 @@ use crate::database::Database;
 use crate::limits::MAX_CLIENT_NAME_BYTES;
 use crate::log_entry::ClientRequestId;
 use crate::reply::Reply;
+use crate::watch::WatchRequest;
 use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[Row::new("with", -5, &["write", "denyoom"], Family::Wrapper)
     .docs("quartet", "quartet", "Runs one command with its own level, session, request ID or deadline.")
     .syntax(
         "key ladder [AFTER token] [ID client-and-number] [MAXSTALE milliseconds] [DEADLINE \
-             milliseconds] [ACKS nodes] [META [TEXT]] DO command [argument...]",
+             milliseconds] [ACKS nodes] [META [TEXT]] [CHANGES] DO command [argument...]",
     )
     .keys(1, 1, 1, &["RW update"])
     .acl(&[])];
@@ -31,7 +32,7 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
         return Err(Reply::error("ERR syntax error, WITH needs DO before the command"));
     }
     let (mut client, mut session, mut meta) = (None, InSession::Connection, Meta::Off);
-    let mut at = 3;
+    let (mut at, mut reads_changes) = (3, false);
     let inner = loop {
         let word = argv.get(at).ok_or_else(syntax)?;
         if is(word, "DO") {
@@ -41,6 +42,9 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
             at += 1;
         } else if is(word, "TEXT") && meta == Meta::Integers {
             meta = Meta::Text;
+            at += 1;
+        } else if is(word, "CHANGES") {
+            reads_changes = true;
             at += 1;
         } else if is(word, "ID") {
             client = Some(parse_request_id(argv.get(at + 1).ok_or_else(syntax)?)?);
@@ -67,7 +71,11 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
     if !row.key_positions(inner).into_iter().any(|at| inner[at] == argv[1]) {
         return Err(Reply::error("ERR the key after WITH must be a key of the command after DO"));
     }
-    let command = parse_row(row, inner, database)?;
+    let mut command = parse_row(row, inner, database)?;
+    if reads_changes && let Some(mut watch) = WatchRequest::of(&command) {
+        watch.stored = None;
+        command = Command::Changes(watch);
+    }
     if client.is_some() && !matches!(command, Command::Write { .. } | Command::Script(_)) {
         return Err(Reply::error("ERR ID requires a write whose keys are in one slot, or a script"));
     }
@@ -80,7 +88,7 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
 pub(super) fn inner_position(argv: &[Bytes]) -> Option<usize> {
     let mut at = 3;
     while !is(argv.get(at)?, "DO") {
-        at += if is(&argv[at], "META") || is(&argv[at], "TEXT") { 1 } else { 2 };
+        at += if ["META", "TEXT", "CHANGES"].iter().any(|flag| is(&argv[at], flag)) { 1 } else { 2 };
     }
     (at + 1 < argv.len()).then_some(at + 1)
 }

@@ -75,6 +75,7 @@ impl WatchRequest {
     #[inline]
     pub fn of(command: &Command) -> Option<Box<WatchRequest>> {
         let is_watch = match command {
+            Command::Changes(watch) => return Some(watch.clone()),
             Command::Read { read: Read::Stream(read), .. } => read.keys().iter().any(is_change_stream),
             Command::Write { write: Write::Stream(write), .. } => {
                 keys_with_group(write).iter().any(is_change_stream)

@@ -21,7 +21,9 @@ impl Client {
     /// See [`Watch::next_event`].
     pub fn watch(&self, options: WatchOptions) -> Result<Watch, Error> {
         let mut watch = Watch { client: self.clone(), state: WatchState::new(options) };
-        watch.fetch(BLOCK)?;
+        while watch.state.events.is_empty() {
+            watch.fetch(BLOCK)?;
+        }
         Ok(watch)
     }
 }

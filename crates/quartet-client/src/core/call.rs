@@ -165,7 +165,7 @@ impl Call {
             }
             Verdict::Behind(message) => {
                 self.behind = true;
-                if !self.command.wait.is_zero() {
+                if self.command.wait.is_some() {
                     // The next read of the watch should not wait at this node again.
                     routing.failed(now, &from);
                 }

@@ -46,8 +46,8 @@ pub struct Command {
     /// The level suffix of the command name (`GET@sequential`).
     ladder: Option<Ladder>,
     access: Access,
-    /// How long the node may hold it, if it reads a change stream.
-    pub(crate) wait: Duration,
+    /// How long the node may hold it, if it belongs to a watch.
+    pub(crate) wait: Option<Duration>,
 }
 
 impl Command {
@@ -66,7 +66,7 @@ impl Command {
                 first.len()
             )));
         }
-        Command { words, key: Some(first), ladder: None, access, wait: Duration::ZERO }.within_limits()
+        Command { words, key: Some(first), ladder: None, access, wait: None }.within_limits()
     }
 
     /// Creates a command without a key.
@@ -77,7 +77,7 @@ impl Command {
         if words.is_empty() {
             return Err(Error::invalid("the command is empty; specify a command name, such as PING"));
         }
-        Command { words, key: None, ladder: None, access, wait: Duration::ZERO }.within_limits()
+        Command { words, key: None, ladder: None, access, wait: None }.within_limits()
     }
 
     /// Creates a command from its name and arguments. The command table determines its keys and
@@ -167,14 +167,14 @@ impl Command {
         Ok(Command { ladder, ..command })
     }
 
-    /// Marks a read that the node may hold for this long. That time is added to the timeouts.
-    pub(crate) fn waiting(self, wait: Duration) -> Command {
-        Command { access: Access::Read, wait, ..self }
+    /// Marks a watch's read, which the node may hold for this long in addition to the timeouts.
+    pub(crate) fn of_watch(self, wait: Duration) -> Command {
+        Command { access: Access::Read, wait: Some(wait), ..self }
     }
 
     /// A command whose first key is `words[1]`. The node checks the limits.
     pub(crate) fn unchecked(words: Vec<Bytes>, access: Access) -> Command {
-        Command { key: words.get(1).cloned(), words, ladder: None, access, wait: Duration::ZERO }
+        Command { key: words.get(1).cloned(), words, ladder: None, access, wait: None }
     }
 
     fn within_limits(self) -> Result<Command, Error> {
@@ -248,6 +248,7 @@ impl Command {
             words.extend([Bytes::from_static(b"ID"), Bytes::from(id)]);
         }
         words.extend([Bytes::from_static(b"DEADLINE"), Bytes::from(deadline_ms.to_string())]);
+        words.extend(self.wait.map(|_| Bytes::from_static(b"CHANGES")));
         words.extend([Bytes::from_static(b"META"), Bytes::from_static(b"DO")]);
         words.extend(self.words.iter().cloned());
         words

@@ -65,8 +65,9 @@ impl Core {
         attempt: Duration,
     ) -> Call {
         let number = command.needs_request_id().then(|| self.lanes.take());
+        let wait = command.wait.unwrap_or_default();
         // A second node must get its turn after the first has used up the wait.
-        let (deadline, attempt) = (deadline + 2 * command.wait, attempt + command.wait);
+        let (deadline, attempt) = (deadline + 2 * wait, attempt + wait);
         Call::new(command, terms, number, now + deadline, attempt)
     }
 

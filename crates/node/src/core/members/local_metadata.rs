@@ -99,7 +99,12 @@ impl Core {
         if self.metadata.protocol() >= Versions::EVICTION {
             let (settings, own_limit) =
                 (EvictionSettings::of(&self.metadata.settings), self.config.memory_limit_bytes);
+            let old_limit = self.memory.limit_bytes();
             self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx));
+            if self.memory.limit_bytes() != old_limit && self.has_oversized_history() {
+                self.resize_histories();
+                self.eviction.postpone(self.now.mono);
+            }
         }
     }
 

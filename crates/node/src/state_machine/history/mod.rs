@@ -98,6 +98,10 @@ impl ChangeHistory {
         let complete_after = wider.map(|(_, recording)| recording.complete_after).fold(at, Timestamp::min);
         self.header.scopes.insert(scope, Recording { complete_after, renewed_ms: at.wall_ms() });
         self.find_oldest_renewal();
+        self.resize(max_bytes);
+    }
+
+    fn resize(&mut self, max_bytes: u64) {
         self.header.max_bytes = max_bytes;
         self.trim();
     }

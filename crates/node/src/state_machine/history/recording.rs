@@ -75,8 +75,11 @@ impl ShardMachine {
     /// Applies an entry's effect on the recorded scopes.
     pub(in crate::state_machine) fn update_recordings(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         match entry {
-            Some(LogEntry::RecordChanges { scope, max_bytes, .. }) => {
+            Some(LogEntry::RecordChanges { scope: Some(scope), max_bytes, .. }) => {
                 self.history.get_or_insert_default().renew(scope, at, *max_bytes);
+            }
+            Some(LogEntry::RecordChanges { max_bytes, .. }) => {
+                self.history.iter_mut().for_each(|history| history.resize(*max_bytes))
             }
             // Forced recovery: a watcher may have received changes that are now lost.
             Some(LogEntry::Admitted { replica, nonce, .. }) if *nonce == replica.0 => self.history = None,

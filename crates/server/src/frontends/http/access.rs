@@ -257,6 +257,14 @@ impl Caller {
     pub(super) fn refresh(&mut self) -> Result<bool, Problem> {
         let deleted = || Problem::new(StatusCode::FORBIDDEN, "forbidden", "this user was deleted");
         let account = self.app.security.users.table().successor(&self.account).ok_or_else(deleted)?;
+        let (old, new) = (&self.account.user, &account.user);
+        if !new.is_enabled
+            || new.is_open() != old.is_open()
+            || new.password_hashes().ne(old.password_hashes())
+        {
+            let why = "this user's login has changed; reconnect";
+            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", why));
+        }
         Ok(std::mem::replace(&mut self.account, account).user.rights != self.account.user.rights)
     }
 
