@@ -1,0 +1,83 @@
+"""Runs a command with a key as `WITH key level AFTER token [ID id] META DO command`.
+
+Once an attempt may have been applied, the call ends with the command's result or with
+`UnknownOutcomeError`, never with an error that means "not applied".
+"""
+
+import math
+from contextlib import nullcontext
+from typing import Any, NamedTuple
+
+from redis import RedisError
+
+from .command import Command
+from .context import Context
+from .errors import NETWORK_ERRORS, UnknownOutcomeError, rejects_request_id, unknown_outcome
+from .replies import Achieved, checked, fields, text
+from .request_ids import request_id
+
+
+class Answer(NamedTuple):
+    reply: Any
+    achieved: Achieved
+
+
+async def call(context: Context, command: Command) -> Answer:
+    with request_id() if command.may_write and not command.blocks else nullcontext() as identifier:
+        return await _Call(context, command, identifier).run()
+
+
+class _Call:
+    def __init__(self, context: Context, command: Command, identifier: str | None) -> None:
+        self._context = context
+        self._command = command
+        self._id = identifier
+        self._maybe_applied = False
+
+    async def run(self) -> Answer:
+        # A watch stays at a node that works, instead of returning to the leader of its name's slot.
+        key = None if self._command.blocks else self._command.key
+        try:
+            answer = await self._context.retry(key, self._attempt, self._can_resend)
+        except RedisError as error:
+            if self._maybe_applied and not isinstance(error, UnknownOutcomeError):
+                raise unknown_outcome(error) from error
+            raise
+        checked(answer.reply)
+        return answer
+
+    def _can_resend(self) -> bool:
+        return self._id is not None or not self._maybe_applied
+
+    async def _attempt(self, node: str, token: str) -> Answer:
+        pair = await self._exchange(node, token)
+        if rejects_request_id(pair) and not self._maybe_applied:
+            # Only the node knows whether the keys share a shard, and which step of a ladder applies.
+            self._id = None
+            pair = await self._exchange(node, token)
+        try:
+            reply, metadata = checked(pair)
+        except UnknownOutcomeError:
+            self._maybe_applied = True
+            raise
+        meta, session = fields(metadata), self._context.session
+        if meta["token"]:
+            session.observe(text(meta["token"]), token)
+        achieved = session.achieved = Achieved.parse(meta)
+        return Answer(reply, achieved)
+
+    async def _exchange(self, node: str, token: str) -> Any:
+        context, command = self._context, self._command
+        options = [*context.terms.words(), "AFTER", token, *(["ID", self._id] if self._id else [])]
+        timeout = context.timeout or (math.inf if command.blocks else None)
+        link = await context.transport.connect(node, private=timeout is not None)
+        reply = None
+        try:
+            await link.send([["WITH", command.key, *options, "META", "DO", *command.words]])
+            reply = await link.read(binary=command.is_binary, timeout=timeout)
+        except NETWORK_ERRORS:
+            self._maybe_applied = command.may_write
+            raise
+        finally:
+            await link.release(reusable=reply is not None)
+        return reply

@@ -1,0 +1,49 @@
+"""Classes of commands. A test compares `READS` and `WRITES` with a node's `COMMAND`.
+
+A command that is in no class still runs at its level and in its session, but is never resent.
+"""
+
+
+def _names(names: str) -> frozenset[str]:
+    return frozenset(names.split())
+
+
+# The commands that WITH accepts.
+READS = _names("""
+    bitcount bitfield_ro bitpos conflicts describe eval_ro evalsha_ro exists expiretime fcall_ro geodist
+    geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getrange hexists hexpiretime
+    hget hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield hscan hstrlen httl hvals lcs lindex llen
+    lpos lrange memory mget object pexpiretime pfcount pttl scard sdiff sinter sintercard sismember
+    smembers smismember sort_ro srandmember sscan strlen substr sunion touch ttl type xinfo xlen
+    xpending xrange xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember
+    zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan
+    zscore zunion
+""")
+WRITES = _names("""
+    append bitfield bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr decrby
+    del delex delifeq eval evalsha expire expireat fcall geoadd georadius georadiusbymember
+    geosearchstore getdel getex getset hdel hexpire hexpireat hgetdel hgetex hincrby hincrbyfloat hmset
+    hpersist hpexpire hpexpireat hset hsetex hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop
+    lpush lpushx lrem lset ltrim move mset msetex msetnx persist pexpire pexpireat pfadd pfmerge psetex
+    rename renamenx rpop rpoplpush rpush rpushx sadd sdiffstore set setbit setex setnx setrange
+    sinterstore smove sort spop srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex
+    xgroup xreadgroup xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore
+    zrem zremrangebylex zremrangebyrank zremrangebyscore zunionstore
+""")
+# Reads that WITH does not accept.
+OTHER_READS = _names("dbsize dump keys randomkey scan unwatch wait waitaof watch")
+BLOCKING = _names("blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin wait waitaof")
+# These have no level, so the wrapped client runs them.
+PLAIN = _names("""
+    acl bgrewriteaof bgsave client cluster command config echo function info lastsave latency module
+    ping publish pubsub quartet role save script sentinel slowlog spublish time
+""")
+# These would change a pooled connection, or bypass the level or the session.
+REJECTED = _names("""
+    auth consistency discard exec hello monitor multi psubscribe punsubscribe quit reset select session
+    ssubscribe subscribe sunsubscribe unsubscribe with
+""")
+
+KEY_IS_SECOND = _names("bitop memory object xgroup xinfo")
+KEY_COUNT_IS_FIRST = _names("lmpop msetex sintercard zdiff zinter zintercard zmpop zunion")
+KEY_COUNT_IS_SECOND = _names("blmpop bzmpop eval eval_ro evalsha evalsha_ro fcall fcall_ro")

@@ -1,0 +1,47 @@
+"""Sessions. Invariant: a session never loses a dependency, in whatever order replies arrive."""
+
+from .errors import SessionError
+from .mutex import MUTEX
+from .replies import Achieved
+from .tokens import covers, is_well_formed
+
+
+class Session:
+    """What a program has written and read. Threads and tasks can share one.
+
+    An invalid `token` raises `SessionError`, here or at the first command. With `drop_invalid`,
+    the session continues without it.
+    """
+
+    def __init__(self, token: str | None = None, *, drop_invalid: bool = False) -> None:
+        if token and not is_well_formed(token):
+            if not drop_invalid:
+                raise SessionError("cannot resume the session: the token is malformed; use Session.token")
+            token = None
+        self.achieved: Achieved | None = None
+        """The metadata of the latest reply; `None` after pipelines and commands without a key."""
+        self._unverified = token.split(".") if token else []
+        self._droppable = frozenset(self._unverified if drop_invalid else ())
+        self._issued: list[str] = []
+
+    @property
+    def token(self) -> str | None:
+        """The text that continues this session elsewhere; `None` for a new session."""
+        with MUTEX:
+            return ".".join(self._unverified + self._issued) or None
+
+    def observe(self, token: str, sent: str = "") -> None:
+        """Records the token that a node returned for a request with the tokens `sent`."""
+        replaced = sent.split(".")
+        with MUTEX:
+            self._unverified = [old for old in self._unverified if old not in replaced]
+            kept = [old for old in self._issued if old not in replaced and not covers(token, old)]
+            self._issued = kept if any(covers(old, token) for old in kept) else [*kept, token]
+
+    def recover(self, rejected: str) -> bool:
+        """Drops the initial token, if allowed. Returns whether the rejected request can be repeated."""
+        if self._droppable.isdisjoint(rejected.split(".")):
+            return False
+        with MUTEX:
+            self._unverified = []
+        return (self.token or "new") != rejected

@@ -1,0 +1,130 @@
+"""Follows a change stream. The state advances only after a reply, so any step can be repeated.
+
+A listing takes the present position, describes the keys, takes the present again, and replays the
+changes between the two. At the second position, the reader's copy equals the store.
+"""
+
+import re
+from dataclasses import replace
+from typing import Any
+
+from redis import RedisError
+from redis.client import NEVER_DECODE
+
+from .command import Command
+from .context import MAX_DELAY_S, Context
+from .dispatch import execute
+from .errors import TooOldError, is_temporary
+from .events import Change, Status
+from .replies import fields, text
+from .session import Session
+from .terms import Terms
+
+Events = list[Change | Status]
+
+BLOCK_S = 1.0
+# A node reports within three seconds that it is cut off. A longer silence is a failure of the node.
+_TIMEOUT_S = BLOCK_S + 5
+_PAGE = 128
+_SCAN_COUNT = 2000
+
+
+class Follower:
+    def __init__(
+        self, context: Context, target: bytes, *, exact: bool, initial: bool = False, after: str | None = None
+    ) -> None:
+        # With its own session, the watch does not wait for the reader's unresolved writes.
+        self._context = replace(context, session=Session(), terms=Terms(), retry_for=0, timeout=_TIMEOUT_S)
+        self._reader = context.session
+        self._target, self._exact, self._initial = target, exact, initial
+        self._stream = (b"__change__:" if exact else b"__changes__:") + target
+        self._position = self._listed_at = after or ""
+        self._cursor: bytes | None = None
+        self._keys: list[bytes] = []
+        self._step = self._resume if after else self._start
+        self._block_s = BLOCK_S
+
+    async def poll(self, block_s: float = BLOCK_S) -> Events:
+        """Sends one command and returns its events."""
+        self._block_s = block_s
+        try:
+            events = await self._step()
+        except RedisError as error:
+            if isinstance(error, TooOldError) and self._initial:
+                self._step = self._start
+                return [Status("reset")]
+            if not is_temporary(error):
+                raise
+            await self._context.transport.sleep(MAX_DELAY_S)
+            return [Status("behind", error=error)]
+        # Progress alone must not move the reader's session ahead of its replicas.
+        if (token := self._context.session.token) and any(isinstance(event, Change) for event in events):
+            self._reader.observe(token)
+        return events
+
+    async def _start(self) -> Events:
+        self._position = await self._present()
+        self._keys, self._cursor = ([self._target], None) if self._exact else ([], b"0")
+        self._step = self._list if self._initial else self._follow
+        return [Status("ready", None if self._initial else self._position)]
+
+    async def _list(self) -> Events:
+        if page := self._keys[:_PAGE]:
+            items = zip(page, await self._send("DESCRIBE", *page), strict=True)
+            del self._keys[:_PAGE]
+            entries = (fields(item) | {"key": key, "event": "listed"} for key, item in items if item)
+            return [Change.parse(None, entry) for entry in entries]
+        if self._cursor:
+            pattern = re.sub(rb"[*?\[\]\\]", rb"\\\g<0>", self._target) + b"*"
+            cursor, self._keys = await self._send(
+                "SCAN", self._cursor, "MATCH", pattern, "COUNT", _SCAN_COUNT
+            )
+            self._cursor = None if cursor == b"0" else cursor
+        else:
+            self._listed_at, self._step = await self._present(), self._replay
+        return []
+
+    async def _replay(self) -> Events:
+        page = await self._send("XRANGE", self._stream, f"({self._position}", self._listed_at, "COUNT", _PAGE)
+        events: Events = [replace(change, id=None) for change in self._take(page)]
+        if len(page) < _PAGE:
+            self._advance(self._listed_at)
+            self._step = self._follow
+            events.append(Status("synced", self._position))
+        return events
+
+    async def _resume(self) -> Events:
+        events: Events = [Status("ready", self._position), *await self._read()]
+        self._step = self._follow
+        return events
+
+    async def _follow(self) -> Events:
+        changes = await self._read("BLOCK", max(1, round(self._block_s * 1000)))
+        return [*changes] or [Status("progress", self._position)]
+
+    async def _read(self, *options: str | int) -> list[Change]:
+        streams = await self._send("XREAD", *options, "STREAMS", self._stream, self._position)
+        changes = self._take(dict(streams or ()).get(self._stream, []))
+        if achieved := self._context.session.achieved:
+            self._advance(_position_after(achieved.as_of))
+        return changes
+
+    def _take(self, entries: list[Any]) -> list[Change]:
+        if entries:
+            self._position = text(entries[-1][0])
+        return [Change.parse(text(position), fields(entry)) for position, entry in entries]
+
+    def _advance(self, position: str) -> None:
+        self._position = max(self._position, position, key=lambda each: [*map(int, each.split("-"))])
+
+    async def _present(self) -> str:
+        return text(fields(await self._send("XINFO", "STREAM", self._stream))["last-generated-id"])
+
+    async def _send(self, *words: Any) -> Any:
+        return await execute(self._context, Command(*words, **{NEVER_DECODE: True}))
+
+
+def _position_after(timestamp: int) -> str:
+    """The position after all changes up to a commit timestamp."""
+    milliseconds, counter = divmod(timestamp, 1 << 16)
+    return f"{milliseconds}-{counter << 32 | 0xFFFF_FFFF}"

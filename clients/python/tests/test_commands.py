@@ -1,0 +1,100 @@
+"""Every form of command runs at its level and in its session."""
+
+import re
+from importlib import metadata, resources
+
+import pytest
+from redis import AuthenticationError, DataError, ResponseError, WatchError
+from support import PORTS, plain
+
+from quartet_client import LevelError
+from quartet_client._core import command_table
+from quartet_client._core.command import Command
+
+FORMS = {
+    "keyless": lambda db, key: key.encode() in db.scan_iter(key, 10_000),
+    "pipeline": lambda db, key: db.pipeline(False).getdel(key).get(key).execute() == [b"1", None],
+    "transaction": lambda db, key: db.pipeline().incr(key).incr(f"{key}2").execute() == [2, 1],
+    "script": lambda db, key: db.register_script(f"return redis.call('incr', KEYS[1]) --{key}")([key]) == 2,
+    "blocking": lambda db, key: db.blpop([f"{key}2"], 0.01) is None,
+    "several slots": lambda db, key: db.rename(key, f"{key}2"),
+}
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_level_and_session_apply(db, key, form):
+    db.set(key, 1)
+    with pytest.raises(LevelError):
+        FORMS[form](db.at("causal"), key)
+    with db.session() as session:
+        assert FORMS[form](db, key)
+        assert session.token
+
+
+def test_weak_writes_of_several_keys(db, key):
+    causal, keys = db.at("causal", acks=2), [f"{{{key}}}a", f"{{{key}}}b"]
+    assert causal.mset(dict.fromkeys(keys, 1))
+    assert causal.pipeline(False).incr(keys[0]).mget(keys).execute() == [2, [b"2", b"1"]]
+
+
+def test_a_pipeline_loads_its_scripts_and_can_return_errors(db, key):
+    pipe = db.pipeline().set(key, "text").incr(key)
+    db.register_script(f"return '{key}'")(client=pipe)
+    stored, error, returned = pipe.execute(raise_on_error=False)
+    assert (stored, type(error), returned) == (True, ResponseError, key.encode())
+
+
+def test_watch_aborts_only_its_own_transaction(db, key):
+    with db.pipeline() as pipe:
+        pipe.watch(key)
+        db.set(key, 1)
+        assert pipe.get(key) == b"1"
+        pipe.multi()
+        with pytest.raises(WatchError):
+            pipe.incr(key).execute()
+        pipe.watch(key)
+    db.set(key, 5)
+    assert db.pipeline().incr(key).execute() == [6]
+
+
+def test_nothing_runs_at_another_level(db, key):
+    with pytest.raises(LevelError):
+        db.at("strong").set(key, 1)
+    with pytest.raises(LevelError):
+        db.at("strong").pipeline().set(key, 1).execute()
+    with pytest.raises(DataError):
+        db.execute_command("SET@eventual", key, 1)
+    with pytest.raises(DataError):
+        db.select(1)
+    assert db.get(key) is None
+
+
+def test_a_failed_login_is_not_an_unknown_outcome(connect_as, key):
+    db = connect_as("sync", username="nobody", password="wrong", retry=None)
+    with pytest.raises(AuthenticationError):
+        db.incr(key)
+    with pytest.raises(AuthenticationError):
+        next(db.watch(key))
+
+
+def test_the_command_table_matches_the_node():
+    node = plain(PORTS[0], decode_responses=True)
+    node.response_callbacks.clear()
+    rows = [row for top in node.command() if top[0].endswith("@linearizable") for row in top[9] or [top]]
+    names = set()
+    for row in filter(lambda row: row[8], rows):
+        command = Command(re.split("[@|]", row[0])[0], 1, 2, 3)
+        names.add(command.name)
+        assert command.may_write == ("readonly" not in row[2]), row
+        if not command.name.startswith("xread"):
+            assert command.key == (row[3] or row[8][0]["begin_search"]["spec"]["index"] + 1), row
+            assert command.blocks == ("blocking" in row[2]), row
+    assert names == command_table.READS | command_table.WRITES
+
+
+def test_the_wheel_is_typed_and_its_first_example_works(capsys):
+    assert resources.files("quartet_client").joinpath("py.typed").is_file()
+    example = re.search("```python\n(.*?)```", metadata.metadata("quartet-client")["Description"], re.S)[1]
+    assert '"127.0.0.1", port=7001' in example
+    exec(example.replace("7001", str(PORTS[0])), {})
+    assert capsys.readouterr().out.splitlines() == re.findall(r"print.*# (.*)", example)

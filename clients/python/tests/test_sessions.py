@@ -1,0 +1,100 @@
+"""Sessions and request IDs, with concurrency and forks."""
+
+import asyncio
+import os
+
+import pytest
+import redis.asyncio
+from support import HOST, LIMIT_S, PORTS, forged, plain, until
+
+from quartet_client import AsyncQuartet, Session, SessionError
+from quartet_client._core.request_ids import request_id
+
+
+def test_replies_in_any_order_lose_no_dependency(connect_as, key):
+    def token_of(port, level):
+        db = connect_as("sync", port)
+        with db.session() as own:
+            db.at(level).set(f"{key}{port}{level}", 1)
+        return own.token
+
+    older, newer = token_of(PORTS[0], "sequential"), token_of(PORTS[0], "sequential")
+    tentative = [token_of(port, "causal") for port in PORTS]
+    session = Session()
+    session.observe(newer)
+    session.observe(older)
+    assert session.token == newer
+    for token in tentative:
+        session.observe(token)
+    assert set(tentative) <= set(session.token.split("."))
+
+
+def test_an_eventual_read_keeps_the_session(db, key):
+    db.set(key, 1)
+    token = db.current_session.token
+    db.at("eventual").get(key)
+    assert db.current_session.token == token
+
+
+def test_tasks_inherit_a_session_or_open_their_own(key):
+    async def visit(db, name):
+        with db.session() as session:
+            await asyncio.gather(*(db.at("causal").incr(f"{name}{n % 5}") for n in range(20)))
+            assert db.current_session is session
+            return await db.at("sequential").mget(f"{name}{n}" for n in range(5))
+
+    async def main():
+        async with AsyncQuartet(redis.asyncio.RedisCluster(HOST, PORTS[0]), retry_for=LIMIT_S) as db:
+            assert await asyncio.gather(*(visit(db, key + n) for n in "abcd")) == [[b"4"] * 5] * 4
+            assert db.current_session.token is None
+
+    asyncio.run(main())
+
+
+def test_a_cancelled_command_leaves_no_reply_behind(key):
+    async def main():
+        async with AsyncQuartet(redis.asyncio.Redis(host=HOST, port=PORTS[0], client_name=key)) as db:
+            pop = asyncio.create_task(db.blpop([key]))
+            await asyncio.to_thread(until, is_blocked)
+            pop.cancel()
+            await asyncio.to_thread(until, lambda: not is_blocked())
+            assert await db.pipeline().rpush(key, 1).llen(key).execute() == [1, 1]
+
+    def is_blocked():
+        return any(each["name"] == key and each["cmd"] == "with" for each in plain(PORTS[0]).client_list())
+
+    asyncio.run(main())
+
+
+def test_an_invalid_token_stops_every_command(db, key):
+    with pytest.raises(SessionError):
+        Session("not a token")
+    db.set(key, 1)
+    with db.session(forged(db.current_session.token)):
+        with pytest.raises(SessionError):
+            db.incr(key)
+        with pytest.raises(SessionError):
+            db.pipeline().incr(key).execute()
+    assert db.get(key) == b"1"
+
+
+def test_a_forked_child_has_its_own_request_ids(connect_as, key):
+    db = connect_as("sync")
+    db.incr(key)
+    if (child := os.fork()) == 0:
+        try:
+            db.incr(key)
+        finally:
+            os._exit(0)
+    os.waitpid(child, 0)
+    assert db.incr(key) == 3
+
+
+def test_later_writes_do_not_displace_an_open_request_id():
+    def name_of_next():
+        with request_id() as identifier:
+            return identifier.split(":")[0]
+
+    with request_id() as slow:
+        names = [name_of_next() for _ in range(200)]
+    assert (names.count(slow.split(":")[0]), len(set(names))) == (63, 2)

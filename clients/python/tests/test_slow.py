@@ -1,0 +1,70 @@
+"""Watches and locks over time and through failures. The last test kills a node."""
+
+import os
+import signal
+
+import pytest
+from support import NODES, PORTS, isolated, next_event, plain, until
+
+from quartet_client import BehindError, LockLostError
+
+pytestmark = pytest.mark.slow
+both = pytest.mark.parametrize("flavour", ["sync", "async"])
+
+
+@both
+def test_a_lock_is_renewed_until_its_key_is_deleted(connect_as, flavour, key):
+    db = connect_as(flavour)
+    with pytest.raises(LockLostError), db.lock(key, ttl=8) as lock:
+        first_expiry = db.pexpiretime(key)
+        until(lambda: db.pexpiretime(key) > first_expiry + 8000)
+        assert lock.held
+        db.delete(key)
+        until(lock.lost.is_set)
+
+
+@both
+def test_a_silent_node_ends_a_lock_and_is_reported_by_a_watch(connect_as, flavour, proxy, key):
+    db = connect_as(flavour, proxy.port)
+    watch = db.watch(f"{key}-quiet")
+    next_event(watch, "progress")
+    with pytest.raises(LockLostError), db.lock(key, ttl=2) as first:
+        proxy.is_silent = True
+        assert next(watch).kind == "behind"
+        with connect_as(flavour).lock(key, ttl=600) as second:
+            assert not first.held and second.token > first.token
+        until(first.lost.is_set)
+        proxy.is_silent = False
+
+
+@both
+def test_a_blocking_command_outlasts_the_socket_timeout(connect_as, flavour, key):
+    assert connect_as(flavour, socket_timeout=1).blpop([key], 2) is None
+
+
+def test_a_watch_at_an_isolated_node_reports_it_and_catches_up(connect_as, key):
+    watch = connect_as("sync", PORTS[2]).watch(key)
+    next_event(watch, "ready")
+    with isolated(3):
+        connect_as("sync").set(key, 1)
+        until(lambda: isinstance(next_event(watch, "behind").error, BehindError))
+    assert next_event(watch).value == b"1"
+
+
+def test_watches_resume_at_another_node_after_a_kill(connect_as, key):
+    def serves_watch(port):
+        return any(each["name"] == key and each["cmd"] == "with" for each in plain(port).client_list())
+
+    clients = [connect_as(flavour, client_name=key) for flavour in ("cluster", "async-cluster")]
+    watches = [db.watch(key) for db in clients]
+    for watch in watches:
+        next_event(watch, "ready")
+    victim = PORTS.index(next(filter(serves_watch, PORTS)))
+    for n in range(20):
+        if n == 10:
+            os.kill(NODES[victim]["pid"], signal.SIGKILL)
+        clients[n % 2].set(f"{key}{n}", n)
+        if n < 5:
+            assert [int(next_event(watch).value) for watch in watches] == [n, n]
+    for watch in watches:
+        assert [int(next_event(watch).value) for _ in range(15)] == list(range(5, 20))
