@@ -1,0 +1,6 @@
+const { configs } = require('typescript-eslint');
+
+module.exports = [
+  ...configs.recommendedTypeChecked,
+  { languageOptions: { parserOptions: { project: true } } },
+];

@@ -1,0 +1,96 @@
+// Every form of command runs at its level and in its session.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { promisify } from 'node:util';
+import { Command } from 'ioredis';
+import { LevelError, Quartet } from 'quartet-client';
+import { KEY_COUNTS, READS, WRITES } from '../node_modules/quartet-client/dist/command-table.js';
+import { connect, isUsedAt, PORTS, test, testBoth, until } from './support.mjs';
+
+const first = ([[error, result]]) => (error ? Promise.reject(error) : result);
+const FORMS = {
+  keyless: async (db, key) => (await db.scanStream({ match: key, count: 10_000 }).toArray()).flat().length,
+  pipeline: (db, key) => db.pipeline().getdel(key).exec().then(first),
+  transaction: (db, key) => db.multi().incr(`${key}2`).incr(key).exec().then(first),
+  script: async (db, key) => db.evalsha(await db.script('LOAD', "return redis.call('del', KEYS[1])"), 1, key),
+  blocking: async (db, key) => (await db.blpop(`${key}2`, 0.01)) === null,
+  callback: (db, key) => promisify(db.getdel.bind(db))(key),
+  'several slots': (db, key) => db.renamenx(key, `${key}2`),
+};
+
+for (const [name, form] of Object.entries(FORMS)) {
+  testBoth(`level and session apply: ${name}`, async (key, cluster) => {
+    const db = connect({ cluster });
+    await db.set(key, 1);
+    await assert.rejects(form(db.at('causal'), key), LevelError);
+    await db.session(undefined, async (session) => {
+      assert.equal(Number(await form(db, key)), 1);
+      assert.ok(session.token);
+    });
+  });
+}
+
+testBoth('WATCH aborts only its own transaction', async (key, cluster) => {
+  const db = connect({ cluster, keyPrefix: 'app:' });
+  assert.equal(await db.transaction([key], (multi) => db.set(key, 1).then(() => multi.incr(key))), null);
+  await assert.rejects(
+    db.transaction([key], () => Promise.reject(new RangeError())),
+    RangeError,
+  );
+  await db.incr(key);
+  assert.deepEqual(await db.transaction([key], (multi) => multi.incr(key)), [[null, 3]]);
+});
+
+test('a blocking command does not delay others', async (key) => {
+  const db = connect({ connectionName: key, db: 3 });
+  const popped = db.blpop(key, 0);
+  await until(() => isUsedAt(db, key));
+  await db.rpush(key, 'job');
+  assert.deepEqual(await popped, [key, 'job']);
+});
+
+test('nothing runs at another level', async (key) => {
+  const db = connect();
+  await assert.rejects(db.at('strong').set(key, 1), LevelError);
+  await assert.rejects(db.at('strong').multi().set(key, 1).exec(), LevelError);
+  await assert.rejects(db.call('SET@eventual', key, 1), /cannot send/);
+  assert.equal(await db.get(key), null);
+});
+
+test('other errors are those of ioredis', async (key) => {
+  const db = connect();
+  await db.set(key, 'text');
+  await assert.rejects(db.lpop(key), { name: 'ReplyError', message: /^WRONGTYPE/ });
+  await assert.rejects(db.multi().set(key).exec(), ({ previousErrors }) => previousErrors.length === 1);
+  const stranger = connect({ username: 'nobody', password: 'wrong', lazyConnect: true });
+  await assert.rejects(stranger.watch(key).next(), /WRONGPASS/);
+});
+
+test('the command table matches the node', async () => {
+  const leveled = (await connect().command()).filter(([name]) => name.endsWith('@linearizable'));
+  const rows = leveled
+    .flatMap((row) => (row[9].length > 0 ? row[9] : [row]))
+    .filter((row) => row[8].length > 0);
+  const [reads, writes] = [new Set(), new Set()];
+  for (const [fullName, , flags] of rows) {
+    const [name, ...subcommand] = fullName.replace('@linearizable', '').split('|');
+    (flags.includes('readonly') ? reads : writes).add(name);
+    const keys = new Command(name, [...subcommand, '1', '1', '1', 'STREAMS', 'k', '0']).getKeys();
+    assert.ok(keys.length > 0 || KEY_COUNTS.has(name), `${fullName} would get no key prefix`);
+  }
+  assert.deepEqual([READS, WRITES], [reads, writes]);
+});
+
+test('require and import return the same classes', () => {
+  assert.equal(createRequire(import.meta.url)('quartet-client').Quartet, Quartet);
+});
+
+test('the first example of the README works', () => {
+  const [, example] = /```js\n(.*?)```/s.exec(readFileSync('node_modules/quartet-client/README.md', 'utf8'));
+  assert.ok(example.includes("7001, '127.0.0.1'"));
+  const input = example.replace('7001', PORTS[0]);
+  const output = execFileSync(process.execPath, ['--input-type=module'], { input, encoding: 'utf8' });
+  assert.deepEqual(output.trim().split('\n'), example.match(/(?<=console.*\/\/ ).*/g));
+});

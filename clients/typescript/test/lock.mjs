@@ -1,0 +1,42 @@
+// Locks on a healthy cluster.
+import assert from 'node:assert/strict';
+import { LockLostError, LockTimeoutError } from 'quartet-client';
+import { connect, test, testBoth } from './support.mjs';
+
+const LONG = { ttlMs: 600_000, owner: 'me' };
+
+testBoth('holders exclude each other and tokens increase', async (key, cluster) => {
+  const db = connect({ cluster, keyPrefix: 'app:' });
+  let previous = 0n;
+  const increment = async ({ token }) => {
+    assert.ok(token > previous);
+    previous = token;
+    await db.set(`${key}n`, Number(await db.get(`${key}n`)) + 1);
+  };
+  await Promise.all(Array.from({ length: 5 }, () => db.at('eventual').lock(key, increment, LONG)));
+  assert.equal(await db.get(`${key}n`), '5');
+});
+
+test('a lock is held until its work fails', async (key) => {
+  const db = connect({ keyPrefix: 'app:' });
+  const work = async ({ token, held }) => {
+    assert.match(await db.get(key), /^me:/);
+    assert.deepEqual([token, held], [db.currentSession.achieved.version, true]);
+    await assert.rejects(db.lock(key, assert.fail, { waitMs: 20 }), LockTimeoutError);
+    await assert.rejects(db.lock(key, assert.fail, { signal: AbortSignal.timeout(20) }), {
+      name: 'TimeoutError',
+    });
+    throw new RangeError();
+  };
+  await assert.rejects(db.lock(key, work, LONG), RangeError);
+  assert.equal(await db.exists(key), 0);
+});
+
+test('a lost lock is reported and its successor is kept', async (key) => {
+  const db = connect();
+  await assert.rejects(
+    db.lock(key, () => db.set(key, 'successor'), LONG),
+    LockLostError,
+  );
+  assert.equal(await db.get(key), 'successor');
+});

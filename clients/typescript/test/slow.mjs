@@ -1,0 +1,66 @@
+// Watches and locks over time and through failures. The last test kills a node.
+import assert from 'node:assert/strict';
+import { BehindError, LockLostError } from 'quartet-client';
+import { connect, isUsedAt, isolated, nextEvent, NODES, PORTS, startProxy, test, until } from './support.mjs';
+
+test('a lock is renewed until its key is deleted', async (key) => {
+  const db = connect();
+  const work = async (lock) => {
+    const firstExpiry = await db.pexpiretime(key);
+    await until(async () => (await db.pexpiretime(key)) > firstExpiry + 8000);
+    assert.ok(lock.held);
+    await db.del(key);
+    await until(() => lock.signal.aborted);
+  };
+  await assert.rejects(db.lock(key, work, { ttlMs: 8000 }), LockLostError);
+});
+
+test('a silent node ends a lock and is reported by a watch', async (key) => {
+  const proxy = await startProxy();
+  const db = connect({ port: proxy.port });
+  const watch = db.watch(`${key}-quiet`);
+  await nextEvent(watch, 'progress');
+  const work = async (first) => {
+    proxy.isSilent = true;
+    const event = watch.next();
+    await connect().lock(key, (second) => assert.ok(!first.held && second.token > first.token));
+    await until(() => first.signal.aborted);
+    assert.equal((await event).value.kind, 'behind');
+    proxy.isSilent = false;
+  };
+  await assert.rejects(db.lock(key, work, { ttlMs: 2000 }), LockLostError);
+});
+
+test('a watch at an isolated node reports it and catches up', async (key) => {
+  const watch = connect({ port: PORTS[2] }).watch(key);
+  await nextEvent(watch, 'ready');
+  await isolated(3, async () => {
+    await connect().set(key, 1);
+    await until(async () => (await nextEvent(watch, 'behind')).error instanceof BehindError);
+  });
+  assert.equal((await nextEvent(watch)).value, '1');
+});
+
+const FAILURES = {
+  partition: (node, body) => isolated(node.id, body),
+  kill: (node, body) => process.kill(node.pid, 'SIGKILL') && body(),
+};
+
+for (const [name, during] of Object.entries(FAILURES)) {
+  test(`a watch resumes at another node after a ${name}`, async (key) => {
+    const db = connect({ cluster: true, connectionName: key });
+    const observers = PORTS.map((port) => connect({ port }));
+    const watch = db.watch(key);
+    const first = nextEvent(watch);
+    const victim = await until(async () => {
+      const blocked = await Promise.all(observers.map((observer) => isUsedAt(observer, key)));
+      return NODES[blocked.indexOf(true)];
+    });
+    for (let n = 0; n < 10; n++) await db.set(key + n, n);
+    assert.equal((await first).value, '0');
+    await during(victim, async () => {
+      for (let n = 10; n < 20; n++) await db.set(key + n, n);
+      for (let n = 1; n < 20; n++) assert.equal((await nextEvent(watch)).value, String(n));
+    });
+  });
+}
