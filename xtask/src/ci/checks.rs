@@ -7,7 +7,9 @@
 //! crates with planted bugs are built a second time.
 
 use super::step::Step;
-use super::tools::{BROWSER, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool};
+use super::tools::{
+    BROWSER, CLIENT_PACKAGES, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool,
+};
 
 /// Every step of CI.
 pub(super) fn steps() -> Vec<Step> {
@@ -27,7 +29,9 @@ fn lints() -> Vec<Step> {
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/encryption.py benches/compare/cache.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/monitoring tests/differential/resp.py",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/clients/run_go.py",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/clients/run_go.py tests/packages",
+                "python3 -m ruff check --no-cache clients/python examples",
+                "python3 -m mypy --config-file clients/python/pyproject.toml --cache-dir {tools}/mypy clients/python/src examples/shop/shop.py",
             ],
             ..Step::FATAL
         },
@@ -102,6 +106,12 @@ fn rust_tests() -> Vec<Step> {
 fn external_tests() -> Vec<Step> {
     vec![
         Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..Step::TEST },
+        Step {
+            name: "client-packages",
+            tools: CLIENT_PACKAGES,
+            commands: &["python3 tests/packages/run.py"],
+            ..Step::TEST
+        },
         Step {
             name: "tls-clients",
             tools: TLS_CLIENTS,

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::step::{Build, Step};
 use super::tools::{
-    APPLICATIONS, BROWSER, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS, Tool,
+    APPLICATIONS, BROWSER, CLIENT_PACKAGES, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, TLS_CLIENTS,
+    Tool,
 };
 
 const LONG: Step = Step { timeout: Duration::from_secs(2 * 60 * 60), ..Step::DEFAULT };
@@ -37,6 +38,12 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..RELEASE },
+        Step {
+            name: "client-packages",
+            tools: CLIENT_PACKAGES,
+            commands: &["python3 tests/packages/run.py --slow"],
+            ..RELEASE
+        },
         Step {
             name: "tls-clients",
             tools: TLS_CLIENTS,

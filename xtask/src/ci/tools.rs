@@ -35,6 +35,17 @@ pub(super) const BROWSER: &[Tool] = &[
 pub(super) const DIFFERENTIAL: &[Tool] = &[PYTHON, Tool::Directory("redis-server")];
 pub(super) const REDIS_UNITS: &[Tool] =
     &[Tool::Program("tclsh"), Tool::Program("redis-cli"), Tool::Directory("redis")];
+pub(super) const CLIENT_PACKAGES: &[Tool] = &[
+    PYTHON,
+    Tool::PythonModule("redis"),
+    Tool::PythonModule("pytest"),
+    Tool::PythonModule("flit_core"),
+    Tool::Program("node"),
+    Tool::Program("npm"),
+    Tool::NodeModule("ioredis"),
+    Tool::NodeModule("express"),
+    Tool::Directory("node/node_modules/typescript-eslint"),
+];
 pub(super) const CLIENTS: &[Tool] = &[
     PYTHON,
     Tool::PythonModule("redis"),
