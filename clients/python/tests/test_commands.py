@@ -57,6 +57,17 @@ def test_watch_aborts_only_its_own_transaction(db, key):
     assert db.pipeline().incr(key).execute() == [6]
 
 
+def test_an_asyncio_transaction_is_repeated_after_a_conflict(connect_as, key):
+    async def double(pipe):
+        value = int(await pipe.get(key) or 0)
+        if not value:
+            plain(PORTS[0]).set(key, 21)
+        pipe.multi()
+        pipe.incrby(key, value)
+
+    assert connect_as("async-cluster").transaction(double, key) == [42]
+
+
 def test_nothing_runs_at_another_level(db, key):
     with pytest.raises(LevelError):
         db.at("strong").set(key, 1)

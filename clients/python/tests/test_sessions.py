@@ -2,6 +2,8 @@
 
 import asyncio
 import os
+from base64 import urlsafe_b64encode
+from itertools import permutations
 
 import pytest
 import redis.asyncio
@@ -11,22 +13,18 @@ from quartet_client import AsyncQuartet, Session, SessionError
 from quartet_client._core.request_ids import request_id
 
 
-def test_replies_in_any_order_lose_no_dependency(connect_as, key):
-    def token_of(port, level):
-        db = connect_as("sync", port)
-        with db.session() as own:
-            db.at(level).set(f"{key}{port}{level}", 1)
-        return own.token
+def test_replies_in_any_order_lose_no_dependency():
+    def token(time, *dots):
+        packed = b"".join(origin.to_bytes(7) + number.to_bytes(6) for origin, number in dots)
+        data = b"\x01" + bytes(8) + time.to_bytes(8) + bytes([len(dots)]) + packed + bytes(16)
+        return urlsafe_b64encode(data).decode().rstrip("=")
 
-    older, newer = token_of(PORTS[0], "sequential"), token_of(PORTS[0], "sequential")
-    tentative = [token_of(port, "causal") for port in PORTS]
-    session = Session()
-    session.observe(newer)
-    session.observe(older)
-    assert session.token == newer
-    for token in tentative:
-        session.observe(token)
-    assert set(tentative) <= set(session.token.split("."))
+    needed, covered = [token(256), token(5, (1, 256)), token(5, (2, 1))], [token(255), token(5, (1, 255))]
+    for order in permutations(needed + covered):
+        session = Session()
+        for each in order:
+            session.observe(each)
+        assert sorted(session.token.split(".")) == sorted(needed)
 
 
 def test_an_eventual_read_keeps_the_session(db, key):

@@ -56,6 +56,7 @@ def test_watches_resume_at_another_node_after_a_kill(connect_as, key):
         return any(each["name"] == key and each["cmd"] == "with" for each in plain(port).client_list())
 
     clients = [connect_as(flavour, client_name=key) for flavour in ("cluster", "async-cluster")]
+    writers = [connect_as(flavour) for flavour in ("cluster", "async-cluster")]
     watches = [db.watch(key) for db in clients]
     for watch in watches:
         next_event(watch, "ready")
@@ -63,7 +64,8 @@ def test_watches_resume_at_another_node_after_a_kill(connect_as, key):
     for n in range(20):
         if n == 10:
             os.kill(NODES[victim]["pid"], signal.SIGKILL)
-        clients[n % 2].set(f"{key}{n}", n)
+            assert [next(watch).kind for watch in watches] == ["behind", "behind"]
+        writers[n % 2].set(f"{key}{n}", n)
         if n < 5:
             assert [int(next_event(watch).value) for watch in watches] == [n, n]
     for watch in watches:

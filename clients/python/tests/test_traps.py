@@ -9,6 +9,20 @@ from quartet_client import BehindError, NoQuorumError, UnknownOutcomeError
 
 
 def test_a_session_never_reads_stale_data_at_another_node(connect_as, key):
+    def expect_errors(reader):
+        view = reader.at("sequential", deadline=0.25)
+        with reader.session(writer.current_session.token):
+            with pytest.raises(BehindError):
+                view.get(key)
+            with pytest.raises(BehindError):
+                view.keys(key)
+            with pytest.raises(BehindError):
+                view.pipeline(False).get(key).execute()
+        with pytest.raises(NoQuorumError):
+            reader.at("linearizable", deadline=0.25).get(key)
+        with pytest.raises(BehindError):
+            reader.at("eventual", max_staleness=0.001, deadline=0.25).get(key)
+
     writer = connect_as("sync")
     readers = [connect_as(flavour, PORTS[2]) for flavour in ("sync", "cluster", "async", "async-cluster")]
     writer.set(key, "old")
@@ -16,19 +30,8 @@ def test_a_session_never_reads_stale_data_at_another_node(connect_as, key):
     with isolated(3):
         writer.set(key, "new")
         assert plain(PORTS[2]).execute_command("GET@sequential", key) == b"old"
-        for reader in readers:
-            view = reader.at("sequential", deadline=0.03)
-            with reader.session(writer.current_session.token):
-                with pytest.raises(BehindError):
-                    view.get(key)
-                with pytest.raises(BehindError):
-                    view.keys(key)
-                with pytest.raises(BehindError):
-                    view.pipeline(False).get(key).execute()
-            with pytest.raises(NoQuorumError):
-                reader.at("linearizable", deadline=0.03).get(key)
-            with pytest.raises(BehindError):
-                reader.at("eventual", max_staleness=0.001, deadline=0.03).get(key)
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(expect_errors, readers))
     with readers[0].session(writer.current_session.token):
         assert readers[0].at("sequential").get(key) == b"new"
 

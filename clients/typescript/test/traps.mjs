@@ -1,5 +1,6 @@
 // What goes wrong without an error when levels are sent as raw commands.
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { BehindError, NoQuorumError, UnknownOutcomeError } from 'quartet-client';
 import { connect, isolated, PORTS, startProxy, test, testBoth, until } from './support.mjs';
 
@@ -80,6 +81,15 @@ testBoth('a write whose reply is lost counts once', async (key, cluster) => {
   }
 });
 
+test('a write is not sent after its request ID may have expired', async (key) => {
+  const db = connect();
+  const queued = db.incr(key);
+  const later = performance.now() + 600_000;
+  mock.method(performance, 'now', () => later);
+  await assert.rejects(queued, UnknownOutcomeError).finally(() => mock.reset());
+  assert.equal(await db.get(key), null);
+});
+
 testBoth('a write without a request ID is not resent', async (key, cluster) => {
   const proxy = await startProxy();
   const db = connect({ cluster, port: proxy.port });
@@ -105,12 +115,12 @@ test('a session never reads stale data at another node, nor through Cluster', as
     assert.equal(await reader.client.call('GET@sequential', key), 'old');
     assert.equal(await cluster.session(token, () => cluster.get(key)), 'new');
     await reader.session(token, async () => {
-      const view = reader.at('sequential', { deadlineMs: 30 });
+      const view = reader.at('sequential', { deadlineMs: 250 });
       await assert.rejects(view.get(key), BehindError);
       await assert.rejects(view.keys(key), BehindError);
       assert.ok((await view.pipeline().get(key).exec())[0][0] instanceof BehindError);
     });
-    await assert.rejects(reader.at('linearizable', { deadlineMs: 30 }).get(key), NoQuorumError);
-    await assert.rejects(reader.at('eventual', { maxStalenessMs: 1, deadlineMs: 30 }).get(key), BehindError);
+    await assert.rejects(reader.at('linearizable', { deadlineMs: 250 }).get(key), NoQuorumError);
+    await assert.rejects(reader.at('eventual', { maxStalenessMs: 1, deadlineMs: 250 }).get(key), BehindError);
   });
 });

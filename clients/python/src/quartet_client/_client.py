@@ -30,6 +30,7 @@ class Quartet(View, CoreCommands):
 
     def __init__(self, client: Redis | RedisCluster, *, retry_for: float = 5.0) -> None:
         super().__init__(BlockingTransport(client), client.get_encoder(), retry_for)
+        self._event_dispatcher = client._event_dispatcher
         self.client = client
         """The wrapped client, for subscriptions. Its commands are outside the session."""
 

@@ -6,6 +6,7 @@ from typing import Any, cast
 import redis.asyncio.client
 import redis.client
 from redis._parsers.encoders import Encoder
+from redis.typing import KeyT
 
 from ._core.batch import Batch
 from ._core.command import Command
@@ -67,6 +68,10 @@ class _Batched:
 class Pipeline(_Batched, redis.client.Pipeline):
     def immediate_execute_command(self, *args: Any, **options: Any) -> Any:
         return run(self._run_now(Command(*args, **options)))
+
+    def watch(self, *names: KeyT) -> Any:
+        """As in redis-py, where it has no annotations."""
+        return super().watch(*names)  # type: ignore[no-untyped-call]
 
     def execute(self, raise_on_error: bool = True) -> list[Any]:
         return run(self._run_queued(raise_on_error))

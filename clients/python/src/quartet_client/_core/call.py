@@ -35,8 +35,8 @@ class _Call:
         self._maybe_applied = False
 
     async def run(self) -> Answer:
-        # A watch stays at a node that works, instead of returning to the leader of its name's slot.
-        key = None if self._command.blocks else self._command.key
+        # Watches and locks stay at a node that works, instead of returning to a failed leader.
+        key = None if self._context.timeout else self._command.key
         try:
             answer = await self._context.retry(key, self._attempt, self._can_resend)
         except RedisError as error:
