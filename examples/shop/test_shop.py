@@ -4,26 +4,26 @@ import json
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
-from urllib.error import HTTPError, URLError
-from urllib.request import HTTPCookieProcessor, ProxyHandler, Request, build_opener
+from urllib.parse import urlsplit
 
 import pytest
 from support import NODES, PORTS, isolated, listen, plain, until
 
 
 class Browser:
-    def __init__(self):
-        self.opener = build_opener(ProxyHandler({}), HTTPCookieProcessor())
+    cookie = ""
 
     def __call__(self, method, url):
         """Returns the body, the status of an error, or None if the shop is not listening."""
-        try:
-            return json.load(self.opener.open(Request(url, method=method)))
-        except HTTPError as error:
-            return error.code
-        except URLError:
-            return None
+        address = urlsplit(url)
+        with suppress(ConnectionRefusedError), closing(HTTPConnection(address.netloc)) as connection:
+            connection.request(method, address.path, headers={"Cookie": self.cookie})
+            response = connection.getresponse()
+            self.cookie = response.getheader("Set-Cookie", self.cookie).split(";")[0]
+            return json.load(response) if response.status == 200 else response.status
 
 
 @pytest.fixture(scope="module")

@@ -81,7 +81,7 @@ def test_nothing_runs_at_another_level(db, key):
 
 
 def test_a_failed_login_is_not_an_unknown_outcome(connect_as, key):
-    db = connect_as("sync", username="nobody", password="wrong", retry=None)
+    db = connect_as("sync", username="stranger", password="wrong", retry=None)
     with pytest.raises(AuthenticationError):
         db.incr(key)
     with pytest.raises(AuthenticationError):

@@ -64,7 +64,7 @@ test('other errors are those of ioredis', async (key) => {
   await db.set(key, 'text');
   await assert.rejects(db.lpop(key), { name: 'ReplyError', message: /^WRONGTYPE/ });
   await assert.rejects(db.multi().set(key).exec(), ({ previousErrors }) => previousErrors.length === 1);
-  const stranger = connect({ username: 'nobody', password: 'wrong', lazyConnect: true });
+  const stranger = connect({ username: 'stranger', password: 'wrong', lazyConnect: true });
   await assert.rejects(stranger.watch(key).next(), /WRONGPASS/);
 });
 
