@@ -57,3 +57,8 @@ def test_a_quiet_watch_reports_progress_without_using_the_pool(connect_as, key):
     db = connect_as("sync", max_connections=1)
     db.client.connection_pool.get_connection()
     assert next_event(db.watch(key), "progress").id
+
+
+def test_a_stored_key_does_not_hide_the_change_stream(db, key):
+    db.mset({key: 1, f"__changes__:{key}": 1})
+    assert next_event(db.watch(key, initial=True)).key == key.encode()

@@ -67,6 +67,7 @@ class Call {
     const { key = '', words, mayWrite, blocks } = this.request;
     const { transport, terms, timeoutMs } = this.context;
     const options = [...termWords(terms), 'AFTER', token, ...(this.id ? ['ID', this.id] : [])];
+    if (this.context.isWatch) options.push('CHANGES');
     const command = new RawCommand(['with', key, ...options, 'META', 'TEXT', 'DO', ...words], !mayWrite);
     // ioredis resends on its own connections, which is safe only for reads and writes with an ID.
     const isShared = !blocks && timeoutMs === undefined && (!mayWrite || this.id !== undefined);

@@ -20,6 +20,7 @@ import { BLOCK_MS, Follower } from './watch';
 
 /** Node's timers overflow after 24.8 days. */
 const MAX_TTL_MS = 24 * 86_400_000;
+const MAX_KEY_BYTES = 1024;
 const MAX_CLOCK_OFFSET_MS = 500;
 const TIMEOUT_MS = 3000;
 
@@ -55,6 +56,9 @@ export class Claim {
     this.ttlMs = Math.ceil(ttlMs);
     this.#context = { ...context, terms: LINEARIZABLE, timeoutMs: TIMEOUT_MS };
     this.#key = concat(prefixOf(context.transport.client), name);
+    if (this.#key.length === 0 || this.#key.length > MAX_KEY_BYTES) {
+      throw new RangeError(`the key of a lock must have 1 to ${MAX_KEY_BYTES} bytes`);
+    }
     this.#value = (owner ? `${owner}:` : '') + randomBytes(16).toString('hex');
   }
 

@@ -18,6 +18,8 @@ export interface Context extends Limits {
   readonly transport: Transport;
   readonly session: Session;
   readonly terms: Terms;
+  /** Whether change streams take precedence over stored keys of the same name. */
+  readonly isWatch?: boolean;
   readonly retryForMs: number;
 }
 

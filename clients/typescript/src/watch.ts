@@ -55,7 +55,7 @@ export class Follower {
     const prefix = prefixOf(context.transport.client);
     const limits = { retryForMs: 0, timeoutMs: TIMEOUT_MS, signal: options.signal };
     // With its own session, the watch does not wait for the reader's unresolved writes.
-    this.#context = { ...context, ...limits, session: new Session(), terms: LINEARIZABLE };
+    this.#context = { ...context, ...limits, session: new Session(), terms: LINEARIZABLE, isWatch: true };
     this.#reader = context.session;
     this.#prefixBytes = Buffer.byteLength(prefix);
     this.#target = concat(prefix, target);

@@ -60,3 +60,9 @@ test('a watch waits on its own connection, until its signal or disconnect()', as
   db.disconnect();
   await closed;
 });
+
+test('a stored key does not hide the change stream', async (key) => {
+  const db = connect();
+  await db.mset(key, 1, `__changes__:${key}`, 1);
+  assert.equal((await nextEvent(db.watch(key, { initial: true }))).event, 'listed');
+});

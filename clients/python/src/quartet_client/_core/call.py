@@ -69,6 +69,8 @@ class _Call:
     async def _exchange(self, node: str, token: str) -> Any:
         context, command = self._context, self._command
         options = [*context.terms.words(), "AFTER", token, *(["ID", self._id] if self._id else [])]
+        if context.is_watch:
+            options.append("CHANGES")
         timeout = context.timeout or (math.inf if command.blocks else None)
         link = await context.transport.connect(node, private=timeout is not None)
         reply = None

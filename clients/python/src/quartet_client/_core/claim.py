@@ -20,6 +20,7 @@ from .session import Session
 from .terms import Terms
 from .watch import BLOCK_S, Follower
 
+_MAX_KEY_BYTES = 1024
 _MAX_TTL_S = 365 * 86_400
 _MAX_CLOCK_OFFSET_S = 0.5
 _TIMEOUT_S = 3.0
@@ -27,6 +28,8 @@ _TIMEOUT_S = 3.0
 
 class Claim:
     def __init__(self, context: Context, key: bytes, ttl: float, owner: str | None) -> None:
+        if not 1 <= len(key) <= _MAX_KEY_BYTES:
+            raise ValueError(f"the key of a lock must have 1 to {_MAX_KEY_BYTES} bytes")
         if not 1 <= ttl <= _MAX_TTL_S:
             raise ValueError("the time to live of a lock must be from one second to one year")
         self.context = replace(context, terms=Terms(), timeout=_TIMEOUT_S)

@@ -26,6 +26,8 @@ class Context:
     retry_for: float
     timeout: float | None = None
     """Watches and locks set this time limit for replies, and so get private connections."""
+    is_watch: bool = False
+    """Whether change streams take precedence over stored keys of the same name."""
 
     async def retry(
         self,

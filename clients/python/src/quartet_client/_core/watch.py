@@ -34,7 +34,9 @@ class Follower:
         self, context: Context, target: bytes, *, exact: bool, initial: bool = False, after: str | None = None
     ) -> None:
         # With its own session, the watch does not wait for the reader's unresolved writes.
-        self._context = replace(context, session=Session(), terms=Terms(), retry_for=0, timeout=_TIMEOUT_S)
+        self._context = replace(
+            context, session=Session(), terms=Terms(), retry_for=0, timeout=_TIMEOUT_S, is_watch=True
+        )
         self._reader = context.session
         self._target, self._exact, self._initial = target, exact, initial
         self._stream = (b"__change__:" if exact else b"__changes__:") + target
