@@ -108,6 +108,7 @@ def test_server_commands_in_a_script(cluster: Cluster) -> None:
             same(wire.do("EVAL", CALL, 0, *line.split()), wire.do(*line.split()))
         is_error(wire.do("EVAL", CALL, 0, "CLUSTER", "MYID"), "ERR 'cluster|myid' is not allowed from script: it applies")
         same(wire.do("EVAL", "return {redis.call('SLOWLOG', 'RESET'), redis.call('SLOWLOG', 'GET', 0)}", 0), [OK, []])
+        same(wire.do("EVAL", CALL, 0, "MEMORY", "STATS")[::2], [b"peak.allocated", b"total.allocated"])
         is_error(wire.do("EVAL", CALL, 0, "CLIENT", "UNPAUSE"), "ERR This Redis command is not allowed from script")
 
 
@@ -121,3 +122,29 @@ def test_pipelined_scripts_of_a_numbered_database_use_another_in_order(cluster: 
         same([wire.reply() for _ in range(6)], [[1, 1], 2, [3, 2], 4, [5, 3], 6])
         is_error(wire.do("EVAL", "return redis.call('MO' .. 'VE', 'left', 6)", 0), "ERR a script that starts in databases 1 to 15")
         same(transaction(wire, ("GETDEL", "left"), ("SELECT", 6), ("GETDEL", "left")), [b"6", OK, b"3"])
+
+
+def test_a_queued_function_call_sees_the_library_changes_before_it(cluster: Cluster) -> None:
+    def load(library: str, function: str, result: int, *options: str) -> tuple[str, ...]:
+        return ("FUNCTION", "LOAD", *options, f"#!lua name={library}\nredis.register_function('{function}', function() return {result} end)")
+
+    changes = [
+        (load("other", "unrelated", 0), 1),
+        (load("queued", "Versioned", 2), 1),
+        (load("third", "Versioned", 3), 1),
+        (load("queued", "Versioned", 4, "REPLACE"), 4),
+        (("FUNCTION", "DELETE", "queued"), None),
+        (load("third", "versioned", 5), 5),
+        (("FUNCTION", "FLUSH"), None),
+    ]
+    with Wire(cluster.resp(0)) as wire:
+        same(wire.do(*load("queued", "Versioned", 1)), b"queued")
+        wire.do("MULTI")
+        for change, _ in changes:
+            wire.do(*change)
+            wire.do("FCALL", "Versioned", 0)
+        for reply, (_, wanted) in zip(wire.do("EXEC")[1::2], changes, strict=True):
+            if wanted is None:
+                is_error(reply, "ERR Function not found")
+            else:
+                same(reply, wanted)

@@ -132,7 +132,6 @@ def test_server_commands_in_a_transaction(cluster: Cluster) -> None:
         replies = run(("CONFIG", "GET", "databases"), ("SCRIPT", "LOAD", "return 803"), ("WAIT", 9, 0), ("SLOWLOG", "RESET"))
         same(replies, [[b"databases", b"16"], name, 0, OK])
         same(other.do("EVALSHA", name, 0), 803)
-        is_error(run(("FUNCTION", "FLUSH"), ("FCALL", "f", 0)), "EXECABORT")
         same(run(("CONFIG", "SET", "maxmemory", 0)), [OK])
         wire.do("WATCH", "watched")
         same(run(("SLOWLOG", "RESET")), [OK])

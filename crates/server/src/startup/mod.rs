@@ -19,7 +19,7 @@ use crate::error::ServerError;
 use crate::faults::FaultView;
 use crate::frontends::resp::{
     Buffers, ClientCaches, Latency, Listener, Port, Rates, RespFrontend, ScriptCache, Settings, Shared,
-    SlowLog, WithSlowLog,
+    SlowLog, WithDiagnostics,
 };
 use crate::links::LocalIdentity;
 use crate::security::scripts::Audited;
@@ -248,7 +248,7 @@ fn with_frontends(
     budget.set(config.script_budget);
     let (slow_log, buffers) = (SlowLog::new(&settings), Buffers::default());
     for core in &mut cores {
-        let interpreter = WithSlowLog(scripts::LuaScripts::new(budget.clone()), slow_log.clone());
+        let interpreter = WithDiagnostics(scripts::LuaScripts::new(budget.clone()), slow_log.clone());
         core.run_scripts_with(Box::new(Audited { interpreter, security: runtime.security.clone() }));
     }
     let mut negotiator = std::mem::take(&mut runtime.negotiator);

@@ -40,7 +40,7 @@ pub(crate) use state::client_cache::ClientCaches;
 pub(crate) use state::context::Shared;
 pub(crate) use state::latency::Latency;
 pub(crate) use state::rates::Rates;
-pub(crate) use state::script_slow_log::WithSlowLog;
+pub(crate) use state::script_diagnostics::WithDiagnostics;
 pub(crate) use state::settings::Settings;
 pub(crate) use state::slow_log::SlowLog;
 

@@ -210,6 +210,13 @@ pub(crate) fn memory_stats(context: &Context<'_>) -> Reply {
     Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
+/// The fields of MEMORY STATS that need no other worker.
+pub(crate) fn process_memory_stats() -> Reply {
+    let Resident { now_bytes, peak_bytes } = resident();
+    let fields = [("peak.allocated", peak_bytes), ("total.allocated", now_bytes)];
+    Reply::Map(fields.map(|(name, bytes)| (Reply::bulk(name), Reply::Int(bytes as i64))).into())
+}
+
 /// The field that counts the replies at this level.
 fn answers_at(level: Level) -> &'static str {
     match level {

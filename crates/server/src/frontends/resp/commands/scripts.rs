@@ -41,8 +41,6 @@ return redis.status_reply('OK')
 ";
 /// Returns the names of the stored scripts as one string.
 const NAMES: &str = "return table.concat(redis.call('keys', string.rep('?', 40)))";
-const CALL_AFTER_CHANGE: &str =
-    "ERR FCALL cannot follow a change of libraries inside MULTI; change them before MULTI";
 const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
 /// The length of a script's name.
 const SHA1_DIGITS: usize = 40;
@@ -155,16 +153,12 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        // A function is read when its call is queued, which is before a queued change applies.
-        let transaction = &mut connection.session.transaction;
-        if call.is_function && transaction.changes_functions() {
-            transaction.abort();
-            return Dispatch::Reply(Reply::error(CALL_AFTER_CHANGE));
-        }
         let (name, read) = (call.name(&head.argv), connection.stored_script.take());
         let found = if call.is_function {
-            if matches!(&read, Some(Ok(function)) if function.is_empty()) {
-                let search = (functions::search(name), Awaited::Function { is_exact: false });
+            // A function is read when its call is queued, which is before a queued change applies.
+            let changes = connection.session.transaction.library_changes();
+            if read.as_ref().map_or(!changes.is_empty(), |read| read.as_ref().is_ok_and(Bytes::is_empty)) {
+                let search = (functions::search(name, changes), Awaited::Function { is_exact: false });
                 return self.read_stored(connection, head, search, meta, core, now);
             }
             read.map(|function| functions::as_eval(call, &head.argv, &function?))

@@ -5,6 +5,7 @@
 //! command with invalid options is queued, and its error is one of the replies.
 
 use super::deferred::{DeferredCommand, DeferredExec, is_deferred};
+use super::functions;
 use crate::frontends::resp::access::exec_aborted;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::{HiddenKeys, ReplyTransform};
@@ -73,7 +74,7 @@ struct Queue {
     lines: Vec<QueuedLine>,
     bytes: usize,
     is_broken: bool,
-    changes_functions: bool,
+    library_changes: Vec<Vec<Bytes>>,
     has_deferred: bool,
     /// The database for the next queued command; a queued SELECT changes it.
     database: Database,
@@ -132,9 +133,9 @@ impl Transaction {
         self.queue.is_some() && is_kept
     }
 
-    /// Whether a queued command changes the function libraries.
-    pub(crate) fn changes_functions(&self) -> bool {
-        self.queue.as_ref().is_some_and(|queue| queue.changes_functions)
+    /// The arguments of each queued change of the function libraries.
+    pub(crate) fn library_changes(&self) -> &[Vec<Bytes>] {
+        self.queue.as_ref().map_or(&[], |queue| &queue.library_changes)
     }
 
     /// Whether the connection is between MULTI and EXEC.
@@ -181,7 +182,6 @@ impl Transaction {
             && script.database == Database::SCRIPTS
         {
             queue.bytes += script.weight_bytes();
-            queue.changes_functions = true;
         }
         if let Queued::ScriptFlush(Command::Write { write, .. }) = &queued {
             queue.bytes += write.weight_bytes();
@@ -209,6 +209,11 @@ impl Transaction {
         {
             let number = proto::commands::number::parse_i64(&argv[1]);
             queue.database = number.and_then(Database::selected).unwrap_or(queue.database);
+        }
+        if let Queued::Translated(Command::Script(script), _) = &queued
+            && functions::is_change(script)
+        {
+            queue.library_changes.push(script.arguments.clone());
         }
         queue.commands.push(match queued {
             Queued::Own(row, argv)

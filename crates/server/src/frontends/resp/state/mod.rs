@@ -10,6 +10,6 @@ pub(crate) mod command_stats;
 pub(super) mod context;
 pub(super) mod latency;
 pub(super) mod rates;
-pub(super) mod script_slow_log;
+pub(super) mod script_diagnostics;
 pub(super) mod settings;
 pub(super) mod slow_log;

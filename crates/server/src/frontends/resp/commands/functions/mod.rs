@@ -31,66 +31,8 @@ const LIBRARIES: &[u8] = b"libraries";
 /// The hash with a script for each function. Its first byte is `w` if the function may write.
 const FUNCTIONS: &[u8] = b"functions";
 
-/// Changes both hashes together, after all checks. The first argument is `delete`, `load`,
-/// `append`, `replace`, or `flush`, which first deletes all libraries. Each library follows as its
-/// name, its text, the number of its functions, and the name and script of each.
-const CHANGE: &str = r"
-local action, libraries, is_named, is_taken, at = ARGV[1], {}, {}, {}, 2
-while at <= #ARGV do
-  local name, last = ARGV[at], at + 2 + 2 * ARGV[at + 2]
-  local is_there = redis.call('hexists', 'libraries', name) == 1
-  if action == 'delete' and not is_there then
-    return redis.error_reply('ERR Library not found')
-  elseif is_named[name] or action == 'append' and is_there then
-    return redis.error_reply('ERR Library ' .. name .. ' already exists')
-  elseif action == 'load' and is_there then
-    return redis.error_reply('ERR Library \'' .. name .. '\' already exists')
-  end
-  table.insert(libraries, {name = name, text = ARGV[at + 1], first = at + 3, last = last})
-  is_named[name], at = true, last + 1
-end
-for _, library in ipairs(libraries) do
-  for at = library.first, library.last, 2 do
-    local owner = action ~= 'flush' and redis.call('hget', 'owners', ARGV[at])
-    if is_taken[ARGV[at]] or owner and not is_named[owner] then
-      return redis.error_reply('ERR Function ' .. ARGV[at] .. ' already exists')
-    end
-    is_taken[ARGV[at]] = true
-  end
-end
-if action == 'flush' then
-  redis.call('del', 'libraries', 'functions', 'owners')
-elseif action ~= 'load' then
-  local owners = redis.call('hgetall', 'owners')
-  for at = 1, #owners, 2 do
-    if is_named[owners[at + 1]] then
-      redis.call('hdel', 'owners', owners[at])
-      redis.call('hdel', 'functions', owners[at])
-    end
-  end
-end
-for _, library in ipairs(libraries) do
-  if action == 'delete' then
-    redis.call('hdel', 'libraries', library.name)
-  else
-    redis.call('hset', 'libraries', library.name, library.text)
-  end
-  for at = library.first, library.last, 2 do
-    redis.call('hset', 'functions', ARGV[at], ARGV[at + 1])
-    redis.call('hset', 'owners', ARGV[at], library.name)
-  end
-end
-return redis.status_reply('OK')
-";
-
-/// Finds a function by its name in lower case.
-const SEARCH: &str = r"
-for _, name in ipairs(redis.call('hkeys', 'functions')) do
-  if string.lower(name) == ARGV[1] then
-    return redis.call('hget', 'functions', name)
-  end
-end
-";
+const CHANGE: &str = concat!(include_str!("change.lua"), "return change(redis.call, ARGV)");
+const SEARCH: &str = concat!(include_str!("change.lua"), include_str!("search.lua"));
 
 /// Builds the reply of FUNCTION LIST, STATS or DUMP from all libraries.
 #[derive(Debug)]
@@ -275,9 +217,19 @@ pub(crate) fn read(name: &Bytes) -> Command {
     on_libraries(HashRead::Get { key: stored(FUNCTIONS), field: name.clone() })
 }
 
-/// Like [`read`], but ignores case, and is slower.
-pub(crate) fn search(name: &Bytes) -> Command {
-    on_scripts(SEARCH, vec![name.to_ascii_lowercase().into()])
+/// Like [`read`], but slower. It ignores case, and sees the effect of queued changes.
+pub(crate) fn search(name: &Bytes, changes: &[Vec<Bytes>]) -> Command {
+    let mut arguments = vec![name.clone()];
+    for words in changes {
+        arguments.push(words.len().to_string().into());
+        arguments.extend_from_slice(words);
+    }
+    on_scripts(SEARCH, arguments)
+}
+
+/// Whether this is the script that changes libraries.
+pub(super) fn is_change(script: &Script) -> bool {
+    script.source == CHANGE
 }
 
 fn too_many_arguments(subcommand: &str) -> Reply {

@@ -1,16 +1,17 @@
-//! SLOWLOG in scripts. The core has no slow log, so this serves the call in place of its error. As
-//! in Redis Cluster, a script sees the log of the node that runs it.
+//! SLOWLOG and MEMORY STATS in scripts. The core cannot serve them, so this replaces its error. As
+//! in Redis Cluster, a script sees the node that runs it.
 
 use super::slow_log::SlowLog;
+use crate::frontends::resp::commands::info::process_memory_stats;
 use bytes::Bytes;
 use proto::commands::{Family, ServerCommand, resolve};
 use proto::reply::Reply;
 use proto::script::{Budget, Data, Interpreter, NODE_COMMAND, Script};
 
-/// An interpreter whose scripts can use the slow log.
-pub(crate) struct WithSlowLog<I>(pub I, pub SlowLog);
+/// An interpreter whose scripts can inspect their node.
+pub(crate) struct WithDiagnostics<I>(pub I, pub SlowLog);
 
-impl<I: Interpreter> Interpreter for WithSlowLog<I> {
+impl<I: Interpreter> Interpreter for WithDiagnostics<I> {
     fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
         self.0.run(script, &mut Calls { data, log: &self.1 })
     }
@@ -36,6 +37,7 @@ impl Data for Calls<'_> {
             Ok(Family::Server(ServerCommand::SlowlogGet)) => self.log.get(argv.get(2)),
             Ok(Family::Server(ServerCommand::SlowlogLen)) => self.log.len(),
             Ok(Family::Server(ServerCommand::SlowlogReset)) => self.log.reset(),
+            Ok(Family::Server(ServerCommand::MemoryStats)) => process_memory_stats(),
             _ => reply,
         };
         self.data.budget().spend(reply.weight_bytes() as u64);
