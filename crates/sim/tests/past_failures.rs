@@ -153,3 +153,11 @@ fn forced_recovery_removes_lost_nodes_while_the_metadata_group_has_its_quorum() 
         Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
     );
 }
+
+/// The simulator checked waiting times in the five seconds before a node follows its corrected
+/// clock. The sequencer rejected the votes of a single-replica shard as too far ahead meanwhile.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn waiting_times_are_not_checked_while_a_node_is_behind_its_clock() {
+    passes_in(140, Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() });
+}

@@ -53,6 +53,11 @@ fn is_caught_in_short_runs(planted: Planted, first: u64) {
     is_caught_in(Options { is_short: true, ..Options::default() }, planted, first);
 }
 
+/// The same in short worlds with watchers.
+fn is_caught_by_watchers(planted: Planted, first: u64) {
+    is_caught_in(Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() }, planted, first);
+}
+
 fn is_caught_among(planted: Planted, first: u64, weak_percent: u64) {
     is_caught_in(Options { weak_percent: Some(weak_percent), ..Options::default() }, planted, first);
 }
@@ -357,6 +362,31 @@ fn a_command_that_overtakes_a_pipelined_transaction_is_caught() {
 #[test]
 fn a_part_without_a_sequencer_that_locks_nothing_is_caught() {
     is_caught_in_short_runs(Planted::OldPartLocksNothing, 14);
+}
+
+#[test]
+fn a_watch_that_skips_a_slow_shard_is_caught() {
+    is_caught_by_watchers(Planted::WatchSkipsSlowShard, 1);
+}
+
+#[test]
+fn a_change_at_the_time_of_its_entry_is_caught() {
+    is_caught_by_watchers(Planted::ChangeAtEntryTime, 1);
+}
+
+#[test]
+fn an_expiry_that_precedes_its_batch_is_caught() {
+    is_caught_by_watchers(Planted::ExpiryPrecedesBatch, 2);
+}
+
+#[test]
+fn a_watch_that_is_ready_too_early_is_caught() {
+    is_caught_by_watchers(Planted::WatchReadyEarly, 1);
+}
+
+#[test]
+fn a_listing_without_a_replay_is_caught() {
+    is_caught_by_watchers(Planted::ListingWithoutReplay, 1);
 }
 
 #[test]

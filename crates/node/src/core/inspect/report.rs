@@ -131,6 +131,11 @@ impl Core {
         self.time.ahead_ms(self.me)
     }
 
+    /// The cluster time of the latest step. It follows a jump of the wall clocks with a delay.
+    pub fn latest_time(&self) -> Now {
+        self.now
+    }
+
     /// Bytes of snapshots that other nodes have sent since the node started.
     pub fn snapshot_bytes_received(&self) -> u64 {
         self.transfers.received_bytes

@@ -121,7 +121,9 @@ impl World {
         let is_stopping =
             self.machines.iter().flat_map(|machine| &machine.process).any(|process| process.stopping);
         let is_possible = !is_stopping
-            && serving.iter().all(|node| self.has_sequencer(*node) && !self.is_ahead_of_clock(*node));
+            && serving.iter().all(|node| {
+                self.has_sequencer(*node) && !self.is_ahead_of_clock(*node) && !self.is_behind_clock(*node)
+            });
         let (round_ns, last_batch) = (self.round_ns(), self.checkers.batches() + BATCHES);
         let Some(all) = self.transacting.as_mut().filter(|_| is_possible && self.params.shards > 1) else {
             return false;
@@ -154,6 +156,15 @@ impl World {
             }
         }
         true
+    }
+
+    /// Whether this node has yet to follow a forward jump. Until then it rejects later times.
+    fn is_behind_clock(&self, node: usize) -> bool {
+        let now = self.machines[node].clocks.now(self.now());
+        self.machines[node].core().map(|core| core.first().latest_time()).is_some_and(|latest| {
+            latest.wall_ms + (now.mono - latest.mono).as_millis() as u64 + MAX_CLOCK_OFFSET_MS / 2
+                < now.wall_ms
+        })
     }
 
     /// Whether a shard on this node has a time that the clocks have not reached. Sessions that see
