@@ -148,3 +148,29 @@ def test_a_queued_function_call_sees_the_library_changes_before_it(cluster: Clus
                 is_error(reply, "ERR Function not found")
             else:
                 same(reply, wanted)
+
+
+def test_a_transaction_flushes_and_counts_a_database_that_it_moves_keys_to(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        for line in ("MSET swapped new spared 1", "SELECT 12", "MSET swapped old stale 1", "MULTI", "FLUSHDB", "SELECT 0", "MOVE swapped 12", "SELECT 12", "KEYS *"):
+            wire.do(*line.split())
+        same(wire.do("EXEC"), [OK, OK, 1, OK, [b"swapped"]])
+        same([wire.do("GETDEL", "swapped"), wire.do("DBSIZE"), wire.do("SELECT", 0), wire.do("DEL", "swapped", "spared")], [b"new", 0, OK, 1])
+
+
+def test_a_script_is_known_only_if_it_compiles_and_is_not_flushed(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        is_error(wire.do("SCRIPT", "LOAD", "return ("), "ERR Error compiling script")
+        load = ("SCRIPT", "LOAD", "return 42")
+        name = wire.do(*load)
+        uses = [("SCRIPT", "EXISTS", name), ("EVALSHA", name, 0)]
+        for command in [("MULTI",), load, ("SCRIPT", "FLUSH"), *uses, load, *uses]:
+            wire.do(*command)
+        replies = wire.do("EXEC")
+        is_error(replies.pop(3), "NOSCRIPT")
+        same(replies, [name, OK, [0], name, [1], 42])
+
+
+def test_an_unsupported_command_in_a_script_names_its_alternative(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        is_error(wire.do("EVAL", CALL, 0, "LOLWUT"), "ERR Unknown Redis command called from script: not supported yet: LOLWUT; use INFO")

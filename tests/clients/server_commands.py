@@ -45,6 +45,21 @@ def test_a_write_pause_delays_every_kind_of_write_on_its_node(cluster: Cluster) 
         same(admin.do("GET", "paused"), b"4")
 
 
+def test_the_end_of_a_pause_drops_the_command_of_a_client_that_has_left(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as admin:
+        admin.do("RPUSH", "paused-jobs", 1)
+        admin.do("CLIENT", "PAUSE", 60_000, "WRITE")
+        with Wire(cluster.resp(0)) as gone:
+            gone_id = gone.do("CLIENT", "ID")
+            gone.send("LPOP", "paused-jobs")
+            holds(are_silent(gone), "a write ran during the pause")
+        # This runs on all workers, so each has seen its sockets afterwards.
+        admin.do("CLIENT", "LIST")
+        admin.do("CLIENT", "UNPAUSE")
+        wait_until(lambda: not admin.do("CLIENT", "LIST", "ID", gone_id))
+        same(admin.do("LPOP", "paused-jobs"), b"1")
+
+
 def test_a_pause_ends_by_itself_and_may_exceed_the_deadline(cluster: Cluster) -> None:
     with Wire(cluster.resp(0)) as wire:
         is_error(wire.do("CLIENT", "PAUSE", 2**63 - 1), "ERR timeout is longer")

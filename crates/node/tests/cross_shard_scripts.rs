@@ -97,6 +97,23 @@ fn a_script_can_list_count_and_flush_all_keys() {
     }
 }
 
+#[test]
+fn a_script_can_list_count_and_flush_other_databases() {
+    for nodes in [3, 5] {
+        let mut cluster = Cluster::new(nodes, 16).upgraded();
+        for database in 1..16 {
+            let mut run =
+                |source: &str| eval(&mut cluster, 1, "a", &source.replace('#', &database.to_string()));
+            run("SET kept 1;SELECT #;MSET x 1 y 2 z 3");
+            assert_eq!(run("SET a 1;SELECT #;DEL x;DBSIZE"), Reply::Int(2));
+            assert_eq!(run("SELECT #;FLUSHDB;EXISTS y;SELECT 0;MOVE a #;SELECT #;KEYS *"), all(&["a"]));
+            assert_eq!(run("SELECT #;EXISTS a x y z"), Reply::Int(1));
+            assert_eq!(run("KEYS *"), all(&["kept"]));
+        }
+        assert_eq!(eval(&mut cluster, 1, "a", "SELECT 1;KEYS *"), all(&["a"]));
+    }
+}
+
 /// Each key's name follows from the value of the one before, so a run reveals only one missing key.
 #[test]
 fn a_script_can_follow_a_chain_through_thousands_of_keys() {

@@ -101,8 +101,10 @@ pub enum BatchMessage {
         /// The keys, each with the excerpt that was requested, and its item.
         items: Vec<(Bytes, Option<Excerpt>, FetchedItem)>,
     },
-    /// To a shard: the sequencer needs all its keys of database 0.
+    /// To a shard: the sequencer needs all its keys.
     PageWanted {
+        /// Whether that includes the databases other than 0.
+        all_databases: bool,
         /// The state must be at least this new.
         since: Timestamp,
         /// The `SCAN` cursor at which the page begins.
@@ -110,6 +112,8 @@ pub enum BatchMessage {
     },
     /// To the sequencer: the reply to `PageWanted`.
     Page {
+        /// As in the request.
+        all_databases: bool,
         /// The shard.
         shard: GroupId,
         /// The time of its state.

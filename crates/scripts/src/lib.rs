@@ -31,10 +31,11 @@ mod strings;
 mod structs;
 mod values;
 
+use bytes::Bytes;
 use machine::Machine;
 use proto::limits::DEFAULT_SCRIPT_BUDGET;
 use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Script};
+use proto::script::{Budget, Data, Interpreter, Script};
 use sha1::{Digest, Sha1};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -85,12 +86,32 @@ impl LuaScripts {
     pub fn new(budget: BudgetSetting) -> LuaScripts {
         LuaScripts { machine: None, budget }
     }
+
+    /// Compiles a script without running it.
+    ///
+    /// # Errors
+    /// The reply to a script that does not compile.
+    pub fn check(&mut self, source: &Bytes) -> Result<(), Reply> {
+        let mut machine = self.take_machine()?;
+        machine.check(source, Budget::new(self.budget.get()))?;
+        self.machine = Some(machine);
+        Ok(())
+    }
+
+    fn take_machine(&mut self) -> Result<Machine, Reply> {
+        self.machine.take().map_or_else(Machine::new, Ok).map_err(|error| internal_error(&error))
+    }
+}
+
+impl std::fmt::Debug for LuaScripts {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("LuaScripts").finish_non_exhaustive()
+    }
 }
 
 impl Interpreter for LuaScripts {
     fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
-        let machine =
-            self.machine.take().map_or_else(Machine::new, Ok).map_err(|error| internal_error(&error))?;
+        let machine = self.take_machine()?;
         let result;
         (result, self.machine) = machine.run(script, data);
         result

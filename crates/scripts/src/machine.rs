@@ -10,7 +10,7 @@ use bytes::Bytes;
 use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value};
 use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SCRIPT_MEMORY_BYTES};
 use proto::reply::Reply;
-use proto::script::{Data, Exceeded, Script};
+use proto::script::{Budget, Data, Exceeded, Script};
 use proto::script_header::{CALL_OPTION, FLAGS, Header};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -99,6 +99,16 @@ impl Machine {
                 let is_fit = is_fit && self.heap.threshold_bytes() <= 2 * IDLE_BYTES;
                 (Ok(reply), is_fit.then_some(self))
             }
+        }
+    }
+
+    /// Compiles a script without running it.
+    pub(crate) fn check(&mut self, source: &Bytes, budget: Budget) -> Result<(), Reply> {
+        self.meter.begin(budget);
+        let compiled = self.compiled(source, Header::of(source).as_ref(), "@user_script");
+        match self.meter.get().error() {
+            Some(error) => Err(error),
+            None => compiled.map_err(|error| crate::internal_error(&error))?.map(drop),
         }
     }
 

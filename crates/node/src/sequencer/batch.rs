@@ -155,7 +155,9 @@ impl Batch {
             BatchMessage::Items { shard, as_of, items } => {
                 self.fetcher.items_arrived(shard, as_of, items, &mut self.copies)
             }
-            BatchMessage::Page { shard, as_of, cursor, next, items } => {
+            BatchMessage::Page { shard, as_of, cursor, next, items, all_databases }
+                if all_databases == self.copies.needs_all_databases =>
+            {
                 self.fetcher.page_arrived(shard, as_of, (cursor, next), items, &mut self.copies)
             }
             _ => false,

@@ -134,6 +134,8 @@ pub(super) struct BatchCopy {
 pub(super) struct Copies {
     pub(super) keys: BTreeMap<Bytes, BatchCopy>,
     pub(super) images: BTreeMap<GroupId, Image>,
+    /// Whether images must have the numbered databases too.
+    pub(super) needs_all_databases: bool,
     /// For the shards that are locked as a whole, the time of a state that has that lock. A copy
     /// from that state or a later one is current.
     pub(super) locked_since: BTreeMap<GroupId, Timestamp>,

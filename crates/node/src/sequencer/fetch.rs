@@ -63,6 +63,15 @@ impl Fetcher {
         self.want(group, since).is_whole = true;
     }
 
+    /// Fetches shards with all databases from now on, and drops the images that lack some.
+    pub(super) fn want_all_databases(&mut self, copies: &mut Copies) {
+        copies.needs_all_databases = true;
+        copies.images.retain(|_, image| image.has_all_databases);
+        copies.keys.clear();
+        self.wants.clear();
+        self.page_bytes = 0;
+    }
+
     fn want(&mut self, group: GroupId, since: Timestamp) -> &mut Want {
         let want = self.wants.entry(group).or_default();
         want.since = want.since.max(since);
@@ -214,8 +223,9 @@ impl Want {
         }
         self.ask_at = Some(now + RESEND_TIMEOUT);
         let message = if self.is_whole {
-            let (_, cursor) = self.pages.get_or_insert_with(|| (empty_image(group, ctx), 0));
-            BatchMessage::PageWanted { since, cursor: *cursor }
+            let all_databases = copies.needs_all_databases;
+            let (_, cursor) = self.pages.get_or_insert_with(|| (empty_image(group, all_databases, ctx), 0));
+            BatchMessage::PageWanted { since, cursor: *cursor, all_databases }
         } else {
             let mut bytes = 0;
             let fitting = self.keys.iter().take_while(|key| {
@@ -230,13 +240,13 @@ impl Want {
     }
 }
 
-fn empty_image(group: GroupId, ctx: &SequencerContext<'_>) -> Image {
+fn empty_image(group: GroupId, has_all_databases: bool, ctx: &SequencerContext<'_>) -> Image {
     let placement = group.shard().and_then(|shard| ctx.routing.placement(shard)).expect("a shard of the map");
     Image {
         state: ShardState::new(placement.first_slot, placement.last_slot.0 - placement.first_slot.0 + 1),
         saved: BTreeMap::new(),
         as_of: Timestamp(u64::MAX),
         last_applied: BatchId::default(),
-        has_all_databases: false,
+        has_all_databases,
     }
 }

@@ -90,10 +90,16 @@ pub(crate) fn items(
 }
 
 /// The reply to `PageWanted`; `None` if the cursor is invalid.
-pub(crate) fn page(group: GroupId, shard: &ShardMachine, cursor: u64) -> Option<BatchMessage> {
+pub(crate) fn page(
+    group: GroupId,
+    shard: &ShardMachine,
+    cursor: u64,
+    all_databases: bool,
+) -> Option<BatchMessage> {
+    let database = (!all_databases).then_some(Database::MAIN);
     let (mut items, mut bytes, mut next) = (Vec::new(), 0, Some(Cursor::from_number(cursor)?));
     while let Some(from) = next.filter(|_| bytes < MAX_BATCH_BYTES / 4) {
-        let (found, after) = shard.state.scan(Database::MAIN, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
+        let (found, after) = shard.state.scan_in(database, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
         for (key, item) in found {
             let fetched = encoded(key, item);
             bytes += key.len() + fetched.weight_bytes();
@@ -102,6 +108,7 @@ pub(crate) fn page(group: GroupId, shard: &ShardMachine, cursor: u64) -> Option<
         next = after.filter(|after| shard.state.covers(after.slot()));
     }
     Some(BatchMessage::Page {
+        all_databases,
         shard: group,
         as_of: shard.state.last(),
         cursor,

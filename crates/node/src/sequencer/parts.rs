@@ -204,7 +204,8 @@ fn shards(routing: &Routing) -> impl Iterator<Item = GroupId> {
     routing.map().shards.iter().map(|placement| placement.shard.group())
 }
 
-/// Adds an effect to the part of its shard. A flush goes to all shards, and spares stored scripts.
+/// Adds an effect to the part of its shard. A flush goes to the shards of its databases, and spares
+/// stored scripts.
 fn add_effect(drafts: &mut BTreeMap<GroupId, Draft>, effect: Effect, routing: &Routing) {
     if let Some(key) = keys_of(&effect.write).first() {
         return drafts.entry(group_of(routing, key)).or_default().part.effects.push(effect);
@@ -213,6 +214,11 @@ fn add_effect(drafts: &mut BTreeMap<GroupId, Draft>, effect: Effect, routing: &R
         let write = Write::Key(KeyWrite::FlushDatabase { database });
         drafts.entry(group).or_default().part.effects.push(Effect { write, cause: None });
     };
+    if let Write::Key(KeyWrite::FlushDatabase { database }) = effect.write
+        && let Some(slot) = database.slot()
+    {
+        return flush(routing.shard_of(slot).group(), database);
+    }
     shards(routing).for_each(|group| flush(group, Database::MAIN));
     if effect.write == Write::Key(KeyWrite::Flush) {
         for database in Database::numbered().filter(|database| *database != Database::SCRIPTS) {

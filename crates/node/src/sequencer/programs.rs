@@ -67,7 +67,7 @@ struct Loader<'a> {
     routing: &'a Routing,
     me: NodeId,
     run: u32,
-    /// Whether the sandbox already has all keys of database 0.
+    /// Whether the sandbox already has all keys of the databases that images have.
     has_all_keys: bool,
     /// Whether to assume that an unknown key on another node is absent. A key that a script names
     /// at run time is often new, and the vote corrects a wrong guess.
@@ -87,7 +87,7 @@ enum Obstacle {
 
 impl Originals for Loader<'_> {
     fn load(&mut self, key: &Bytes) -> Option<Item> {
-        if self.has_all_keys && Database::of(key) == Database::MAIN {
+        if self.has_all_keys && (self.copies.needs_all_databases || Database::of(key) == Database::MAIN) {
             return None;
         }
         if !self.copies.keys.contains_key(key) {
@@ -128,6 +128,8 @@ enum Interruption {
     EndsAfter(usize),
     /// This request needs the whole key space.
     NeedsAllShards(usize),
+    /// The request that has locked all shards also needs all keys of a numbered database.
+    NeedsAllDatabases,
 }
 
 impl Batch {
@@ -181,6 +183,10 @@ impl Batch {
             Some(Interruption::NeedsAllShards(index)) => {
                 return self.lock_all_shards(index, queue, unavailable);
             }
+            Some(Interruption::NeedsAllDatabases) => {
+                self.fetcher.want_all_databases(&mut self.copies);
+                return false;
+            }
             Some(Interruption::EndsAfter(index)) => self.truncate(index + 1, queue),
             None => {}
         }
@@ -224,6 +230,9 @@ impl Batch {
             let ran = sandbox.run(program, ctx.scripts, ctx.subscribers, Some(&mut loader));
             if ran.uses_unnamed_keys && !self.needs_all_shards {
                 return (Vec::new(), Some(Interruption::NeedsAllShards(index)));
+            }
+            if ran.uses_numbered_database && !loader.copies.needs_all_databases {
+                return (Vec::new(), Some(Interruption::NeedsAllDatabases));
             }
             // The sandbox may contain the writes of a program without effect, so none can follow.
             self.run.is_spoilt = ran.is_rejected || loader.obstacle.is_some();

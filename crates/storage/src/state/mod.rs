@@ -524,13 +524,26 @@ impl ShardState {
         count: usize,
         max_bytes: usize,
     ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
+        self.scan_in(Some(database), from, count, max_bytes)
+    }
+
+    /// Like [`ShardState::scan`]. `None` stands for all databases.
+    pub fn scan_in(
+        &self,
+        only: Option<Database>,
+        from: Cursor,
+        count: usize,
+        max_bytes: usize,
+    ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
+        // Database 0 spans all slots.
+        let database = only.unwrap_or(Database::MAIN);
         let (mut found, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
         let slots = || self.slots_of(database);
         for slot in slots().filter(|&slot| slot >= from.slot()) {
             let start = if slot == from.slot() { from.position() } else { 0 };
             let mut items = self.slot(slot).iter_from(start).peekable();
             while let Some((position, key, item)) = items.next() {
-                let is_its = Database::of(key) == database;
+                let is_its = only.is_none() || Database::of(key) == database;
                 looked_at += usize::from(is_its);
                 bytes += key.len();
                 if is_its && !self.is_overdue(item) {

@@ -58,8 +58,8 @@ impl Core {
             BatchMessage::ItemsWanted { since, keys } => {
                 at_least(since).map(|shard| lending::items(id, shard, keys))
             }
-            BatchMessage::PageWanted { since, cursor } => {
-                at_least(since).and_then(|shard| lending::page(id, shard, cursor))
+            BatchMessage::PageWanted { since, cursor, all_databases } => {
+                at_least(since).and_then(|shard| lending::page(id, shard, cursor, all_databases))
             }
             _ => None,
         };

@@ -92,11 +92,14 @@ impl RespFrontend {
         }
     }
 
-    /// Lets the paused connections try their commands again.
+    /// Lets the paused connections try their commands again, unless their clients have left.
     pub(crate) fn retry_paused(&mut self, core: &mut Core, now: Now) {
         for ticket in std::mem::take(&mut self.paused) {
             if let Some(mut connection) = self.take(ticket) {
                 connection.is_parked = false;
+                if connection.is_disconnected() {
+                    (connection.head, connection.is_closing) = (None, true);
+                }
                 self.settle(ticket.0, connection, Ok(()), core, now);
             }
         }

@@ -48,6 +48,8 @@ const SHA1_DIGITS: usize = 40;
 /// The node's script cache. When it is full, the oldest scripts are evicted.
 #[derive(Debug, Default)]
 pub(crate) struct ScriptCache {
+    /// Checks the syntax for SCRIPT LOAD.
+    compiler: scripts::LuaScripts,
     by_name: HashMap<Bytes, Bytes>,
     sources: HashSet<Bytes>,
     order: VecDeque<Bytes>,
@@ -165,7 +167,12 @@ impl RespFrontend {
         } else if name.len() == SHA1_DIGITS {
             let source =
                 read.or_else(|| self.shared.scripts.find(&name.to_ascii_lowercase()).cloned().map(Ok));
-            source.map(|source| Ok(call.as_eval(&head.argv, source?)))
+            source.map(|source| match source? {
+                source if connection.session.transaction.flushes_script(&source) => {
+                    Err(Reply::error(UNKNOWN))
+                }
+                source => Ok(call.as_eval(&head.argv, source)),
+            })
         } else {
             Some(Err(Reply::error(UNKNOWN)))
         };
@@ -274,6 +281,9 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         let planned = match command {
+            ScriptCommand::Load if let Err(error) = self.shared.scripts.compiler.check(&argv[2]) => {
+                Err(error)
+            }
             ScriptCommand::Load => {
                 let name = scripts::sha1_hex(&argv[2]);
                 self.keep_script(&argv[2]);
@@ -289,9 +299,9 @@ impl RespFrontend {
             }
             ScriptCommand::Exists => {
                 let names = &argv[2..];
-                let known =
-                    names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()).is_some());
-                let known: Vec<bool> = known.collect();
+                let cached = names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()));
+                let is_kept = |source: &Bytes| !connection.session.transaction.flushes_script(source);
+                let known: Vec<bool> = cached.map(|source| source.is_some_and(is_kept)).collect();
                 let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
                 let keys = names.iter().map(|name| stored(name)).collect();
                 let read = Read::String(StringRead::MGet { keys });

@@ -75,6 +75,8 @@ struct Queue {
     bytes: usize,
     is_broken: bool,
     library_changes: Vec<Vec<Bytes>>,
+    /// The number of lines before the last SCRIPT FLUSH.
+    script_flush: Option<usize>,
     has_deferred: bool,
     /// The database for the next queued command; a queued SELECT changes it.
     database: Database,
@@ -138,6 +140,17 @@ impl Transaction {
         self.queue.as_ref().map_or(&[], |queue| &queue.library_changes)
     }
 
+    /// Whether a SCRIPT FLUSH is queued, and no later command loads this script.
+    pub(crate) fn flushes_script(&self, source: &Bytes) -> bool {
+        let loads = |line: &QueuedLine| match line.row.name {
+            "script|load" => line.argv[2] == source,
+            "eval" | "eval_ro" => line.argv[1] == source,
+            _ => false,
+        };
+        let flush = self.queue.as_ref().and_then(|queue| queue.script_flush);
+        flush.is_some_and(|at| !self.lines()[at..].iter().any(loads))
+    }
+
     /// Whether the connection is between MULTI and EXEC.
     pub(crate) fn is_open(&self) -> bool {
         self.queue.is_some()
@@ -185,6 +198,7 @@ impl Transaction {
         }
         if let Queued::ScriptFlush(Command::Write { write, .. }) = &queued {
             queue.bytes += write.weight_bytes();
+            queue.script_flush = Some(queue.lines.len());
         }
         let rejection = match &queued {
             _ if queue.bytes > MAX_COMMAND_BYTES => {

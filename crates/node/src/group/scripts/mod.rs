@@ -12,19 +12,18 @@
 //!
 //! See `proto::script::Interpreter` for the language, and `script_costs` for the cost of commands.
 
-use super::{script_costs, script_replies, script_server_commands};
-use crate::restore::{self, Restore};
+mod calls;
+
+use super::{script_costs, script_replies};
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::apply_split;
 use crate::state_machine::types::keys::too_large;
 use crate::state_machine::types::{sort, work};
-use crate::state_machine::{apply, arbitration, dump, query};
+use crate::state_machine::{apply, arbitration, query};
 use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
+use calls::ScriptData;
 use proto::batch::Effect;
-use proto::command::Command;
-use proto::commands::number::parse_i64;
-use proto::commands::{Family, lookup, parse_in, resolve};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -37,9 +36,8 @@ use proto::ops::{
     KeyRead, KeyWrite, NewId, Read, ScriptResult, SelectionRead, Step, StreamWrite, Transaction, Write,
 };
 use proto::reply::Reply;
-use proto::script::{Budget, Data, Exceeded, Interpreter, Part, Program, Script};
+use proto::script::{Budget, Exceeded, Interpreter, Part, Program, Script};
 use proto::stream_id::StreamId;
-use proto::subscribers::ToSubscribers;
 use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -50,10 +48,6 @@ use storage::state::{Item, ShardState, Value};
 pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
 /// The error for a command that does not name its keys, in a sandbox that lacks some shards.
 const KEY_SPACE: &str = "this command reads all shards and cannot run in a script; send it outside the script, or use a numbered database (SELECT 1)";
-/// The error for a command on all keys of a numbered database, in a program that spans shards.
-const OTHER_KEY_SPACE: &str = "ERR a command on all keys of a numbered database cannot run in a script or transaction that also uses another database; send it separately";
-/// The error for a script of a numbered database that leaves its shard.
-const OTHER_DATABASE: &str = "ERR a script that starts in databases 1 to 15 cannot use another database through a computed command name, or during an upgrade; write 'SELECT', 'MOVE', 'COPY' or 'FLUSHALL' as a quoted string";
 
 /// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
@@ -95,6 +89,8 @@ pub(crate) struct Ran {
     causes: Vec<(usize, Box<Write>)>,
     /// Whether a command has accessed keys that it does not name, or has tried to.
     pub(crate) uses_unnamed_keys: bool,
+    /// Whether those are all keys of a numbered database.
+    pub(crate) uses_numbered_database: bool,
     /// Whether it has no effect although the sandbox may contain its writes.
     pub(crate) is_rejected: bool,
     /// The keys that it accessed before its rejection. Its entry does not name them.
@@ -201,6 +197,7 @@ impl Sandbox {
             is_elsewhere: false,
             has_flushed_all: false,
             uses_unnamed_keys: false,
+            uses_numbered_database: false,
             is_too_large: false,
             split_bytes: 0,
             causes: Vec::new(),
@@ -224,16 +221,7 @@ impl Sandbox {
                         work::rejection(run.work).map_or(Ok(reply), Err)?
                     }
                     (Part::Script(script), Some(interpreter)) => {
-                        let (work, mut data) = (
-                            run.work,
-                            ScriptData {
-                                run: &mut run,
-                                script,
-                                subscribers,
-                                calls: 0,
-                                database: script.database,
-                            },
-                        );
+                        let (work, mut data) = (run.work, ScriptData::new(&mut run, script, subscribers));
                         // The script runs on a copy of the state, so a panic leaves nothing behind.
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
@@ -271,7 +259,15 @@ impl Sandbox {
             }
         };
         let transaction = Transaction { watches: program.watches.clone(), steps, script: Some(script) };
-        Ran { transaction, causes: run.causes, uses_unnamed_keys, is_rejected, rejected_after }
+        let uses_numbered_database = uses_unnamed_keys && run.uses_numbered_database;
+        Ran {
+            transaction,
+            causes: run.causes,
+            uses_unnamed_keys,
+            uses_numbered_database,
+            is_rejected,
+            rejected_after,
+        }
     }
 }
 
@@ -284,6 +280,7 @@ struct Run<'a> {
     /// Whether it has run FLUSHALL, which also deletes the keys that are not loaded yet.
     has_flushed_all: bool,
     uses_unnamed_keys: bool,
+    uses_numbered_database: bool,
     /// Whether a command would pass more data between shards than is allowed.
     is_too_large: bool,
     /// The writes that store the results of cross-shard commands.
@@ -407,8 +404,11 @@ impl Run<'_> {
                 self.is_too_large |= names.is_none();
                 self.look_at(&names.ok_or_else(too_large)?);
             }
-            None if is_on_numbered_database(step) => return Err(Reply::error(OTHER_KEY_SPACE)),
+            None if is_on_numbered_database(step) && self.sandbox.protocol < Versions::BATCHES => {
+                return Err(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
+            }
             None => {
+                self.uses_numbered_database |= is_on_numbered_database(step);
                 self.uses_unnamed_keys = true;
                 if self.sandbox.state.slot_count() < SLOT_COUNT {
                     return Err(Reply::error(format!("ERR {KEY_SPACE}")));
@@ -489,178 +489,10 @@ fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
     write
 }
 
-/// The data as one script of a program sees it.
-struct ScriptData<'a, 'b> {
-    run: &'a mut Run<'b>,
-    script: &'a Script,
-    subscribers: &'a SubscriberCounts,
-    /// The database that it has selected.
-    database: Database,
-    calls: u64,
-}
-
-/// DUMP and RESTORE convert a value several times.
-const DUMPED_BYTE_UNITS: u64 = 4;
-/// Examining one subscription.
-const SUBSCRIPTION_UNITS: u64 = 10;
-/// Describing one command, or searching the table, for COMMAND.
-const DESCRIPTION_UNITS: u64 = 5_000;
-const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
-const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
-
-impl ScriptData<'_, '_> {
-    /// Executes a command that the script's user may run.
-    fn execute(&mut self, argv: &[Bytes]) -> Reply {
-        if let Some(reply) = self.own(argv) {
-            return reply;
-        }
-        match parse_in(self.database, argv) {
-            // It cannot wait, and no copy of the script's writes exists yet.
-            Ok(Command::Wait { .. }) if argv.len() == 3 => Reply::Int(0),
-            Ok(Command::Wait { .. }) => Reply::Array(vec![Reply::Int(0); 2]),
-            Ok(Command::ToSubscribers(request)) => self.pubsub(request),
-            Ok(command) => self.run_command(command),
-            Err(rejection) => to_script_error(rejection),
-        }
-    }
-
-    fn run_command(&mut self, mut command: Command) -> Reply {
-        if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
-            return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
-        }
-        if !self.run.has(command.slots()) {
-            // The coordinator must be prepared to send the script on to the sequencer.
-            let has_sequencer = self.run.sandbox.protocol >= Versions::BATCHES;
-            if command.slots().is_none() && !has_sequencer {
-                return Reply::error(format!("ERR {KEY_SPACE}"));
-            }
-            if self.script.database != Database::MAIN
-                && !(has_sequencer && may_leave_its_database(self.script))
-            {
-                return Reply::error(OTHER_DATABASE);
-            }
-            self.run.is_elsewhere = true;
-            return Reply::error(ELSEWHERE);
-        }
-        command.revise(self.run.sandbox.protocol);
-        let Some(step) = command.into_step() else {
-            return Reply::error(NOT_ALLOWED);
-        };
-        if matches!(step, Step::Write(_)) && !self.script.may_write {
-            return Reply::error(READ_ONLY);
-        }
-        self.calls += 1;
-        self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
-    }
-
-    fn dump(&mut self, key: &Bytes) -> Reply {
-        let item = dump::read(self.database, key).map_or_else(|error| error, |read| self.run_command(read));
-        self.run.budget.spend(DUMPED_BYTE_UNITS * item.weight_bytes() as u64);
-        self.run.budget.error().unwrap_or_else(|| dump::dumped(item))
-    }
-
-    fn restore(&mut self, argv: &[Bytes]) -> Result<Reply, Reply> {
-        if !self.script.may_write {
-            return Err(Reply::error(READ_ONLY));
-        }
-        self.charge(DUMPED_BYTE_UNITS * argv[3].len() as u64)?;
-        let Restore { absent, commands } = restore::parse(self.database, argv)?;
-        match absent.map(|key| self.run_command(Command::Exists { keys: vec![key] })) {
-            None | Some(Reply::Int(0)) => {}
-            Some(Reply::Int(_)) => return Err(Reply::error(restore::BUSY)),
-            Some(error) => return Err(error),
-        }
-        Ok(commands?
-            .into_iter()
-            .map(|command| self.run_command(command))
-            .find(Reply::is_error)
-            .unwrap_or(Reply::OK))
-    }
-
-    /// PUBLISH and PUBSUB. A message is sent after the commit.
-    fn pubsub(&mut self, request: ToSubscribers) -> Reply {
-        self.run.budget.spend(SUBSCRIPTION_UNITS * self.subscribers.examined(&request) as u64);
-        if let ToSubscribers::Publish(message) = &request {
-            self.run.run_charged(Step::Publish(message.clone()));
-        }
-        self.run.budget.error().unwrap_or_else(|| self.subscribers.reply(&request))
-    }
-
-    fn charge(&mut self, units: u64) -> Result<(), Reply> {
-        self.run.budget.spend(units);
-        self.run.budget.error().map_or(Ok(()), Err)
-    }
-
-    /// Executes a command that has no parser. Returns `None` for a data command.
-    fn own(&mut self, argv: &[Bytes]) -> Option<Reply> {
-        let row = match resolve(argv) {
-            Ok(row) => row,
-            Err(_) if lookup(&argv[0]).is_none() => {
-                return Some(Reply::error("ERR Unknown Redis command called from script"));
-            }
-            Err(rejection) => return Some(to_script_error(rejection)),
-        };
-        match (row.name, argv) {
-            ("select", [_, number]) => Some(match parse_i64(number).map(Database::selected) {
-                Some(Some(database)) => {
-                    self.database = database;
-                    Reply::OK
-                }
-                Some(None) => Reply::error("ERR DB index is out of range"),
-                None => Reply::error("ERR value is not an integer or out of range"),
-            }),
-            ("dump", [_, key]) => Some(self.dump(key)),
-            ("restore", _) => Some(self.restore(argv).unwrap_or_else(|error| error)),
-            _ if row.flags.contains(&"noscript") => Some(Reply::error(NOT_ALLOWED)),
-            _ if matches!(row.family, Family::Data(_)) => None,
-            _ if row.container() == Some("command")
-                && let Err(error) = self.charge(DESCRIPTION_UNITS * argv.len() as u64) =>
-            {
-                Some(error)
-            }
-            _ => Some(script_server_commands::reply(row, argv, self.time_ms())),
-        }
-    }
-}
-
-/// Converts errors to the texts that Redis returns to scripts, because scripts compare them.
-fn to_script_error(rejection: Reply) -> Reply {
-    match &rejection {
-        Reply::Error(text) if text.starts_with("ERR wrong number of arguments") => {
-            Reply::error("ERR Wrong number of args calling Redis command from script")
-        }
-        Reply::Error(text) if text.starts_with("ERR not supported yet") => Reply::error(NOT_ALLOWED),
-        _ => rejection,
-    }
-}
-
-impl Data for ScriptData<'_, '_> {
-    fn call(&mut self, argv: &[Bytes]) -> Reply {
-        let Some(rights) = &self.script.rights else { return self.execute(argv) };
-        // `execute` rejects a command that does not resolve.
-        let Ok(row) = resolve(argv) else { return self.execute(argv) };
-        if let Err(denial) = rights.check(row, argv, self.database) {
-            return denial.script_reply(rights.user());
-        }
-        let mut reply = self.execute(argv);
-        if row.lists_keys() {
-            rights.hide_keys(row, self.database, &mut reply);
-        }
-        reply
-    }
-
-    fn time_ms(&self) -> u64 {
-        self.run.sandbox.at.wall_ms()
-    }
-
-    fn budget(&mut self) -> &mut Budget {
-        &mut self.run.budget
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::script::Data;
 
     /// Uses this many work units, and returns this many bytes.
     struct Costly(u64, usize);
