@@ -8,7 +8,7 @@ const names = (list: string): ReadonlySet<string> => new Set(list.trim().split(/
 
 /** The reads that WITH accepts. */
 export const READS = names(`
-  bitcount bitfield_ro bitpos conflicts describe eval_ro evalsha_ro exists expiretime fcall_ro geodist
+  bitcount bitfield_ro bitpos conflicts describe digest eval_ro evalsha_ro exists expiretime fcall_ro geodist
   geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getrange hexists hexpiretime
   hget hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield hscan hstrlen httl hvals lcs lindex llen
   lpos lrange memory mget object pexpiretime pfcount pttl scard sdiff sinter sintercard sismember

@@ -10,8 +10,8 @@ def _names(names: str) -> frozenset[str]:
 
 # The commands that WITH accepts.
 READS = _names("""
-    bitcount bitfield_ro bitpos conflicts describe eval_ro evalsha_ro exists expiretime fcall_ro geodist
-    geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getrange hexists hexpiretime
+    bitcount bitfield_ro bitpos conflicts describe digest eval_ro evalsha_ro exists expiretime fcall_ro
+    geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getrange hexists hexpiretime
     hget hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield hscan hstrlen httl hvals lcs lindex llen
     lpos lrange memory mget object pexpiretime pfcount pttl scard sdiff sinter sintercard sismember
     smembers smismember sort_ro srandmember sscan strlen substr sunion touch ttl type xinfo xlen
