@@ -2,8 +2,8 @@
 
 import asyncio
 import math
-from collections.abc import Coroutine, Sequence
-from contextlib import suppress
+from collections.abc import Coroutine, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, cast
 
@@ -16,6 +16,16 @@ from ._core.command import Callbacks
 from ._core.transport import UNLIMITED_CONNECTIONS, Flag, Link, Transport
 
 
+@contextmanager
+def _cancellable() -> Iterator[None]:
+    """redis-py sends with `asyncio.wait_for`, which can discard a cancellation in Python 3.11."""
+    task = asyncio.current_task()
+    requests = task.cancelling() if task else 0
+    yield
+    if task and task.cancelling() > requests:
+        raise asyncio.CancelledError
+
+
 @dataclass
 class _Link:
     pool: ConnectionPool
@@ -24,7 +34,9 @@ class _Link:
     async def send(self, commands: Sequence[Sequence[Any]]) -> None:
         if not self.connection.is_connected:
             raise exceptions.ConnectionError("the connection is closed")
-        await self.connection.send_packed_command(self.connection.pack_commands(commands), check_health=False)
+        packed = self.connection.pack_commands(commands)
+        with _cancellable():
+            await self.connection.send_packed_command(packed, check_health=False)
 
     async def read(self, *, binary: bool = False, timeout: float | None = None) -> Any:
         try:
@@ -71,7 +83,8 @@ class AsyncTransport(Transport):
         if isinstance(self._client, Redis):
             return [""]
         try:
-            await self._client.initialize()
+            with _cancellable():
+                await self._client.initialize()
         except exceptions.RedisClusterException as error:
             raise exceptions.ConnectionError(str(error)) from error
         return [node.name for node in self._client.get_nodes()]
@@ -93,7 +106,15 @@ class AsyncTransport(Transport):
             pool = self._client.connection_pool
         else:
             pool = self._private.get(node) or self._private.setdefault(node, self._new_pool(node))
-        return _Link(pool, await pool.get_connection())
+        link = None
+        try:
+            with _cancellable():
+                link = _Link(pool, await pool.get_connection())
+        except asyncio.CancelledError:
+            if link:
+                await link.release(reusable=True)
+            raise
+        return link
 
     def callbacks(self) -> Callbacks:
         return cast(Callbacks, self._client.response_callbacks)

@@ -7,6 +7,8 @@ a margin for the differences between the nodes' clocks.
 import math
 import secrets
 import time
+from asyncio import CancelledError
+from contextlib import suppress
 from dataclasses import replace
 
 from redis import RedisError
@@ -52,6 +54,9 @@ class Claim:
                 if not is_temporary(error) or time.monotonic() >= until:
                     raise
                 await self.context.transport.sleep(MAX_DELAY_S)
+            except (CancelledError, KeyboardInterrupt):
+                await self._abandon()
+                raise
             else:
                 await self._wait_until_free(follower, until)
 
@@ -63,6 +68,12 @@ class Claim:
     async def release(self) -> bool:
         """Returns whether the key still had this claim's value."""
         return bool((await call(self.context, Command("DELIFEQ", self.key, self._value))).reply)
+
+    async def _abandon(self) -> None:
+        """Tries once to undo an interrupted write, which may have taken the lock."""
+        self.context = replace(self.context, session=Session(), retry_for=0)
+        with suppress(RedisError):
+            await self.release()
 
     async def _set(self, context: Context, *condition: str) -> int | None:
         sent = time.monotonic()
