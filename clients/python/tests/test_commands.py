@@ -7,7 +7,7 @@ import pytest
 from redis import AuthenticationError, DataError, ResponseError, WatchError
 from support import PORTS, plain
 
-from quartet_client import LevelError
+from quartet_client import AsyncQuartet, LevelError, Quartet
 from quartet_client._core import command_table
 from quartet_client._core.command import Command
 
@@ -109,3 +109,10 @@ def test_the_wheel_is_typed_and_its_first_example_works(capsys):
     assert '"127.0.0.1", port=7001' in example
     exec(example.replace("7001", str(PORTS[0])), {})
     assert capsys.readouterr().out.splitlines() == re.findall(r"print.*# (.*)", example)
+
+
+def test_a_client_of_the_other_kind_is_rejected(connect_as):
+    with pytest.raises(TypeError, match="use AsyncQuartet"):
+        Quartet(connect_as("async").inner.client)
+    with pytest.raises(TypeError, match="use Quartet"):
+        AsyncQuartet(plain(PORTS[0]))

@@ -104,6 +104,7 @@ export class Quartet<Mapping extends ReplyMapping = 'legacy'> extends Commands<M
 
   /** Holds a lock while `work` runs. Throws `LockLostError` afterwards if it was lost meanwhile. */
   async lock<T>(key: RedisKey, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+    if (typeof work !== 'function') throw new TypeError('expected a function; use lock(key, work, options)');
     const claim = new Claim(this.#context(), key, options);
     const lock = new HeldLock(claim, await claim.acquire(options));
     const result = await Promise.resolve(lock)

@@ -40,3 +40,7 @@ test('a lost lock is reported and its successor is kept', async (key) => {
   );
   assert.equal(await db.get(key), 'successor');
 });
+
+test('options in place of the work are rejected', async (key) => {
+  await assert.rejects(connect().lock(key, LONG, assert.fail), TypeError);
+});

@@ -29,6 +29,8 @@ class AsyncQuartet(View, AsyncCoreCommands):  # type: ignore[misc]  # The bases 
     _is_async_client: Literal[True] = True
 
     def __init__(self, client: Redis | RedisCluster, *, retry_for: float = 5.0) -> None:
+        if not isinstance(client, Redis | RedisCluster):
+            raise TypeError("expected a client of redis.asyncio; use Quartet for a blocking client")
         super().__init__(AsyncTransport(client), client.get_encoder(), retry_for)
         self._event_dispatcher = client._event_dispatcher
         self.client = client

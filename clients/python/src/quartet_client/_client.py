@@ -29,6 +29,8 @@ class Quartet(View, CoreCommands):
     _is_async_client: Literal[False] = False
 
     def __init__(self, client: Redis | RedisCluster, *, retry_for: float = 5.0) -> None:
+        if not isinstance(client, Redis | RedisCluster):
+            raise TypeError("expected redis.Redis or RedisCluster; use AsyncQuartet for redis.asyncio")
         super().__init__(BlockingTransport(client), client.get_encoder(), retry_for)
         self._event_dispatcher = client._event_dispatcher
         self.client = client
