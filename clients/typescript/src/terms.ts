@@ -21,6 +21,10 @@ export const LINEARIZABLE: Terms = { level: 'linearizable' };
 
 /** The arguments for WITH and CONSISTENCY. */
 export function termWords({ level, maxStalenessMs, deadlineMs, acks }: Terms): (string | number)[] {
-  const options = Object.entries({ MAXSTALE: maxStalenessMs, DEADLINE: deadlineMs, ACKS: acks });
+  const options = Object.entries({
+    MAXSTALE: maxStalenessMs && Math.floor(maxStalenessMs),
+    DEADLINE: deadlineMs && Math.ceil(deadlineMs),
+    ACKS: acks,
+  });
   return [level, ...options.flatMap(([name, value]) => (value === undefined ? [] : [name, value]))];
 }

@@ -94,3 +94,8 @@ test('the first example of the README works', () => {
   const output = execFileSync(process.execPath, ['--input-type=module'], { input, encoding: 'utf8' });
   assert.deepEqual(output.trim().split('\n'), example.match(/(?<=console.*\/\/ ).*/g));
 });
+
+test('times can have fractions of a millisecond', async (key) => {
+  const view = connect().at('sequential', { deadlineMs: 60_000.5, maxStalenessMs: 60_000.5 });
+  assert.equal(await view.get(key), null);
+});
