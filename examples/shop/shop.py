@@ -17,7 +17,7 @@ from quartet_client import (
     UnknownOutcomeError,
     WSGISessions,
 )
-from redis import Redis
+from redis import Redis, exceptions
 
 
 class SoldOut(Exception):
@@ -86,7 +86,7 @@ class Shop:
             status, body = self.route(environ["REQUEST_METHOD"], environ["PATH_INFO"])
         except SoldOut as item:
             status, body = "409 Conflict", {"error": f"not enough {item} in stock"}
-        except (NoQuorumError, BehindError):
+        except (NoQuorumError, BehindError, exceptions.ConnectionError, exceptions.TimeoutError):
             status, body = "503 Service Unavailable", {"error": "try again later"}
         except UnknownOutcomeError:
             status, body = "504 Gateway Timeout", {"error": "this may have succeeded; check your cart"}

@@ -10,7 +10,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
+from quartet_client import Quartet
 from support import NODES, PORTS, isolated, listen, plain, until
+
+from shop import Shop
 
 
 class Browser:
@@ -77,3 +80,14 @@ def test_the_cart_works_in_a_partition_and_the_checkout_waits(shops):
     until(lambda: phone("GET", f"{majority}/cart/ada") == {"mug": 2})
     checkout(phone, minority, "ada")
     until(lambda: shows(minority, "mug", 1))
+
+
+def test_a_shop_without_its_node_is_unavailable():
+    with listen() as free:
+        port = free.getsockname()[1]
+    statuses = []
+    with Quartet(plain(port, retry=None), retry_for=0) as db:
+        Shop(db)(
+            {"REQUEST_METHOD": "GET", "PATH_INFO": "/cart/ada"}, lambda status, _: statuses.append(status)
+        )
+    assert statuses == ["503 Service Unavailable"]
