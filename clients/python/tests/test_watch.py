@@ -62,3 +62,8 @@ def test_a_quiet_watch_reports_progress_without_using_the_pool(connect_as, key):
 def test_a_stored_key_does_not_hide_the_change_stream(db, key):
     db.mset({key: 1, f"__changes__:{key}": 1})
     assert next_event(db.watch(key, initial=True)).key == key.encode()
+
+
+def test_a_position_must_be_an_id(db, key):
+    with pytest.raises(ValueError, match="ID of an event"):
+        next_event(db.watch(key, after="$"))

@@ -52,6 +52,9 @@ export class Follower {
     target: RedisKey,
     private readonly options: WatchOptions,
   ) {
+    if (options.after && !/^\d+-\d+$/.test(options.after)) {
+      throw new RangeError('`after` must be the ID of an event; omit it to start at the present');
+    }
     const prefix = prefixOf(context.transport.client);
     const limits = { retryForMs: 0, timeoutMs: TIMEOUT_MS, signal: options.signal };
     // With its own session, the watch does not wait for the reader's unresolved writes.

@@ -66,3 +66,7 @@ test('a stored key does not hide the change stream', async (key) => {
   await db.mset(key, 1, `__changes__:${key}`, 1);
   assert.equal((await nextEvent(db.watch(key, { initial: true }))).event, 'listed');
 });
+
+test('a position must be an ID', async (key) => {
+  await assert.rejects(async () => nextEvent(connect().watch(key, { after: '$' })), /ID of an event/);
+});

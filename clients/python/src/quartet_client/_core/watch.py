@@ -33,6 +33,8 @@ class Follower:
     def __init__(
         self, context: Context, target: bytes, *, exact: bool, initial: bool = False, after: str | None = None
     ) -> None:
+        if after and not re.fullmatch(r"[0-9]+-[0-9]+", after):
+            raise ValueError("`after` must be the ID of an event; omit it to start at the present")
         # With its own session, the watch does not wait for the reader's unresolved writes.
         self._context = replace(
             context, session=Session(), terms=Terms(), retry_for=0, timeout=_TIMEOUT_S, is_watch=True
