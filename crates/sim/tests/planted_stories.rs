@@ -2,14 +2,37 @@
 //! the stories can detect real bugs.
 //!
 //! Built only with the feature `planted` (`docs/internals/simulator.md`). Seeds that catch the same
-//! bugs are in `planted.rs`, but no bug depends on a seed: one without a story has a scenario in
-//! `crates/node/tests`, listed in `every_bug_has_its_story`.
+//! bugs are in `planted.rs`, but no bug depends on a pinned seed: one without a story has a
+//! scenario in `crates/node/tests`, listed in `every_bug_has_its_story`, or is in `WATCH_BUGS`.
 
 #![cfg(feature = "planted")]
 
 use crate::story_runner::StoryRunner;
 use node::planted::Planted;
+use sim::params::aims::Aim;
+use sim::runner::{Options, run};
 use sim::stories::Story;
+
+/// Stories have no watchers, so a search of short worlds catches these.
+const WATCH_BUGS: [Planted; 5] = [
+    Planted::WatchSkipsSlowShard,
+    Planted::ChangeAtEntryTime,
+    Planted::ExpiryPrecedesBatch,
+    Planted::WatchReadyEarly,
+    Planted::ListingWithoutReplay,
+];
+
+#[test]
+fn watchers_detect_the_bugs_of_watches() {
+    let world = Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() };
+    let seeds = WATCH_BUGS.map(|planted| {
+        let fails = |seed: &u64| run(*seed, Options { planted, ..world }).failure.is_some();
+        (1..=10).find(fails).unwrap_or_else(|| panic!("no world catches {planted:?}"))
+    });
+    for seed in std::collections::BTreeSet::from(seeds) {
+        assert_eq!(run(seed, world).failure, None, "seed {seed} fails without a bug");
+    }
+}
 
 /// Whether a story ends as recorded in a cluster with this bug.
 fn ends_as_recorded(planted: Planted, name: &str) -> bool {
@@ -66,7 +89,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/locks.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
-                assert!(caught.contains(planted) || known.contains(planted), "no story catches {planted:?}");
+                assert!([&caught[..], &known, &WATCH_BUGS].concat().contains(planted), "no story catches {planted:?}");
             }
         }
     };
