@@ -35,3 +35,16 @@
 /test .Blocking command accounted only once/,/^    }/s/assert_match {\*calls=1/$rd read; &/
 # A client counts as blocked from the start of its first attempt, which the next write must not overtake.
 s/^ *wait_for_blocked_client\(s_count [1-9]\)\?$/&; after 50/
+# The limit applies to the data, not to the process. Eviction starts at 95% of it, so a loop that fills the memory must end earlier.
+/test "maxmemory - /,/^        }/{
+  s/used_memory]/used_memory_dataset]/
+  s/4096 > $limit/& * 0.95/
+  # The memory is freed after the reply.
+  s/r flushall$/&; wait_for_condition 200 50 {[s used_memory_dataset] == 0} else {fail "FLUSHALL left data"}/
+}
+# After a failed SELECT, a connection must select a database before it uses keys.
+/select 1000000/s/$/; r select 0/
+# Latencies are always tracked, with fixed percentiles.
+/test .latencystats: \(blocking commands\|subcommands\)/,/^        }/s/SET latency-tracking.*/SET hz 10/
+# The clients only need to grow older.
+/test .CLIENT KILL maxAGE/,/^    }/s/r debug sleep \(.*\)/after [expr {\1 * 1000}]/

@@ -8,7 +8,7 @@
 # Needs QUARTET_BIN (the binary) and REDIS_SOURCE (Redis's source tree). Names of units as arguments run only those.
 # `--tls` before them runs the units over TLS, which needs Tcl's package `tls`. TEST_PORTS=FIRST-LAST limits the ports that are used.
 set -uo pipefail
-cd "$(dirname "$0")"
+cd "$(dirname "$0")" || exit 1
 here=$PWD
 binary=$(realpath "${QUARTET_BIN:?the path of the quartet binary}")
 suite=$(realpath "${REDIS_SOURCE:?the source directory of Redis 8.0}")/tests
@@ -25,6 +25,8 @@ numbered=(multi pubsub scripting type/stream type/stream-cgroups bitops acl func
 units+=("${numbered[@]}")
 # They take minutes and belong to the soak: run.sh type/list-2 type/list-3 geo hyperloglog sort
 numbered+=(geo hyperloglog sort)
+# These also run only in the soak, in database 0.
+soak=(maxmemory other introspection info latency-monitor)
 if [ $# -gt 0 ]; then units=("$@") wanted=0; fi
 
 work=$(mktemp -d)
@@ -40,10 +42,13 @@ trap 'exit 130' INT TERM
 cp -R "$suite" "$work/tests" && cd "$work" || exit 1
 mkdir -p tests/tls tests/tmp
 # These units are tagged so that they skip external servers. Only their first blocks can run: the others need ACL files, replicas or DEBUG.
-for unit in acl acl-v2 pubsubshard type/hash-field-expire; do
+for unit in acl acl-v2 pubsubshard type/hash-field-expire info; do
   sed -E -e '/^start_server/s/external:skip|needs:debug//g' -e '/^start_server/,${/^}/q}' \
     "$suite/unit/$unit.tcl" >"tests/unit/$unit.tcl"
 done
+# The second block of this one tests the eviction policies.
+awk '/^start_server/ { block++; sub(/external:skip/, "") } block == 2 { print; if (/^}/) exit }' \
+  "$suite/unit/maxmemory.tcl" >tests/unit/maxmemory.tcl
 sed -i -f "$here/edits.sed" tests/unit/*.tcl tests/unit/type/*.tcl
 cat "$here/support.tcl" >>tests/support/util.tcl
 
@@ -52,8 +57,8 @@ random_port() { echo $((first_port + RANDOM % (last_port - first_port - 388))); 
 
 # Starts a cluster and leaves its first port in `port`, its process in `cluster`.
 start_cluster() {
-  local attempt second
-  for attempt in 1 2 3 4 5; do
+  local second
+  for _ in 1 2 3 4 5; do
     port=$(random_port)
     # The line of the cluster before must not be taken for this one's.
     rm -rf "$work/data" "$work/ready"
@@ -89,7 +94,7 @@ if awk -F ' [|] ' '!/^#/ && NF && NF != 3 { print "skip.txt: line " NR " is not 
 fi
 # Runs a unit, and leaves its counts in `unit_passed` and `unit_failed`.
 run_unit() {
-  local unit=$1 attempt
+  local unit=$1
   start_cluster
   if [ ${#tls[@]} -gt 0 ]; then
     # The suite always presents a client certificate.
@@ -107,7 +112,7 @@ run_unit() {
   # --durable: a test that meets an unexpected error has failed, and the unit goes on. --singledb: it stays in database 0, over all shards.
   case " ${numbered[*]} " in *" $unit "*) database= ;; *) database=--singledb ;; esac
   # The suite listens on a port of its own: where that one is taken nothing was tested yet, and another will do.
-  for attempt in 1 2 3; do
+  for _ in 1 2 3; do
     TERM=dumb timeout -k 10 900 tclsh tests/test_helper.tcl --host 127.0.0.1 --port $((port + turn % 3)) --single "unit/$unit" $database --durable "${options[@]}" --timeout 300 \
       --baseport "$(random_port)" "${tls[@]}" --skipfile "$work/listed" >"$work/output" 2>&1
     code=$?
@@ -129,6 +134,8 @@ run_unit() {
     tail -n 30 "$work/plain"
     unit_failed=1
   fi
+  # After a test that hangs, the suite drops the rest and still prints its last line.
+  if grep -A 1 '^\[TIMEOUT\]' "$work/plain"; then unit_failed=$((unit_failed + 1)); fi
   if [ -n "$unlisted" ]; then printf '%s\n' "left out, and not in skip.txt:" "$unlisted"; unit_failed=$((unit_failed + 1)); fi
   if [ -n "$stale" ]; then printf '%s\n' "in skip.txt, and not left out:" "$stale"; unit_failed=$((unit_failed + 1)); fi
   echo "   $unit: $unit_passed ok, $unit_failed failed, $(wc -l <"$work/left-out") left out"
@@ -140,7 +147,7 @@ for unit in "${units[@]}"; do
 done
 
 if grep -qvE '^#|^$' "$here/skip.txt" && [ "$wanted" -gt 0 ]; then
-  stranger=$(awk -F ' [|] ' '!/^#/ && NF == 3 { print $1 }' "$here/skip.txt" | sort -u | comm -23 - <(printf '%s\n' "${units[@]}" "${numbered[@]}" | sort -u))
+  stranger=$(awk -F ' [|] ' '!/^#/ && NF == 3 { print $1 }' "$here/skip.txt" | sort -u | comm -23 - <(printf '%s\n' "${units[@]}" "${numbered[@]}" "${soak[@]}" | sort -u))
   if [ -n "$stranger" ]; then echo "skip.txt names units that are not run: $stranger"; failed=$((failed + 1)); fi
 fi
 if [ "$passed" -lt "$wanted" ]; then echo "only $passed passed, and $wanted must"; failed=$((failed + 1)); fi

@@ -116,7 +116,7 @@ fn release_binary() -> Vec<Step> {
             tools: REDIS_UNITS,
             environment: &[("SOAK", "1")],
             commands: &[
-                "bash tests/redis/run.sh type/list-2 type/list-3 geo hyperloglog sort type/list type/hash type/set type/zset scan",
+                "bash tests/redis/run.sh type/list-2 type/list-3 geo hyperloglog sort type/list type/hash type/set type/zset scan maxmemory other introspection info latency-monitor",
             ],
             ..RELEASE
         },
