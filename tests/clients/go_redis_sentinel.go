@@ -1,10 +1,13 @@
 // A queue through go-redis in Sentinel mode. It pauses halfway, while run_go.py kills its node.
 //
 // The arguments are the number of jobs, the database, and the addresses of the sentinels.
+// With QUEUE_CA, a CA file, it uses TLS. With QUEUE_USER and QUEUE_PASSWORD, it logs in.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log"
 	"os"
@@ -32,14 +35,32 @@ func retry(command func() redis.Cmder) {
 	}
 }
 
+// trusting returns the TLS settings for a CA file, or nil without one.
+func trusting(caFile string) *tls.Config {
+	if caFile == "" {
+		return nil
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(must(os.ReadFile(caFile))) {
+		log.Fatal("no certificate in ", caFile)
+	}
+	return &tls.Config{RootCAs: roots}
+}
+
 func main() {
 	time.AfterFunc(limit, func() { log.Fatal("timed out") })
 	ctx := context.Background()
 	jobs := must(strconv.Atoi(os.Args[1]))
+	user, password := os.Getenv("QUEUE_USER"), os.Getenv("QUEUE_PASSWORD")
 	queue := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName:    "mymaster",
-		DB:            must(strconv.Atoi(os.Args[2])),
-		SentinelAddrs: os.Args[3:],
+		MasterName:       "mymaster",
+		DB:               must(strconv.Atoi(os.Args[2])),
+		SentinelAddrs:    os.Args[3:],
+		TLSConfig:        trusting(os.Getenv("QUEUE_CA")),
+		Username:         user,
+		Password:         password,
+		SentinelUsername: user,
+		SentinelPassword: password,
 	})
 	defer queue.Close()
 

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """go-redis in Sentinel mode keeps working when its node is killed, and its queue loses no job.
 
+It runs in plain text, and with TLS as an ACL user.
 Also checks the Go program with gofmt and go vet. Needs QUARTET_BIN, and the packages that `.ci/run --soak` installs.
 """
 
 import os
 import shutil
 import signal
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -15,13 +17,18 @@ from pathlib import Path
 
 from cluster import Cluster
 from expect import holds, same
-from topology import settled
-from wire import Wire
+from tls_cluster import ADMIN_PASSWORD, PASSWORD, TlsCluster
+from topology import by_slots, slots_of
+from wire import Simple, Wire
 
 SOURCE = Path(__file__).resolve().with_name("go_redis_sentinel.go")
 TOOLS = SOURCE.parents[2] / "target/gate"
 JOBS = 40
-DATABASES = (0, 1)
+CASES = ((Cluster, 0), (Cluster, 1), (TlsCluster, 0), (TlsCluster, 1))
+USER = "queue"
+QUEUE_RULES = ("~idle", "~waiting", "~taken", "+@list", "+select", "+ping", "+client|info", "+client|setinfo")
+# go-redis subscribes to both channels in one command.
+SENTINEL_RULES = ("+sentinel", "+subscribe", "&+switch-master", "&+replica-reconf-done")
 
 
 def lint_and_build(directory: Path) -> Path:
@@ -45,17 +52,51 @@ def lint_and_build(directory: Path) -> Path:
     return package / "queue"
 
 
+def admin(cluster: Cluster, node: int) -> Wire:
+    host, port = cluster.resp(node)
+    wire = Wire((host, port))
+    if isinstance(cluster, TlsCluster):
+        wire.stream.close()
+        wire.socket = ssl.create_default_context(cafile=cluster.ca).wrap_socket(wire.socket, server_hostname=host)
+        wire.stream = wire.socket.makefile("rb")
+        same(wire.do("AUTH", ADMIN_PASSWORD), Simple("OK"))
+    return wire
+
+
+def wait_for_spread_leaders(cluster: Cluster) -> None:
+    deadline = time.monotonic() + 60
+    while True:
+        maps = []
+        for node in range(len(cluster.nodes)):
+            with admin(cluster, node) as wire:
+                maps.append(by_slots(wire))
+        counts = sorted(len(slots_of(ranges)) for ranges in maps[0].values())
+        # 32 shards of 512 slots: 10 or 11 for each node.
+        if all(found == maps[0] for found in maps) and counts == [10 * 512, 11 * 512, 11 * 512]:
+            return
+        holds(time.monotonic() < deadline, f"the leaders did not spread; slots by node: {counts}")
+        time.sleep(0.5)
+
+
+def add_user(cluster: TlsCluster) -> dict[str, str]:
+    """Returns the environment with which the program logs in."""
+    with admin(cluster, 0) as wire:
+        same(wire.do("ACL", "SETUSER", USER, "on", f">{PASSWORD}", *QUEUE_RULES, *SENTINEL_RULES), Simple("OK"))
+    return {"QUEUE_CA": cluster.ca, "QUEUE_USER": USER, "QUEUE_PASSWORD": PASSWORD}
+
+
 def survives_the_loss_of_its_node(program: Path, cluster: Cluster, database: int) -> None:
+    environment = add_user(cluster) if isinstance(cluster, TlsCluster) else {}
     # Until then the master can change, and the client with it.
-    settled(cluster)
+    wait_for_spread_leaders(cluster)
     addresses = [node["standalone"] or node["resp"] for node in cluster.nodes]
     command = [str(program), str(JOBS), str(database), *addresses]
     # The program has a time limit, which ends each wait below.
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as client:
         try:
             assert client.stdout is not None
             node = addresses.index(client.stdout.readline().strip())
-            with Wire(cluster.resp(node)) as wire:
+            with admin(cluster, node) as wire:
                 while b"blocked_clients:1\r\n" not in wire.do("INFO", "clients"):
                     holds(client.poll() is None, "the idle worker never blocked")
                     time.sleep(0.05)
@@ -64,10 +105,14 @@ def survives_the_loss_of_its_node(program: Path, cluster: Cluster, database: int
             same(client.returncode, 0)
         finally:
             client.kill()
-    with Wire(cluster.resp(node + 1)) as wire:
+    with admin(cluster, node + 1) as wire:
         wire.do("SELECT", str(database))
         # A retry can push a job twice.
         same({int(job) for job in wire.do("LRANGE", "taken", "0", "-1")}, set(range(JOBS)))
+    # The queue would also survive a denied subscription to the sentinel.
+    for survivor in (node + 1, node + 2):
+        with admin(cluster, survivor) as wire:
+            same(wire.do("ACL", "LOG"), [])
 
 
 def main() -> None:
@@ -76,14 +121,15 @@ def main() -> None:
     os.environ["QUARTET_BIN"] = os.path.abspath(os.environ["QUARTET_BIN"])
     with tempfile.TemporaryDirectory() as directory:
         program = lint_and_build(Path(directory))
-        for database in DATABASES:
-            cluster = Cluster()
+        for start, database in CASES:
+            cluster = start()
             try:
                 survives_the_loss_of_its_node(program, cluster, database)
             finally:
                 cluster.stop()
-            print(f"ok      go-redis survives the loss of its node in database {database}")
-    print(f"{len(DATABASES)} passed, 0 failed, 0 skipped")
+            login = ", with TLS and a user" if start is TlsCluster else ""
+            print(f"ok      go-redis survives the loss of its node in database {database}{login}")
+    print(f"{len(CASES)} passed, 0 failed, 0 skipped")
 
 
 if __name__ == "__main__":
