@@ -37,6 +37,12 @@ def test_weak_writes_of_several_keys(db, key):
     assert causal.pipeline(False).incr(keys[0]).mget(keys).execute() == [2, [b"2", b"1"]]
 
 
+def test_a_script_can_use_undeclared_keys_of_other_shards(db, key):
+    script = "for i = 1, 20 do redis.call('incr', KEYS[1] .. i) end return redis.call('incr', KEYS[1])"
+    assert [db.eval(script, 1, key) for _ in range(2)] == [1, 2]
+    assert db.get(f"{key}1") == b"2"
+
+
 def test_a_pipeline_loads_its_scripts_and_can_return_errors(db, key):
     pipe = db.pipeline().set(key, "text").incr(key)
     db.register_script(f"return '{key}'")(client=pipe)

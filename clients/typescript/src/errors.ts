@@ -50,8 +50,13 @@ export function isTemporary(error: unknown): error is Error {
 }
 
 /** Whether the node applied nothing because this write cannot have a request ID. */
-export function rejectsRequestId(error: unknown): boolean {
-  return matches(error, /^ERR (ID requires|a (causal or eventual )?write with a request ID)/);
+export function rejectsRequestId(reply: unknown): boolean {
+  // A script's error comes with metadata.
+  const error: unknown = Array.isArray(reply) ? reply[0] : reply;
+  return (
+    matches(error, /^ERR (ID requires|a (causal or eventual )?write with a request ID)/) ||
+    matches(error, /^ERR this script uses a key of another shard/)
+  );
 }
 
 export function matches(error: unknown, pattern: RegExp): boolean {

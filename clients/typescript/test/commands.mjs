@@ -32,6 +32,13 @@ for (const [name, form] of Object.entries(FORMS)) {
   });
 }
 
+testBoth('a script can use undeclared keys of other shards', async (key, cluster) => {
+  const db = connect({ cluster });
+  const script = "for i = 1, 20 do redis.call('incr', KEYS[1] .. i) end return redis.call('incr', KEYS[1])";
+  assert.deepEqual([await db.eval(script, 1, key), await db.eval(script, 1, key)], [1, 2]);
+  assert.equal(await db.get(`${key}1`), '2');
+});
+
 testBoth('WATCH aborts only its own transaction', async (key, cluster) => {
   const db = connect({ cluster, keyPrefix: 'app:' });
   assert.equal(await db.transaction([key], (multi) => db.set(key, 1).then(() => multi.incr(key))), null);

@@ -180,6 +180,13 @@ fn a_resent_call_of_a_stored_script_applies_once() {
         assert_eq!(answer.reply, Reply::Int(result));
         assert!(answer.achieved.is_some(), "the client sends it inside WITH");
     }
+    // Across shards, the client falls back to a request without an ID.
+    let script =
+        "for _, key in ipairs{'a', 'b', 'c'} do redis.call('incr', key) end return redis.call('incr', 'd')";
+    for (declared, result) in [("1", 1), ("4", 2)] {
+        let answer = client.ask(&["EVAL", script, declared, "a", "b", "c", "d"]).expect("a reply");
+        assert_eq!(answer.reply, Reply::Int(result));
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use super::command::{Access, Command};
 use super::lanes::RequestId;
 use super::routing::{Choice, Routing, slot_map_request};
-use super::verdict::{Verdict, classify};
+use super::verdict::{Verdict, classify, rejects_request_id};
 use crate::answer::{self, Answer};
 use crate::error::{Error, ErrorKind};
 use crate::terms::Terms;
@@ -128,7 +128,8 @@ impl Call {
             Choice::Node(to) => {
                 self.in_flight = Some(to.clone());
                 let until = (now + self.attempt).min(self.deadline);
-                let mut commands = vec![self.command.words(&self.terms, self.number, until - now)];
+                let number = self.number.filter(|_| self.command.needs_request_id());
+                let mut commands = vec![self.command.words(&self.terms, number, until - now)];
                 if routing.should_refresh_map(now) {
                     commands.push(slot_map_request());
                 }
@@ -153,6 +154,13 @@ impl Call {
         }
         match classify(reply, self.command.wrapped()) {
             Verdict::Final(answer) => self.end = Some(Ok(answer)),
+            // Only the node knows which shards a write needs, and which step of a ladder applies.
+            Verdict::Refused(message) | Verdict::Error(_, message)
+                if self.command.needs_request_id() && !self.maybe_applied && rejects_request_id(&message) =>
+            {
+                self.command.forgo_request_id();
+                self.last_error = message;
+            }
             Verdict::Refused(message) => self.end = Some(Err(Error::new(ErrorKind::Refused, message))),
             // This error is not a result of executing the command, so an earlier attempt may still
             // have been applied.
@@ -332,6 +340,17 @@ mod tests {
                 assert_eq!(end(&mut core, &mut call, now).unwrap_err().kind, kind, "{text}");
             }
         }
+    }
+
+    #[test]
+    fn write_that_cannot_have_a_request_id_is_sent_once_without_one() {
+        let (mut core, mut now) = (core(), Mono(0));
+        let mut call = begin(&mut core, "EVAL s 2 a b");
+        let first = attempt(&mut core, &mut call, &mut now);
+        answer(&mut core, &mut call, now, &first, Reply::error("ERR a write with a request ID must stay"));
+        assert!(!command_line(&attempt(&mut core, &mut call, &mut now)).contains(" ID "));
+        call.failed(now, core.routing(), Failed::Broken, "reset");
+        assert_eq!(end(&mut core, &mut call, now).unwrap_err().kind, ErrorKind::Unknown);
     }
 
     #[test]

@@ -217,6 +217,11 @@ impl Command {
         self.access == Access::Numbered && self.wrapped()
     }
 
+    /// Makes it a write without a request ID, which is not safe to retry.
+    pub(crate) fn forgo_request_id(&mut self) {
+        self.access = Access::Bare;
+    }
+
     /// Whether it is sent inside `WITH … META DO`.
     pub(crate) fn wrapped(&self) -> bool {
         self.key.is_some()

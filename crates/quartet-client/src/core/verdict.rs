@@ -78,6 +78,16 @@ fn classify_error(text: String) -> Verdict {
     }
 }
 
+/// Whether the node applied nothing because this write cannot have a request ID.
+pub(crate) fn rejects_request_id(message: &str) -> bool {
+    const PREFIXES: [&str; 3] = [
+        "ERR a write with a request ID",
+        "ERR a causal or eventual write with a request ID",
+        "ERR this script uses a key of another shard",
+    ];
+    PREFIXES.iter().any(|prefix| message.starts_with(prefix))
+}
+
 /// Whether an `ERR` message describes an invalid request rather than the state of the data.
 fn is_invalid_request(rest: &str) -> bool {
     const PREFIXES: [&str; 17] = [

@@ -274,8 +274,8 @@ impl Client {
         self.run(operations::ttl(key.as_ref())?).await?.ttl()
     }
 
-    /// Returns the values of several keys, in order, at the level of this handle. Each shard is
-    /// read independently, so the result is not a snapshot.
+    /// Returns the values of several keys, in order, at the level of this handle. The result is a
+    /// snapshot at `linearizable` and `sequential`.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind).

@@ -74,7 +74,14 @@ def is_temporary(error: Exception) -> bool:
 
 def rejects_request_id(reply: object) -> bool:
     """Whether the node applied nothing because this write cannot have a request ID."""
-    prefixes = ("ID requires", "a write with a request ID", "a causal or eventual write with a request ID")
+    prefixes = (
+        "ID requires",
+        "a write with a request ID",
+        "a causal or eventual write with a request ID",
+        "this script uses a key of another shard",
+    )
+    # A script's error comes with metadata.
+    reply = reply[0] if isinstance(reply, list) else reply
     return isinstance(reply, exceptions.ResponseError) and str(reply).startswith(prefixes)
 
 
