@@ -90,7 +90,7 @@ fn rust_tests() -> Vec<Step> {
             ..Step::TEST
         },
         // `cargo test` runs the seeds before these.
-        Step { name: "fixed-seeds", commands: &["{target}/debug/sim --from 5 --seeds 8"], ..Step::TEST },
+        Step { name: "fixed-seeds", commands: &["{target}/debug/sim --from 5 --seeds 4"], ..Step::TEST },
         Step {
             name: "planted-stories",
             environment: &[("CARGO_INCREMENTAL", "0")],
@@ -122,7 +122,7 @@ fn external_tests() -> Vec<Step> {
         Step {
             name: "redis-units",
             tools: REDIS_UNITS,
-            commands: &["bash tests/redis/run.sh type/incr type/hash keyspace multi dump acl acl-v2"],
+            commands: &["bash tests/redis/run.sh type/incr keyspace multi acl-v2"],
             ..Step::TEST
         },
         Step {

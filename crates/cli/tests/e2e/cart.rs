@@ -233,7 +233,7 @@ fn cart_1500_clients_that_finalize_after_each_request_never_use_the_metadata_gro
 }
 
 #[test]
-#[ignore = "ci: starts processes"]
+#[ignore = "soak: keeps two CPUs busy"]
 fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;

@@ -72,7 +72,7 @@ fn a_slow_command_causes_no_election_with_one_worker() {
 }
 
 #[test]
-#[ignore = "ci: starts processes"]
+#[ignore = "soak: keeps two CPUs busy"]
 fn a_slow_command_causes_no_election_with_several_workers() {
     a_slow_sort_causes_no_election("3");
 }
