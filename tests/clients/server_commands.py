@@ -137,6 +137,23 @@ def test_a_script_can_select_a_database_and_read_the_version(cluster: Cluster) -
         same(wire.do("GETDEL", "selected"), b"1")
 
 
+def test_client_list_shows_subscribers_blocked_clients_and_watched_keys(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as subscriber, Wire(cluster.resp(0)) as blocked:
+
+        def line(name: bytes, *options: str) -> bytes:
+            return b"".join(it for it in wire.do("CLIENT", "LIST", *options).splitlines() if b" name=%s " % name in it)
+
+        subscriber.do("CLIENT", "SETNAME", "listens")
+        subscriber.do("SUBSCRIBE", "listed")
+        holds(b" flags=P " in line(b"listens", "TYPE", "pubsub"), "the subscriber is not listed")
+        same(line(b"listens", "TYPE", "normal"), b"")
+        blocked.do("CLIENT", "SETNAME", "blocks")
+        blocked.do("WATCH", "listed:1", "listed:2")
+        blocked.send("BLPOP", "listed:1", 0)
+        wait_until(lambda: b" flags=b " in line(b"blocks", "TYPE", "normal"))
+        holds(b" watch=2 " in line(b"blocks"), "the watched keys are not counted")
+
+
 def test_server_commands_in_a_transaction(cluster: Cluster) -> None:
     with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(1)) as other:
 

@@ -31,7 +31,7 @@ impl KillFilter {
         let (pairs, []) = options.as_chunks::<2>() else { return Err(Reply::error("ERR syntax error")) };
         let mut filter = KillFilter { skips_self: true, ..KillFilter::default() };
         for [option, value] in pairs {
-            let number = || parse_u64(value).filter(|number| *number > 0);
+            let number = || parse_u64(value).filter(|number| (1..=i64::MAX as u64).contains(number));
             match option.to_ascii_lowercase().as_slice() {
                 b"id" => {
                     let id =

@@ -36,7 +36,9 @@ pub(crate) fn run(
         ConnectionCommand::Echo => Reply::Bulk(copy(&argv[1])),
         ConnectionCommand::Quit => return Dispatch::ReplyAndClose(Reply::OK),
         ConnectionCommand::Reset => {
-            connection.session = Session { consistency: connection.port.consistency, ..Default::default() };
+            let Session { library, library_version, .. } = std::mem::take(&mut connection.session);
+            let consistency = connection.port.consistency;
+            connection.session = Session { consistency, library, library_version, ..Default::default() };
             connection.wants_new_session = true;
             let security = &context.shared.security;
             connection
@@ -235,12 +237,14 @@ fn set_info(connection: &mut Connection, what: &Bytes, value: &Bytes) -> Reply {
 fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -> Reply {
     let now = context.now.mono;
     let mut wanted: Option<Vec<u64>> = None;
+    let mut wants_subscribers = None;
     match &argv[2..] {
         [] => {}
         [option, kind] if is(option, "TYPE") => {
-            if !is(kind, "normal") {
-                // Clients are not listed under the other types.
-                let known = ["master", "replica", "slave", "pubsub"].iter().any(|known| is(kind, known));
+            wants_subscribers = Some(is(kind, "pubsub"));
+            if !is(kind, "normal") && !is(kind, "pubsub") {
+                // Replicas are not clients.
+                let known = ["master", "replica", "slave"].iter().any(|known| is(kind, known));
                 let unknown = format!("ERR Unknown client type '{}'", String::from_utf8_lossy(kind));
                 return if known { Reply::Verbatim("txt", String::new()) } else { Reply::error(unknown) };
             }
@@ -255,7 +259,9 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
     }
     let mut text = String::new();
     for client in context.others().filter(|other| other.lingering_since.is_none()).chain([connection]) {
-        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.id.0)) {
+        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.id.0))
+            && wants_subscribers.is_none_or(|wanted| wanted != client.session.subscriptions.is_empty())
+        {
             text.push_str(&client.describe(now));
             text.push('\n');
         }

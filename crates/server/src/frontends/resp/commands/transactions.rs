@@ -161,6 +161,11 @@ impl Transaction {
         self.queue.as_ref().map(|queue| queue.commands.len())
     }
 
+    /// The number of watched keys.
+    pub(crate) fn watched(&self) -> usize {
+        self.watches.len()
+    }
+
     /// Bytes of the queued commands.
     pub(crate) fn bytes(&self) -> usize {
         self.queue.as_ref().map_or(0, |queue| queue.bytes)

@@ -7,6 +7,7 @@
 //!   batches the writes of pipelined replies.
 //! * `buffers`: node-wide accounts of request and reply bytes.
 //! * `blocked`: disconnects during a blocking command.
+//! * `listing`: its line in CLIENT LIST.
 //! * `rejected`: the effect of a rejected command on those pipelined after it.
 
 pub(super) mod blocked;
@@ -14,6 +15,7 @@ pub(super) mod broadcast;
 pub(super) mod buffers;
 pub(super) mod corking;
 pub(super) mod dispatch;
+mod listing;
 pub(super) mod pipeline;
 pub(super) mod rejected;
 pub(super) mod replies;
@@ -591,38 +593,5 @@ impl Connection {
     /// The node's end of the socket.
     pub(crate) fn local_address(&self) -> String {
         self.socket.tcp().local_addr().map_or_else(|_| String::new(), |address| address.to_string())
-    }
-
-    /// A line of CLIENT LIST.
-    pub(crate) fn describe(&self, now: Mono) -> String {
-        let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-        let session = &self.session;
-        let count = |is_kind: fn(&Subscription) -> bool| {
-            session.subscriptions.iter().filter(|subscription| is_kind(subscription)).count()
-        };
-        let local = self.local_address();
-        let resp = if session.version == Version::Resp3 { 3 } else { 2 };
-        format!(
-            "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 obl={} oll=0 omem=0 tot-mem={} events=r cmd={} user={} redir=-1 resp={resp} lib-name={} lib-ver={}",
-            self.id,
-            self.remote,
-            text(&session.name),
-            (now - self.opened).as_secs(),
-            (now - self.last_command).as_secs(),
-            if session.transaction.is_open() { 'x' } else { 'N' },
-            session.database.number(),
-            count(|subscription| matches!(subscription, Subscription::Channel(_))),
-            count(|subscription| matches!(subscription, Subscription::Pattern(_))),
-            count(|subscription| matches!(subscription, Subscription::ShardChannel(_))),
-            session.transaction.waiting().map_or(-1, |count| count as i64),
-            self.input.len(),
-            self.partial_bytes,
-            self.out.len_bytes(),
-            self.request_bytes() + self.reply_bytes(),
-            proto::commands::table()[self.last_row].name,
-            session.account.as_ref().map_or(proto::acl::DEFAULT_USER, |account| account.user.name()),
-            text(&session.library),
-            text(&session.library_version),
-        )
     }
 }

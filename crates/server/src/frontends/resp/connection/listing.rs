@@ -1,0 +1,55 @@
+//! A connection as CLIENT LIST and CLIENT INFO describe it.
+
+use super::Connection;
+use bytes::Bytes;
+use proto::resp::Version;
+use proto::subscribers::Subscription;
+use proto::time::Mono;
+
+impl Connection {
+    /// A line of CLIENT LIST.
+    pub(crate) fn describe(&self, now: Mono) -> String {
+        let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
+        let session = &self.session;
+        let count = |is_kind: fn(&Subscription) -> bool| {
+            session.subscriptions.iter().filter(|subscription| is_kind(subscription)).count()
+        };
+        let local = self.local_address();
+        let resp = if session.version == Version::Resp3 { 3 } else { 2 };
+        format!(
+            "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl={} oll=0 omem=0 tot-mem={} events=r cmd={} user={} redir=-1 resp={resp} lib-name={} lib-ver={}",
+            self.id,
+            self.remote,
+            text(&session.name),
+            (now - self.opened).as_secs(),
+            (now - self.last_command).as_secs(),
+            self.flags(),
+            session.database.number(),
+            count(|subscription| matches!(subscription, Subscription::Channel(_))),
+            count(|subscription| matches!(subscription, Subscription::Pattern(_))),
+            count(|subscription| matches!(subscription, Subscription::ShardChannel(_))),
+            session.transaction.waiting().map_or(-1, |count| count as i64),
+            session.transaction.watched(),
+            self.input.len(),
+            self.partial_bytes,
+            self.out.len_bytes(),
+            self.request_bytes() + self.reply_bytes(),
+            proto::commands::table()[self.last_row].name,
+            session.account.as_ref().map_or(proto::acl::DEFAULT_USER, |account| account.user.name()),
+            text(&session.library),
+            text(&session.library_version),
+        )
+    }
+
+    fn flags(&self) -> String {
+        let session = &self.session;
+        let flags = [
+            ('P', !session.subscriptions.is_empty()),
+            ('x', session.transaction.is_open()),
+            ('b', self.is_blocked()),
+            ('T', session.is_no_touch),
+        ];
+        let set: String = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
+        if set.is_empty() { "N".to_owned() } else { set }
+    }
+}
