@@ -74,6 +74,7 @@ fn each_write_emits_the_same_events_as_redis() {
         ("HSET {k}h f 1", "new {k}h, hset {k}h"),
         ("HDEL {k}h g", ""),
         ("HDEL {k}h f", "hdel {k}h, del {k}h"),
+        ("HSETEX {k}h EXAT 1 FIELDS 1 f 1", "new {k}h, hset {k}h, hdel {k}h, del {k}h"),
         ("XADD {k}x MAXLEN 1 * f 1", "new {k}x, xadd {k}x"),
         ("XADD {k}x MAXLEN 1 * f 2", "xadd {k}x, xtrim {k}x"),
         ("XADD {k}y MAXLEN 0 * f 1", "new {k}y, xadd {k}y, xtrim {k}y"),

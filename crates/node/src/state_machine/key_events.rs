@@ -190,9 +190,14 @@ fn is_move(event: &str) -> bool {
     matches!(event, "rename_from" | "move_from")
 }
 
-/// EXPIRE emits its event even if the expiry is unchanged.
+/// EXPIRE emits its event even if the expiry is unchanged, and HSETEX even if its new key expires
+/// at once.
 fn moves_expiry(write: &Write) -> bool {
-    matches!(write, Write::Key(KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. }))
+    matches!(
+        write,
+        Write::Key(KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. })
+            | Write::Hash(HashWrite::SetEx { .. })
+    )
 }
 
 /// The group and the consumer that a write names.
