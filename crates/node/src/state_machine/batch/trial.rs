@@ -12,7 +12,7 @@ use proto::batch::Vote;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_VOTE_REPLY_BYTES;
-use proto::ops::{HashRead, KeyRead, KeyWrite, Read, Step, Watch, Write};
+use proto::ops::{HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write};
 use proto::reply::Reply;
 use storage::state::{Item, ShardState};
 
@@ -114,7 +114,9 @@ impl ShardMachine {
         if prepared.locks.is_whole_shard() {
             vote.dots.join(&self.arbitration.all_dots());
         }
-        if !part.steps.is_empty() || !part.watches.is_empty() && !part.effects.is_empty() {
+        if part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
+            vote.replies = vec![Reply::OK; part.steps.len()];
+        } else if !part.steps.is_empty() || !part.effects.is_empty() {
             self.run_steps(prepared, &mut vote);
         }
         Some(vote)
@@ -178,6 +180,13 @@ impl ShardMachine {
             _ => true,
         }
     }
+}
+
+/// Whether a step's reply is known without a trial run.
+fn always_returns_ok(step: &Step) -> bool {
+    step.as_write().is_some_and(|write| {
+        matches!(write, Write::String(StringWrite::MSet { .. })) || write.as_plain_set().is_some()
+    })
 }
 
 fn is_small(reply: &Reply) -> bool {
