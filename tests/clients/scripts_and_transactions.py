@@ -120,8 +120,21 @@ def test_pipelined_scripts_of_a_numbered_database_use_another_in_order(cluster: 
             wire.send("EVAL", script, 0)
             wire.send("INCR", "left")
         same([wire.reply() for _ in range(6)], [[1, 1], 2, [3, 2], 4, [5, 3], 6])
-        is_error(wire.do("EVAL", "return redis.call('MO' .. 'VE', 'left', 6)", 0), "ERR a script that starts in databases 1 to 15")
         same(transaction(wire, ("GETDEL", "left"), ("SELECT", 6), ("GETDEL", "left")), [b"6", OK, b"3"])
+
+
+def test_a_script_of_a_numbered_database_can_compute_the_command_that_leaves_it(cluster: Cluster) -> None:
+    script = "return redis.call(string.reverse(ARGV[1]), 'computed', 6)"
+    with Wire(cluster.resp(1)) as wire:
+        wire.do("SELECT", 5)
+        wire.do("SET", "computed", 1)
+        same(wire.do("EVAL", script, 0, "EVOM"), 1)
+        # A script that has always stayed may be running beside later requests, so it cannot restart.
+        script += " -- stays at first"
+        same(wire.do("EVAL", script, 0, "TES"), OK)
+        is_error(wire.do("EVAL", script, 0, "EVOM"), "TRYAGAIN")
+        same(wire.do("EVAL", script, 0, "EVOM"), 0)
+        same(transaction(wire, ("GETDEL", "computed"), ("SELECT", 6), ("GETDEL", "computed")), [b"6", OK, b"1"])
 
 
 def test_a_queued_function_call_sees_the_library_changes_before_it(cluster: Cluster) -> None:

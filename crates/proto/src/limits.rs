@@ -67,6 +67,8 @@ pub const MAX_COPIED_KEYS: usize = 4_096;
 /// Scripts for which a node records whether they stay in the shard of their declared keys. Beyond
 /// that it clears all records.
 pub const MAX_OBSERVED_SCRIPTS: usize = 16_384;
+/// Keys of recent cross-shard scripts that a worker remembers. A new key replaces an older one.
+pub const MAX_HOT_SCRIPT_KEYS: usize = 1_024;
 /// Bytes of one value that the sequencer fetches from another node, and of the writes of one
 /// cross-shard script or command.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;

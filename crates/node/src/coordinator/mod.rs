@@ -53,6 +53,7 @@ use crate::coordinator::reads::PendingReads;
 use crate::coordinator::short_path::ShortRequest;
 use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
 use crate::coordinator::transactions::homes::Homes;
+use crate::coordinator::transactions::hot_keys::HotKeys;
 use crate::coordinator::transactions::legacy::optimistic::{Crossings, needs_copies};
 use crate::coordinator::transactions::legacy::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
@@ -136,6 +137,7 @@ pub struct Coordinator {
     pub(crate) blocked: BlockedClients,
     pub(crate) watching: Watching,
     pub(crate) homes: Homes,
+    pub(crate) hot_keys: HotKeys,
     pub(crate) known_times: KnownTimes,
     /// Requests that the sequencer has rejected for now, each with the time of its retry.
     pub(crate) postponed: Vec<(Mono, PartId)>,
@@ -196,6 +198,7 @@ impl Coordinator {
             blocked: BlockedClients::default(),
             watching: Watching::default(),
             homes: Homes::default(),
+            hot_keys: HotKeys::default(),
             known_times: KnownTimes::default(),
             postponed: Vec::new(),
             written_by_reply: None,

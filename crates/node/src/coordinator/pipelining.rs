@@ -175,8 +175,8 @@ fn join(body: &Request, planned: &mut RequestPlan) -> bool {
         Operation::Together(EntryAction::Together(several)) => {
             several.steps.iter().all(|step| keys_of_step(step).is_some())
         }
-        // A script of a numbered database may list its keys, which the sequencer cannot do.
-        Operation::Together(_) => planned.scripts.is_some_and(|scripts| scripts != ScriptHash::NUMBERED),
+        // A script of a numbered database may list its keys, for which a batch locks all shards.
+        Operation::Together(_) => matches!(planned.scripts, Some(ScriptHash::Main(_))),
     };
     // A batch does not report the version of a key, and has no table of request IDs.
     let is_plain = !body.wants_token && body.client.is_none() && body.session == InSession::Connection;

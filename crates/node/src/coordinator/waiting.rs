@@ -153,7 +153,11 @@ impl Coordinator {
             let is_late = now >= due;
             let planned = match connection.planned.take() {
                 Some(planned) => Ok(planned),
-                None => plan_request(self.me.node(), self.seed, body, routing),
+                None => plan_request(self.me.node(), self.seed, body, routing).inspect(|planned| {
+                    if cross_shard::request_in(&planned.operations).is_some() {
+                        self.hot_keys.record(&body.command, now);
+                    }
+                }),
             };
             let mut planned = match planned {
                 Ok(planned) if is_late => {
@@ -173,7 +177,8 @@ impl Coordinator {
             let Some(connection) = self.connections.get_mut(&id) else { return };
             let has_sequencer = routing.protocol() >= Versions::BATCHES;
             if let Some(scripts) = planned.scripts {
-                route_scripts(connection, &mut planned, scripts, &self.homes, has_sequencer);
+                let is_contended = self.hot_keys.are_used_by(&connection.waiting[0].body.command, now);
+                route_scripts(connection, &mut planned, scripts, &self.homes, is_contended, has_sequencer);
             }
             let is_in_order = pipelining::may_start(connection, &mut planned, has_sequencer, self.planted);
             let command = &connection.waiting[0].body.command;
@@ -269,18 +274,20 @@ fn route_scripts(
     planned: &mut RequestPlan,
     scripts: ScriptHash,
     homes: &Homes,
+    is_contended: bool,
     has_sequencer: bool,
 ) {
-    if scripts == ScriptHash::NUMBERED {
-        planned.may_cross_shards = true;
-        return;
-    }
     let body = &connection.waiting[0].body;
     let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
+    if !matches!(scripts, ScriptHash::Main(_)) {
+        planned.may_cross_shards = scripts == ScriptHash::Leaving
+            || if is_alone { !homes.stays(scripts) } else { homes.has_left_before(scripts) };
+        return;
+    }
     planned.may_cross_shards = is_alone || !homes.stays(scripts);
     // A pipelined script that leaves its shard unexpectedly fails, which one server never does.
     let avoids_surprise = body.orders_writes && !is_alone;
-    if has_sequencer && (homes.has_left_before(scripts) || avoids_surprise) {
+    if has_sequencer && (homes.has_left_before(scripts) || avoids_surprise || is_contended) {
         let direct = (Gather::Single, planned.operations.clone());
         cross_shard::of_plan(&body.command, direct)
             .into_iter()

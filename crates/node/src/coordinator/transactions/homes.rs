@@ -6,11 +6,11 @@
 //! does access another shard, its client gets TRYAGAIN, and from then on the script goes straight
 //! to the sequencer.
 //!
-//! A script of a numbered database always starts at home, because the sequencer cannot list the
-//! keys of that database. If it may leave the database, it runs alone.
+//! A script of a numbered database always starts at home, because listing that database at the
+//! sequencer locks all shards. It is expected to stay, unless it names a command that can leave.
 
 use crate::coordinator::transactions::plan;
-use crate::group::scripts::{ELSEWHERE, may_leave_its_database};
+use crate::group::scripts::ELSEWHERE;
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::database::Database;
@@ -18,38 +18,55 @@ use proto::error::{ErrorKind, Failure};
 use proto::limits::MAX_OBSERVED_SCRIPTS;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
+use proto::script::Script;
 use proto::versions::Versions;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-const SURPRISED: &str = "this pipelined script accessed an undeclared key in another shard for the first time; nothing was applied: retry it";
+const SURPRISED: &str = "this script accessed an undeclared key in another shard for the first time; nothing was applied: retry it";
 
 /// Stands for the texts of a request's scripts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ScriptHash(u64);
+pub(crate) enum ScriptHash {
+    /// Scripts of which one starts in database 0.
+    Main(u64),
+    /// Scripts that start in numbered databases.
+    Numbered(u64),
+    /// All such scripts that name a command which can leave the database.
+    Leaving,
+}
 
 impl ScriptHash {
-    /// Stands for all scripts that may leave a numbered database.
-    pub(crate) const NUMBERED: ScriptHash = ScriptHash(0);
-
     /// `None` if the request has no script that may go on over several shards.
     pub(crate) fn of(request: &Request, routing: &Routing) -> Option<ScriptHash> {
         if request.client.is_some() || routing.map().shards.len() == 1 {
             return None;
         }
-        let may_leave =
-            |command: &Command| matches!(command, Command::Script(script) if may_leave_its_database(script));
-        if plan::commands(&request.command).iter().any(may_leave) && routing.protocol() >= Versions::BATCHES {
-            return Some(ScriptHash::NUMBERED);
-        }
-        let more = |hash: Option<u64>, command: &Command| match command {
-            Command::Script(script) if script.database == Database::MAIN => {
-                Some(xxh3_64_with_seed(&script.source, hash.unwrap_or(0)))
+        let (mut hash, mut has_main) = (None, false);
+        for command in plan::commands(&request.command) {
+            let Command::Script(script) = command else { continue };
+            match script.database {
+                Database::MAIN => has_main = true,
+                Database::SCRIPTS => continue,
+                _ if routing.protocol() < Versions::BATCHES => continue,
+                _ if may_leave_its_database(script) => return Some(ScriptHash::Leaving),
+                _ => {}
             }
-            _ => hash,
-        };
-        plan::commands(&request.command).iter().fold(None, more).map(ScriptHash)
+            hash = Some(xxh3_64_with_seed(&script.source, hash.unwrap_or(0)));
+        }
+        hash.map(if has_main { ScriptHash::Main } else { ScriptHash::Numbered })
     }
+}
+
+/// Whether a quoted string or an argument names a command that can leave the database.
+fn may_leave_its_database(script: &Script) -> bool {
+    const COMMANDS: [&[u8]; 4] = [b"select", b"move", b"copy", b"flushall"];
+    let is_command = |word: &[u8]| COMMANDS.iter().any(|name| word.eq_ignore_ascii_case(name));
+    let mut start = 0;
+    let ends_command =
+        |quote: usize| is_command(&script.source[std::mem::replace(&mut start, quote + 1)..quote]);
+    memchr::memchr2_iter(b'"', b'\'', &script.source).any(ends_command)
+        || script.arguments.iter().any(|word| is_command(word))
 }
 
 /// Whether each script that was observed has always stayed.

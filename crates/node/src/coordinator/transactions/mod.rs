@@ -4,10 +4,12 @@
 //! * `cross_shard` builds the request for the sequencer otherwise, and `sequenced` sends it and
 //!   handles the reply.
 //! * `homes` tracks which scripts stay in the shard of their declared keys.
+//! * `hot_keys` tracks the keys that cross-shard scripts are using.
 //! * `legacy` executes cross-shard requests while the cluster is below `Versions::BATCHES`.
 
 pub(super) mod cross_shard;
 pub(super) mod homes;
+pub(super) mod hot_keys;
 pub(crate) mod legacy;
 pub(super) mod plan;
 pub(super) mod sequenced;

@@ -43,6 +43,9 @@ impl Coordinator {
             if incarnation != self.incarnation || self.postpone(number, &outcome, now) {
                 continue;
             }
+            if matches!(outcome, Outcome::Done { .. }) {
+                self.hot_keys.sequencer_replied(now);
+            }
             self.written_by_reply = Some((written, keys));
             self.handle_write_reply(
                 SEQUENCER_CHANNEL,

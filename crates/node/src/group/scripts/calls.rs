@@ -1,6 +1,6 @@
 //! Executes the commands that a script calls, with Redis's rules for scripts.
 
-use super::{ELSEWHERE, KEY_SPACE, Run, may_leave_its_database};
+use super::{ELSEWHERE, KEY_SPACE, Run};
 use crate::group::script_server_commands;
 use crate::restore::{self, Restore};
 use crate::state_machine::dump;
@@ -32,8 +32,6 @@ const DUMPED_BYTE_UNITS: u64 = 4;
 const SUBSCRIPTION_UNITS: u64 = 10;
 /// Describing one command, or searching the table, for COMMAND.
 const DESCRIPTION_UNITS: u64 = 5_000;
-/// The error for a script of a numbered database that leaves its shard.
-const OTHER_DATABASE: &str = "ERR a script that starts in databases 1 to 15 cannot use another database through a computed command name, or during an upgrade; write 'SELECT', 'MOVE', 'COPY' or 'FLUSHALL' as a quoted string";
 const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 const UNSUPPORTED: &str = "ERR not supported yet";
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
@@ -68,10 +66,8 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             if command.slots().is_none() && !has_sequencer {
                 return Reply::error(format!("ERR {KEY_SPACE}"));
             }
-            if self.script.database != Database::MAIN
-                && !(has_sequencer && may_leave_its_database(self.script))
-            {
-                return Reply::error(OTHER_DATABASE);
+            if self.script.database != Database::MAIN && !has_sequencer {
+                return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
             }
             self.run.is_elsewhere = true;
             return Reply::error(ELSEWHERE);

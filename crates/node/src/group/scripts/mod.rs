@@ -36,7 +36,7 @@ use proto::ops::{
     KeyRead, KeyWrite, NewId, Read, ScriptResult, SelectionRead, Step, StreamWrite, Transaction, Write,
 };
 use proto::reply::Reply;
-use proto::script::{Budget, Exceeded, Interpreter, Part, Program, Script};
+use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::stream_id::StreamId;
 use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeSet;
@@ -56,20 +56,6 @@ const PANICKED: &str = "ERR internal error while running the script; nothing was
 /// entries of this many bytes. The size of a request shows neither.
 const BATCH_UNITS: u64 = 10_000_000;
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
-
-/// Whether a script of a numbered database may need other shards: a quoted string or an argument
-/// names a command that can leave the database. All others can be pipelined without a risk of
-/// having to restart at the sequencer.
-pub(crate) fn may_leave_its_database(script: &Script) -> bool {
-    const COMMANDS: [&[u8]; 4] = [b"select", b"move", b"copy", b"flushall"];
-    let is_command = |word: &[u8]| COMMANDS.iter().any(|name| word.eq_ignore_ascii_case(name));
-    let mut start = 0;
-    let ends_command =
-        |quote: usize| is_command(&script.source[std::mem::replace(&mut start, quote + 1)..quote]);
-    !matches!(script.database, Database::MAIN | Database::SCRIPTS)
-        && (memchr::memchr2_iter(b'"', b'\'', &script.source).any(ends_command)
-            || script.arguments.iter().any(|word| is_command(word)))
-}
 
 /// Supplies the keys of a sandbox that spans shards.
 pub(crate) trait Originals {
@@ -492,7 +478,7 @@ fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::script::Data;
+    use proto::script::{Data, Script};
 
     /// Uses this many work units, and returns this many bytes.
     struct Costly(u64, usize);
