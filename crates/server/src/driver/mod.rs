@@ -368,6 +368,11 @@ impl Driver {
         let now = clock.now();
         self.worker.report_busy_cores(now);
         let outputs = self.worker.core.flush(now);
+        // Another worker acknowledges a change of users as soon as it receives the new metadata, so
+        // the change must be in force before any output is delivered.
+        if outputs.iter().any(|output| matches!(output, Output::MembersChanged)) {
+            self.runtime.security.follow_users(&self.worker.core.metadata().users);
+        }
         // Not earlier than anything that was read in this turn: a slow link holds its frames from
         // this moment on.
         let sent = clock.mono();
@@ -403,10 +408,7 @@ impl Driver {
                     self.runtime.metrics.observe(&event);
                     observe::event_text::log(&event);
                 }
-                Output::MembersChanged => {
-                    self.runtime.security.follow_users(&self.worker.core.metadata().users);
-                    self.runtime.links.follow(self.worker.core.metadata(), now.mono);
-                }
+                Output::MembersChanged => self.runtime.links.follow(self.worker.core.metadata(), now.mono),
                 Output::Stopped => self.begin_drain(clock.now()),
                 Output::Fatal { message } => return Err(ServerError::new(message)),
                 Output::Forgotten { message } => return Err(ServerError::until_emptied(message)),
