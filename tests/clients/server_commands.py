@@ -4,6 +4,7 @@ import hashlib
 import select
 import time
 from collections.abc import Callable
+from functools import partial
 
 from cluster import Cluster
 from expect import holds, is_error, same
@@ -152,6 +153,18 @@ def test_client_list_shows_subscribers_blocked_clients_and_watched_keys(cluster:
         blocked.send("BLPOP", "listed:1", 0)
         wait_until(lambda: b" flags=b " in line(b"blocks", "TYPE", "normal"))
         holds(b" watch=2 " in line(b"blocks"), "the watched keys are not counted")
+
+
+def test_reset_ends_the_subscriptions_of_a_client_that_stays_idle(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as subscriber:
+
+        def has_no_receiver(publish: str) -> bool:
+            return not wire.do(publish, "after-reset", "hello")
+
+        for subscribe, publish in [("SUBSCRIBE", "PUBLISH"), ("PSUBSCRIBE", "PUBLISH"), ("SSUBSCRIBE", "SPUBLISH")]:
+            subscriber.do(subscribe, "after-reset")
+            subscriber.do("RESET")
+            wait_until(partial(has_no_receiver, publish))
 
 
 def test_server_commands_in_a_transaction(cluster: Cluster) -> None:

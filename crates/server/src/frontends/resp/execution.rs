@@ -292,7 +292,10 @@ impl RespFrontend {
                 self.shared.pause = Default::default();
                 return Dispatch::Reply(Reply::OK);
             }
-            Family::Connection(ConnectionCommand::Reset) => self.stop_tracking(connection.id),
+            Family::Connection(ConnectionCommand::Reset) => {
+                self.stop_tracking(connection.id);
+                pubsub::unsubscribe_all(connection, core, now);
+            }
             _ => {}
         }
         let mut context = Context {

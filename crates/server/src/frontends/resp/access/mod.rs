@@ -10,6 +10,7 @@ pub(super) mod audit;
 pub(super) mod login;
 
 use super::RespFrontend;
+use super::commands::pubsub;
 use super::connection::Connection;
 use super::connection::pipeline::{HiddenKeys, ReplyTransform};
 use crate::security::locked;
@@ -232,9 +233,7 @@ impl RespFrontend {
     fn end_session(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
         (connection.is_closing, connection.session.is_monitor) = (true, false);
         self.stop_tracking(connection.id);
-        for subscription in std::mem::take(&mut connection.session.subscriptions) {
-            core.step(now, Input::Subscribe { connection: connection.id, subscription, is_on: false });
-        }
+        pubsub::unsubscribe_all(connection, core, now);
         if connection.is_blocked() {
             connection.denial = Some(Reply::error("NOPERM this user was deleted"));
             core.step(now, Input::StopWaiting { connection: connection.id });

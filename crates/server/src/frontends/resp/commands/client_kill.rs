@@ -7,7 +7,7 @@ use crate::security::users::UserTable;
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
-use proto::commands::number::parse_u64;
+use proto::commands::number::{parse_i64, parse_u64};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 
@@ -39,8 +39,9 @@ impl KillFilter {
                     filter.id = Some(id);
                 }
                 b"maxage" => {
-                    let age = number()
+                    parse_i64(value)
                         .ok_or_else(|| Reply::error("ERR maxage is not an integer or out of range"))?;
+                    let age = number().ok_or_else(|| Reply::error("ERR maxage should be greater than 0"))?;
                     filter.age_s = Some(age);
                 }
                 b"addr" => filter.address = Some(value.clone()),

@@ -99,7 +99,7 @@ impl RespFrontend {
         for id in to {
             let at = index_of(*id);
             let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
-            // After RESET the core keeps the subscriptions until the next command.
+            // The message may have been routed before a RESET.
             let has_left = connection.wants_new_session || connection.session.account.is_none();
             if connection.id != *id
                 || has_left
@@ -148,6 +148,13 @@ impl RespFrontend {
     pub(crate) fn count_broadcasts(&mut self) {
         let (bytes, before_bytes) = self.broadcasts.recount();
         self.shared.buffers.replies.count(bytes, before_bytes);
+    }
+}
+
+/// Ends all subscriptions of a client, without confirmations.
+pub(crate) fn unsubscribe_all(connection: &mut Connection, core: &mut Core, now: Now) {
+    for subscription in std::mem::take(&mut connection.session.subscriptions) {
+        core.step(now, Input::Subscribe { connection: connection.id, subscription, is_on: false });
     }
 }
 

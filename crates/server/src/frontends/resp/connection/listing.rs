@@ -44,6 +44,7 @@ impl Connection {
     fn flags(&self) -> String {
         let session = &self.session;
         let flags = [
+            ('O', session.is_monitor),
             ('P', !session.subscriptions.is_empty()),
             ('x', session.transaction.is_open()),
             ('b', self.is_blocked()),
