@@ -6,7 +6,7 @@
 //! is not enough, search again and record the new seed here.
 //!
 //! Two arbitration bugs (`PredecessorNotChecked`, `FloorNotEnforced`) almost never show in a whole
-//! cluster, because no leader proposes the entries that trigger them;
+//! cluster, because leaders rarely propose the entries that trigger them;
 //! `crates/node/tests/arbitration.rs` catches them. `NumbersForgotten` needs thousands of seeds, so
 //! `crates/node/tests/leaving.rs` catches it.
 
@@ -58,6 +58,10 @@ fn is_caught_by_watchers(planted: Planted, first: u64) {
     is_caught_in(Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() }, planted, first);
 }
 
+fn short_world(weak_percent: u64) -> Options {
+    Options { is_short: true, weak_percent: Some(weak_percent), ..Options::default() }
+}
+
 fn is_caught_among(planted: Planted, first: u64, weak_percent: u64) {
     is_caught_in(Options { weak_percent: Some(weak_percent), ..Options::default() }, planted, first);
 }
@@ -85,7 +89,7 @@ fn a_reply_before_the_sync_is_caught() {
 
 #[test]
 fn a_backup_that_has_the_first_entry_that_is_later_is_caught() {
-    is_caught(Planted::CutTooLate, 159);
+    is_caught_in(short_world(0), Planted::CutTooLate, 86);
 }
 
 #[test]
@@ -155,8 +159,8 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
-    let world = Options { weak_percent: Some(60), aim: Some(Aim::PartialCuts), ..Options::default() };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 57);
+    let world = Options { aim: Some(Aim::PartialCuts), ..short_world(60) };
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 104);
 }
 
 #[test]
@@ -191,7 +195,7 @@ fn expiry_by_a_replicas_clock_is_caught() {
 
 #[test]
 fn coverage_that_is_reported_out_of_band_is_caught() {
-    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 1339);
+    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 301);
 }
 
 #[test]
@@ -201,7 +205,7 @@ fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
 
 #[test]
 fn a_restarted_clock_that_knows_nothing_of_the_outbox_is_caught() {
-    is_caught_below_sequential(Planted::ClockBackOnRestart, 84);
+    is_caught_in(short_world(60), Planted::ClockBackOnRestart, 40);
 }
 
 #[test]
@@ -226,7 +230,8 @@ fn a_read_without_proof_of_leadership_is_caught() {
 
 #[test]
 fn a_read_under_a_lease_that_expired_during_a_pause_is_caught() {
-    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 138);
+    let world = Options { weak_percent: Some(0), max_cores: Some(1), ..Options::default() };
+    is_caught_in(Options { aim: Some(Aim::Leases), ..world }, Planted::LeaseByAnEarlierClock, 1017);
 }
 
 #[test]
@@ -261,7 +266,7 @@ fn promoting_an_unresponsive_replica_is_caught() {
 
 #[test]
 fn a_new_replica_that_thinks_it_has_everything_is_caught() {
-    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 252);
+    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 37);
 }
 
 #[test]

@@ -16,6 +16,7 @@ const LONG_SOAK_SEEDS: u64 = 20_000;
 
 /// Kinds that a batch of a few thousand seeds may miss.
 const RAREST: &[(Family, &str, &str)] = &[
+    (Family::Verdicts, "hints repeated", "as repeated, while a hint is in flight"),
     (
         Family::Branches,
         "the abort of a batch came before its commit",
@@ -35,6 +36,8 @@ const RAREST: &[(Family, &str, &str)] = &[
 
 /// Kinds that short batches reach so rarely that any change may lose them.
 const RARE: &[(Family, &str, &str)] = &[
+    (Family::Verdicts, "repeated", "a leader must drop a tentative write that waits for a silent sequencer"),
+    (Family::Verdicts, "too early", "as repeated"),
     (
         Family::Branches,
         "a key was not evicted because it had changed or was locked",
@@ -149,17 +152,6 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
     (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
     (Family::Replies, "Expired", "a client retries a request ID before it has used 64 others"),
-    (
-        Family::Verdicts,
-        "repeated",
-        "a leader proposes nothing that its log has; `node/tests/arbitration.rs` has it",
-    ),
-    (
-        Family::Verdicts,
-        "too early",
-        "a leader proposes nothing before its dependencies; `node/tests/arbitration.rs` has it",
-    ),
-    (Family::Verdicts, "hints repeated", "as repeated"),
     (
         Family::Branches,
         "an origin took no write, because the shard does not list it",
