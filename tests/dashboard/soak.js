@@ -206,7 +206,7 @@ async function keysAndClients(cluster, browser) {
     const shown = {
       set: 'green',
       zset: 'ada1.5',
-      stream: '1-1event login',
+      stream: '1-1event = login',
       long: 'KiB in all',
       list: 'The first 100 of 150',
     };

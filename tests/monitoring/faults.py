@@ -4,6 +4,7 @@ import os
 import re
 import secrets
 import shutil
+import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
@@ -123,14 +124,22 @@ def flip_bit(node: Node, value: bytes) -> None:
     process = Path(f"/proc/{node.process.pid}")
     anonymous = r"^(\w+)-(\w+) rw-p \w+ 00:00 0 "
     with (process / "mem").open("r+b", buffering=0) as memory:
+        copies: list[int] = []
         for region in re.findall(anonymous, (process / "maps").read_text(), re.MULTILINE):
             start, end = (int(address, 16) for address in region)
             for offset in range(start, end, 1 << 24):
                 # The node can unmap a region at any time.
                 with suppress(OSError):
                     chunk = os.pread(memory.fileno(), min((1 << 24) + len(value), end - offset), offset)
-                    for match in re.finditer(value, chunk):
-                        os.pwrite(memory.fileno(), bytes([value[0] ^ 1]), offset + match.start())
+                    copies += [offset + match.start() for match in re.finditer(value, chunk)]
+        # A buffer may have been reused since, and a write to it could crash the node.
+        node.process.send_signal(signal.SIGSTOP)
+        os.waitpid(node.process.pid, os.WUNTRACED)
+        for address in copies:
+            with suppress(OSError):
+                if os.pread(memory.fileno(), len(value), address) == value:
+                    os.pwrite(memory.fileno(), bytes([value[0] ^ 1]), address)
+        node.process.send_signal(signal.SIGCONT)
 
 
 FAULTS = [
