@@ -78,6 +78,19 @@ fn three_workers(flags: &[&str]) -> (TestCluster, [TextClient; 3]) {
 
 #[test]
 #[ignore = "ci: starts processes"]
+fn an_acknowledged_acl_change_is_in_force_on_all_workers() {
+    let (_cluster, mut clients) = three_workers(&[]);
+    for _ in 0..200 {
+        clients.rotate_left(1);
+        let [admin, user, _] = &mut clients;
+        assert_eq!(admin.call("ACL SETUSER default -echo"), "OK");
+        assert!(user.call("ECHO denied").starts_with("NOPERM"));
+        assert_eq!([admin.call("ACL SETUSER default +@all"), user.call("ECHO allowed")], ["OK", "allowed"]);
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
 fn node_wide_commands_cover_all_workers() {
     let (cluster, mut clients) = three_workers(&[]);
     for round in 1..=3 {
