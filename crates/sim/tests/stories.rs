@@ -86,6 +86,7 @@ stories! {
         a_node_that_comes_back_from_isolation_disturbs_no_leader
         a_vote_is_remembered_across_a_power_loss
         a_vote_that_arrives_twice_counts_once
+        failing_leadership_transfers_become_rare
         leadership_returns_to_the_preferred_node_once_the_cluster_is_stable
         the_next_leader_has_every_acknowledged_write
     }

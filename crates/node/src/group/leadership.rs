@@ -10,6 +10,7 @@
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
+use crate::group::transfer_backoff::TransferBackoff;
 use metadata::planner;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
@@ -33,6 +34,8 @@ pub struct Leadership {
     metadata_replicas: Vec<NodeId>,
     since: Mono,
     preferred: BTreeMap<GroupId, NodeId>,
+    /// The groups that this node has tried to transfer under this plan.
+    backoffs: BTreeMap<GroupId, TransferBackoff>,
 }
 
 impl Leadership {
@@ -52,6 +55,7 @@ impl Leadership {
             return;
         }
         self.since = now;
+        self.backoffs.clear();
         self.epoch = map.epoch;
         self.metadata_replicas = metadata_replicas.to_vec();
         self.preferred = planner::preferred_leaders(map, &eligible)
@@ -72,7 +76,7 @@ impl Leadership {
 
     /// Begins the transfers that are due, and returns them.
     pub fn hand_over(
-        &self,
+        &mut self,
         me: NodeId,
         at_once: bool,
         settle: Duration,
@@ -83,6 +87,10 @@ impl Leadership {
         if !at_once && now - self.since < settle {
             return Vec::new();
         }
+        self.backoffs.retain(|id, backoff| {
+            let (Some(group), Some(to)) = (groups.get(id), self.preferred.get(id)) else { return false };
+            group.replica_ref().replica_on(*to) != Some(group.view().leader) || !backoff.has_succeeded(now)
+        });
         let mut begun = Vec::new();
         for (id, group) in groups.iter_mut() {
             let view = group.view();
@@ -97,6 +105,9 @@ impl Leadership {
             }
             let matched = group.replica_ref().matched(replica);
             if matched.is_none_or(|matched| matched.0 + CAUGHT_UP_ENTRIES < view.last.0) {
+                continue;
+            }
+            if !at_once && !self.backoffs.entry(*id).or_insert(TransferBackoff::new(now)).admit(now) {
                 continue;
             }
             group.leader_state.reads.give_up_lease(view.term);

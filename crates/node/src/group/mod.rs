@@ -36,6 +36,7 @@ mod script_costs;
 mod script_replies;
 mod script_server_commands;
 pub(crate) mod scripts;
+mod transfer_backoff;
 pub(crate) mod two_phase;
 mod work_limit;
 
