@@ -1,6 +1,7 @@
 //! Parses the arguments of story commands: nodes, durations, message filters, settings.
 
 use crate::world::schedule::{MILLISECOND, SECOND};
+use node::kinds::MessageKind;
 
 /// The keyword that matches all kinds of messages.
 const ALL: &str = "all";
@@ -45,7 +46,10 @@ impl MessageFilter {
                 "from" => filter.from = end()?,
                 "to" => filter.to = end()?,
                 ALL => {}
-                kind => filter.kinds.push(kind.to_owned()),
+                kind if MessageKind::ALL.iter().any(|known| known.text() == kind) => {
+                    filter.kinds.push(kind.to_owned());
+                }
+                kind => return Err(format!("unknown kind of message '{kind}'")),
             }
         }
         Ok(filter)
