@@ -93,7 +93,7 @@ def speed(options):
 def cores(options):
     """One node with one core, one with more, and as many nodes that share nothing. All stay up, and take turns load by load."""
     rows = []
-    loads = [(name, words) for name, words, like in LOADS if not like]
+    loads = [(name, words) for name, words, like in LOADS if not like and "--keys" not in words]
     for count in options.cores or [2]:
         with ExitStack() as stack:
             one, more, *singles = (stack.enter_context(stores.alone(options.quartet, its, stores.node_port(at))) for at, its in enumerate([1, count, *[1] * count]))
