@@ -6,7 +6,9 @@ use metadata::state::Change;
 use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::key_events::SETTING;
+use proto::peer::Message;
 use proto::reply::Reply;
+use proto::sequencer::BatchMessage;
 use proto::subscribers::Subscription;
 
 /// A cluster with these event classes enabled, and a client at node 1 that subscribes to all
@@ -14,17 +16,28 @@ use proto::subscribers::Subscription;
 fn told(letters: &str) -> Cluster {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
+    subscribed(cluster, letters)
+}
+
+fn subscribed(mut cluster: Cluster, letters: &str) -> Cluster {
     let subscription = Subscription::Pattern(Bytes::from_static(b"__key*"));
     cluster
         .inputs
         .push_back((0, Input::Subscribe { connection: ConnectionId(9), subscription, is_on: true }));
+    set_classes(&mut cluster, letters);
+    cluster
+}
+
+fn set_classes(cluster: &mut Cluster, letters: &str) {
     let change = Change::Setting { name: SETTING.to_owned(), value: letters.to_owned() };
     cluster.inputs.push_back((2, Input::Change { change }));
     cluster.until("all nodes know it", |cluster| {
         let mut cores = cluster.cores.iter().flatten();
-        cores.all(|core| core.metadata().settings.contains_key(SETTING) && core.is_metadata_everywhere())
+        cores.all(|core| {
+            core.metadata().settings.get(SETTING).map_or("", String::as_str) == letters
+                && core.is_metadata_everywhere()
+        })
     });
-    cluster
 }
 
 /// The messages that the client has received since the last call: `CHANNEL MESSAGE`.
@@ -105,11 +118,22 @@ fn expiries_and_tentative_writes_emit_their_events_once() {
 #[test]
 fn no_event_is_emitted_unless_enabled() {
     let mut cluster = told("AK");
-    let change = Change::Setting { name: SETTING.to_owned(), value: String::new() };
-    cluster.inputs.push_back((0, Input::Change { change }));
-    cluster.until("all nodes know it", |cluster| {
-        cluster.cores.iter().flatten().all(|core| !core.metadata().settings.contains_key(SETTING))
-    });
+    set_classes(&mut cluster, "");
     assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
     assert_eq!(heard(&mut cluster), Vec::<String>::new());
+}
+
+#[test]
+fn a_change_of_the_classes_does_not_affect_an_acknowledged_cross_shard_write() {
+    for (before, after, events) in [("", "KA", 0), ("KA", "", 4)] {
+        let mut cluster = subscribed(Cluster::new(3, 4).upgraded(), before);
+        cluster.lost = Some(Box::new(|message| {
+            matches!(message, Message::Batch { message: BatchMessage::Outcome { .. }, .. })
+        }));
+        assert_eq!(cluster.call(1, "MSET a 1 b 1 c 1 d 1"), Reply::OK);
+        set_classes(&mut cluster, after);
+        cluster.lost = None;
+        assert_eq!(cluster.call(1, "EXISTS a b c d"), Reply::Int(4));
+        assert_eq!(heard(&mut cluster).len(), events, "from {before:?} to {after:?}");
+    }
 }

@@ -24,6 +24,7 @@ use locks::KeyLocks;
 use proto::batch::{BatchCommit, BatchId, BatchPart};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
+use proto::key_events::KeyEvents;
 use proto::outcome::Outcome;
 use proto::sequencer::HOME;
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,10 @@ pub struct PreparedPart {
     /// A key may have expired this late before it was locked, so the batch's time must not be
     /// earlier.
     earliest_ms: u64,
+    /// The notification classes that were enabled for the newest attempt. The outcome is applied
+    /// after the replies, so a client may have changed them by then. Not replicated.
+    #[serde(skip)]
+    notifications: Option<KeyEvents>,
 }
 
 /// What the home shard knows about a batch.
@@ -189,6 +194,7 @@ impl ShardMachine {
             }
         }
         prepared.part = part;
+        prepared.notifications = Some(self.notifications);
         prepared.find_next_expiry(&self.state);
         self.batches.prepared = Some(prepared);
         Some(BatchProgress::Prepared)
@@ -240,8 +246,10 @@ impl ShardMachine {
             // The writes are applied without the history, which has them from the trial run.
             let mut history = self.history.take();
             history.iter_mut().for_each(|history| self.record_part(history, &prepared, committed));
+            let notifications = self.notifications;
+            self.notifications = prepared.notifications.unwrap_or(notifications);
             self.apply_part(at, &prepared);
-            self.history = history;
+            (self.history, self.notifications) = (history, notifications);
             self.batches.previous = Some((id, at));
         }
         self.date_expiries(at, &prepared);
