@@ -174,6 +174,7 @@ scenarios! {
     a_conditional_set_that_does_not_hold_changes_nothing
     a_key_is_gone_at_its_expiry_and_counts_as_deleted_then
     a_renamed_key_takes_its_expiry_along
+    a_repeated_id_sees_its_earlier_claim
     an_acked_deletion_waits_for_every_group
     an_emptied_collection_deletes_its_key
     an_expiry_in_the_past_deletes_the_key

@@ -11,6 +11,7 @@ use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor, StreamWrite};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
+use std::collections::BTreeMap;
 use storage::state::{Blob, Entry, Group, PendingEntry, ShardState, Stream};
 
 pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) -> Result<Reply, Reply> {
@@ -345,25 +346,28 @@ fn claim(
     };
     // An impossible time is replaced by the current time, because clients use their own clocks.
     let at_ms = at_ms.and_then(|at| u64::try_from(at).ok()).filter(|at| *at <= now_ms).unwrap_or(now_ms);
-    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), BTreeMap::new(), 0);
     for id in ids {
         let given = group.pending_entry(*id);
         let Some(entry) = stream.get(*id) else {
             gone.extend(given.map(|given| given.id));
             continue;
         };
-        if given.map_or(!options.force, |given| idle_ms(given, now_ms) < min_idle_ms) {
+        // A repeated ID sees its earlier claim.
+        let repeated = taken.get(id).filter(|_| is_revised).map(|times| (now_ms - at_ms, *times));
+        let pending = repeated.or(given.map(|given| (idle_ms(given, now_ms), given.times)));
+        if pending.map_or(!options.force, |(idle_ms, _)| idle_ms < min_idle_ms) {
             continue;
         }
         let times =
-            given.map_or(is_revised.into(), |given| given.times) + u64::from(!options.only_ids.is_on());
+            pending.map_or(is_revised.into(), |(_, times)| times) + u64::from(!options.only_ids.is_on());
         let reply = claimed(entry, options.only_ids);
         bytes += reply.weight_bytes();
         if bytes > MAX_POPPED_BYTES {
             return Err(Reply::error("ERR the answer would be too large; claim fewer entries at once"));
         }
         replies.push(reply);
-        taken.push((*id, options.deliveries.unwrap_or(times)));
+        taken.insert(*id, options.deliveries.unwrap_or(times));
     }
     let last = group.last.max(options.last);
     if is_revised || !gone.is_empty() || !taken.is_empty() || last != group.last {
