@@ -11,6 +11,11 @@
 /rejected_calls=1,failed_calls=0} \[cmdrstat blpop/d
 # The invalidations of a FLUSHALL can arrive after its reply, and must not reach the next test.
 /proc clean_all/,/^    }/s/r FLUSHALL$/&; after 500/
+# Each worker sends its own invalidations, so a PING could overtake one. It is sent after the invalidation has been read.
+/test .Different clients using different protocols/,/^    }/{
+  /^ *$rd PING/d
+  s/assert_equal PONG/$rd PING; &/
+}
 # A replicated write can take longer than these expiries.
 /preserve expiration time of the field/,/^        }/{
   s/hpexpire h1 20 /hpexpire h1 9000 /
