@@ -242,3 +242,23 @@ fn killed_nodes_restart_with_other_numbers_of_workers() {
     expect_exit(&rejected, 2);
     assert!(stderr(&rejected).contains("--cores 0: must be between 1 and 32"), "{}", stderr(&rejected));
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn no_message_follows_the_confirmation_of_an_unsubscribe() {
+    let (_cluster, mut clients) = three_workers(&[]);
+    let kinds = [("", "PUBLISH"), ("p", "PUBLISH"), ("s", "SPUBLISH")];
+    for (kind, publish) in kinds.into_iter().flat_map(|kind| [kind; 150]) {
+        clients.rotate_left(1);
+        let [publisher, subscriber, _] = &mut clients;
+        assert_eq!(subscriber.call(&format!("{kind}subscribe news")), format!("{kind}subscribe news 1"));
+        publisher.send(&format!("{publish} news hello"));
+        let mut reply = subscriber.call(&format!("{kind}unsubscribe news"));
+        if reply.ends_with("hello") {
+            reply = subscriber.reply();
+        }
+        assert_eq!(reply, format!("{kind}unsubscribe news 0"));
+        publisher.reply();
+        assert_eq!(subscriber.call("PING"), "PONG");
+    }
+}

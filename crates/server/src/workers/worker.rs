@@ -125,7 +125,7 @@ impl Worker {
             Output::Push { to, message } => {
                 let now = self.clock.now();
                 self.resp.follow_users(&mut self.core, now);
-                self.resp.push(&to, &message, &mut self.core, now);
+                self.resp.push_to_subscribers(to, &message, &mut self.core, now);
             }
             Output::WorkerBatch { to, batch: mail } => self.mailbox.send(to, ThreadMessage::Mail(mail)),
             other => unreachable!("{other:?} is for the driver"),

@@ -93,6 +93,24 @@ impl RespFrontend {
         });
     }
 
+    /// Sends a published message, except to clients that have unsubscribed since the core routed
+    /// it. They would take it for the reply to their next command.
+    pub(crate) fn push_to_subscribers(
+        &mut self,
+        mut to: Vec<ConnectionId>,
+        message: &Reply,
+        core: &mut Core,
+        now: Now,
+    ) {
+        if let Some(subscription) = subscription_of(message) {
+            to.retain(|id| {
+                let connection = self.connections.get(index_of(*id)).and_then(Option::as_deref);
+                connection.is_some_and(|connection| connection.session.subscriptions.contains(&subscription))
+            });
+        }
+        self.push(&to, message, core, now);
+    }
+
     /// Sends a message to clients, and disconnects those that read too slowly.
     pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
         let mut broadcast = self.broadcasts.begin(message, to.len());
@@ -156,6 +174,17 @@ pub(crate) fn unsubscribe_all(connection: &mut Connection, core: &mut Core, now:
     for subscription in std::mem::take(&mut connection.session.subscriptions) {
         core.step(now, Input::Subscribe { connection: connection.id, subscription, is_on: false });
     }
+}
+
+/// The subscription that a published message has matched.
+fn subscription_of(message: &Reply) -> Option<Subscription> {
+    let Reply::Push(words) = message else { return None };
+    let [Reply::Bulk(kind), Reply::Bulk(name), ..] = &words[..] else { return None };
+    Some(match &kind[..] {
+        b"pmessage" => Subscription::Pattern(name.clone()),
+        b"smessage" => Subscription::ShardChannel(name.clone()),
+        _ => Subscription::Channel(name.clone()),
+    })
 }
 
 /// `[kind, channel, subscriptions]`
