@@ -98,6 +98,18 @@ fn a_changed_watched_key_aborts_the_transaction() {
 }
 
 #[test]
+fn a_watch_of_an_absent_key_survives_a_flush_that_its_shard_has_yet_to_apply() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    for key in ["a", "b", "c", "d"] {
+        let watches = watch(&mut cluster, 2, key);
+        cluster.call(1, &format!("SET {{{key}}}other 1"));
+        assert_eq!(cluster.call(1, "FLUSHALL"), Reply::OK);
+        let done = reply(exec(&mut cluster, 2, watches, &[&format!("INCR {key}")]));
+        assert_eq!(done, Reply::Array(vec![Reply::Int(1)]), "{key}");
+    }
+}
+
+#[test]
 fn a_watch_of_an_absent_key_fails_only_if_that_key_has_existed() {
     let mut cluster = started(3, 4);
     for (between, is_done) in [

@@ -68,7 +68,7 @@ pub(super) struct Admitter<'a> {
 
 impl Admitter<'_> {
     /// Decides about the next proposal. The batch has `entries` entries so far.
-    pub(super) fn admit(&mut self, entries: usize, proposal: &Proposal) -> Admission {
+    pub(super) fn admit(&mut self, entries: usize, proposal: &mut Proposal) -> Admission {
         match proposal {
             Proposal::Write { forward, .. } => self.admit_write(entries, forward),
             Proposal::Tentative(operation) => self.admit_tentative(operation),
@@ -116,13 +116,21 @@ impl Admitter<'_> {
         Admission::Wait
     }
 
-    fn admit_write(&mut self, entries: usize, forward: &ForwardedWrite) -> Admission {
+    fn admit_write(&mut self, entries: usize, forward: &mut ForwardedWrite) -> Admission {
         let copy = self.sandbox.take().filter(|sandbox| sandbox.is_after(entries));
         if self.held().is_some_and(|held| {
             accesses_locked_key(&forward.action, &held.keys)
                 || self.locks.blocked_script == Some(forward.position)
         }) {
             return self.blocked();
+        }
+        if forward.action.may_do_nothing() {
+            // The outcome is proposed, or the watched keys would be locked. Until it is applied,
+            // a watch of an absent key cannot be renewed past the flush.
+            if self.shard.has_prepared_flush() {
+                return Admission::Wait;
+            }
+            self.shard.renew_watches(&mut forward.action);
         }
         let is_first = entries == 0 && self.is_quiet;
         let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);

@@ -370,7 +370,7 @@ impl LeaderState {
         now: Mono,
         makes_runs: bool,
         mut stamp: impl FnMut() -> Timestamp,
-        mut admit: impl FnMut(usize, &Proposal) -> Admission,
+        mut admit: impl FnMut(usize, &mut Proposal) -> Admission,
     ) -> EncodedBatch {
         let (mut batch, mut run) = (EncodedBatch::default(), RunBuilder::default());
         let (mut count, mut bytes) = (0, 0);

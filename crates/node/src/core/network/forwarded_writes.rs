@@ -30,7 +30,7 @@ impl Core {
     }
 
     /// Queues a write for proposal, if this node is the serving leader.
-    fn take_write(&mut self, id: GroupId, mut forward: ForwardedWrite) -> Result<(), RejectReason> {
+    fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
         let position = forward.position;
         let group = self.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
         let view = group.view();
@@ -85,7 +85,6 @@ impl Core {
         if refused.is_some() {
             reached(Mark::WriteRefusedForMemory);
         }
-        group.machine.renew_watches(&mut forward.action);
         self.dirty.insert(id);
         as_result(group.leader_state.accept(forward, refused, mark, self.now.mono))
     }

@@ -4,20 +4,20 @@
 //! shows that, but the gc floor drops histories within a fraction of a second. After that, applying
 //! an entry must count every deletion in the key's slot.
 //!
-//! So the leader that serves a `WATCH` records what its replica drops about that key. When the
-//! transaction arrives and the key has never existed, the leader *renews* the watch: it moves the
-//! watch's time up to the present, before it builds the log entry.
+//! So the leader that serves a `WATCH` records what its replica drops about that key. If the key
+//! has never existed, the leader *renews* the watch when it builds the transaction's log entry: it
+//! moves the watch's time up to the present.
 //!
 //! This table is not replicated state, and no result of applying an entry depends on it. If it
 //! lacks a key, as after a failover, the watch keeps its time and may fail needlessly.
 
 use super::Arbitration;
-use crate::state_machine::StateMachine;
+use crate::state_machine::{ShardMachine, StateMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_WATCHED_ABSENT_BYTES, WATCHED_ABSENT_RETENTION_MS};
 use proto::log_entry::EntryAction;
-use proto::ops::{KeyRead, Read, Watch};
+use proto::ops::{KeyRead, KeyWrite, Read, Watch, Write};
 use std::collections::BTreeMap;
 use storage::state::ShardState;
 
@@ -105,10 +105,20 @@ impl StateMachine {
             }
         }
     }
+}
 
-    /// Renews the watches of a write that has arrived at the leader.
+impl ShardMachine {
+    /// Whether the part that awaits its outcome has a flush, which drops the histories of all keys.
+    pub(crate) fn has_prepared_flush(&self) -> bool {
+        let is_flush =
+            |write: &Write| matches!(write, Write::Key(KeyWrite::Flush | KeyWrite::FlushDatabase { .. }));
+        self.batches
+            .prepared()
+            .is_some_and(|held| held.locks.is_whole_shard() && held.part.writes().any(is_flush))
+    }
+
+    /// Renews the watches of a write that the leader is about to propose.
     pub(crate) fn renew_watches(&self, action: &mut EntryAction) {
-        let StateMachine::Shard(shard) = self else { return };
         let watches = match action {
             EntryAction::Together(transaction) => &mut transaction.watches,
             EntryAction::Run(program) => &mut program.watches,
@@ -116,7 +126,7 @@ impl StateMachine {
             EntryAction::Commit(part) => &mut part.transaction.watches,
             _ => return,
         };
-        watches.iter_mut().for_each(|watch| shard.arbitration.renew(&shard.state, watch));
+        watches.iter_mut().for_each(|watch| self.arbitration.renew(&self.state, watch));
     }
 }
 
