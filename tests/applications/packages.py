@@ -253,11 +253,17 @@ def test_redlock_has_one_holder():
 def test_channels_layer():
     from channels_redis.core import RedisChannelLayer
     from channels_redis.pubsub import RedisPubSubChannelLayer
+    from redis.asyncio import Redis
 
     async def run(layer):
         one, two = await layer.new_channel(), await layer.new_channel()
         await layer.group_add("room", one)
         await layer.group_add("room", two)
+        # This layer does not wait for the confirmation of SUBSCRIBE, and publishes on another connection.
+        if isinstance(layer, RedisPubSubChannelLayer):
+            async with asyncio.timeout(60), Redis.from_url(URL) as client:
+                while not await client.pubsub_channels("*room"):
+                    await asyncio.sleep(0.01)
         await layer.group_send("room", {"type": "hello"})
         for channel in (one, two):
             message = await asyncio.wait_for(layer.receive(channel), 10)

@@ -1,11 +1,12 @@
 """A cache beside other data: its settings, events and statistics."""
 
+import itertools
 import os
 import subprocess
 
 import redis
 from cluster import Cluster
-from expect import holds, refused, same
+from expect import holds, refused, same, wait_until
 
 
 def test_a_cache_is_evicted_and_a_queue_and_a_lock_are_not(cluster: Cluster) -> None:
@@ -31,8 +32,14 @@ def test_a_cache_is_evicted_and_a_queue_and_a_lock_are_not(cluster: Cluster) -> 
         holds(first.dbsize() < 120, "the data is within the limit")
         holds(sum(node.info("stats")["evicted_keys"] for node in nodes) > 100, "evictions are counted")
 
+        markers = (f"{{lock}}{number}" for number in itertools.count())
+
         def uses_after(*command: str) -> int:
             first.execute_command(*command)
+            # A worker reports uses to the shard with a delay, but in order.
+            first.set(marker := next(markers), "")
+            first.touch(marker)
+            wait_until(lambda: bool(first.execute_command("OBJECT@eventual", "FREQ", marker)))
             return first.execute_command("OBJECT@eventual", "FREQ", "lock")
 
         uses = uses_after("PING")

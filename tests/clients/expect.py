@@ -1,6 +1,7 @@
 """What a test may say: that two things are equal, in value and in type, and that a call is refused with certain words."""
 
 import time
+from collections.abc import Callable
 
 
 def same(found, wanted):
@@ -11,6 +12,13 @@ def same(found, wanted):
 def holds(condition, what):
     if not condition:
         raise AssertionError(what)
+
+
+def wait_until(condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 30
+    while not condition():
+        holds(time.monotonic() < deadline, "timed out")
+        time.sleep(0.02)
 
 
 def is_left(seconds: float, whole: float, begun: float) -> bool:

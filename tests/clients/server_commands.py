@@ -3,21 +3,13 @@
 import hashlib
 import select
 import time
-from collections.abc import Callable
 from functools import partial
 
 from cluster import Cluster
-from expect import holds, is_error, same
+from expect import holds, is_error, same, wait_until
 from wire import Simple, Wire
 
 OK = Simple("OK")
-
-
-def wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 30
-    while not condition():
-        holds(time.monotonic() < deadline, "timed out")
-        time.sleep(0.02)
 
 
 def are_silent(*wires: Wire) -> bool:

@@ -200,7 +200,7 @@ def binary_verbatim_string(case: Case, redis: Reply, quartet: Reply) -> Reply | 
 def script_arity_error_text(case: Case) -> bool:
     """A script's call with the wrong number of arguments or an unknown subcommand is rejected with another text."""
     texts = [
-        ("wrong number of arguments for", "Wrong number of args calling"),
+        ("wrong number of arguments( for|$)", "Wrong number of args calling"),
         ("Unknown Redis command called", "unknown subcommand"),
     ]
     return case.context.mode == "script" and any(
@@ -325,7 +325,28 @@ def lset_index_overflow(case: Case) -> bool:
     return case.named("LSET") and case.command.argv[2:3] in ((MIN,), (MAX,)) and error(case.quartet, "index out of range")
 
 
+@part
+def negative_lag(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """After an ENTRIESREAD that was too high, Redis reports a negative lag."""
+    return redis._replace(data=b"0") if redis.kind == "counter " and redis.data.startswith(b"-") else None
+
+
+@reply
+def expired_msetex_is_counted(case: Case) -> bool:
+    """Redis stores the keys of an MSETEX whose expiry has passed, and DBSIZE counts them until they are removed."""
+    if not case.named("DBSIZE") or not case.redis.kind == case.quartet.kind == ":":
+        return False
+    writes = (earlier for earlier, _ in case.history if earlier.name == "MSETEX")
+    expired = {key for write in writes if re.search(rb" [EP]XAT \d{1,7}\b", b" ".join(write.upper)) for key in write.keys}
+    return 0 < int(case.redis.data) - int(case.quartet.data) <= len(expired)
+
+
 # Quartet's design.
+
+
+def repeated_key_has_one_event(command: Command) -> bool:
+    """MSET and its variants emit one event for a key that they set twice, so the test of events omits such commands."""
+    return command.name.startswith("MSET") and any(command.argv.count(key) > 1 for key in command.keys)
 
 
 @avoided
@@ -371,7 +392,7 @@ def encoding_has_no_history(case: Case) -> bool:
     """OBJECT ENCODING is derived from the content; in Redis it also depends on the commands that built the value."""
     pairs = {(b"raw", b"embstr"), (b"raw", b"int"), (b"embstr", b"int"), (b"embstr", b"raw"), (b"int", b"raw")}
     pairs |= {(b"listpack", b"intset"), (b"hashtable", b"intset"), (b"hashtable", b"listpack"), (b"skiplist", b"listpack")}
-    pairs |= {(b"quicklist", b"listpack"), (b"listpackex", b"listpack")}
+    pairs |= {(b"quicklist", b"listpack"), (b"listpackex", b"listpack"), (b"hashtable", b"listpackex")}
     return case.named("OBJECT ENCODING") and (case.redis.data, case.quartet.data) in pairs
 
 
@@ -391,7 +412,8 @@ def arguments_checked_first(case: Case) -> bool:
         "^ERR (syntax error|value is not|invalid (expire|cursor|longitude)|Invalid|Unrecognized|unsupported unit"
         "|COUNT must|need numeric|If you want both|weight value|LIMIT can|.* cannot be negative|Mandatory"
         "|The `numfields`|Number of fields|unknown subcommand or wrong|The `numids`|Number of IDs|unknown argument"
-        "|invalid number of fields|wrong number of arguments( for .hgetex|$)|Only one of|FIELDS keyword|missing expire)"
+        "|invalid number of fields|wrong number of arguments( for .hgetex|$)|Only one of|FIELDS keyword|missing expire"
+        "|Wrong number of args calling)"
     )
     if not error(case.quartet, argument_errors):
         return False
