@@ -83,9 +83,15 @@ class Proxy:
     def __init__(self):
         self.server = listen()
         self.port = self.server.getsockname()[1]
-        self.lose_reply_to = None
+        self.lose_reply_to = self.unanswered = None
         self.is_silent = False
         threading.Thread(target=self._accept, daemon=True).start()
+
+    def replay(self, port):
+        """Sends the request whose reply was lost to another node."""
+        with socket.create_connection((HOST, port)) as node:
+            node.sendall(self.unanswered)
+            assert (reply := node.recv(999)).startswith(b"*"), reply
 
     def _accept(self):
         with suppress(OSError), self.server:
@@ -101,6 +107,6 @@ class Proxy:
                 if not data or (source is node and is_doomed):
                     return
                 if source is client and self.lose_reply_to and self.lose_reply_to in data:
-                    is_doomed, self.lose_reply_to = True, None
+                    is_doomed, self.lose_reply_to, self.unanswered = True, None, data
                 if not self.is_silent:
                     (node if source is client else client).sendall(data)

@@ -90,6 +90,22 @@ def test_a_write_whose_reply_is_lost_counts_once(connect, proxy, key):
         assert (db.get(key + level), proxy.lose_reply_to) == (b"1", None)
 
 
+def test_a_weak_write_counts_once_if_an_attempt_is_resolved_much_later(connect_as, proxy, key):
+    db, remote = connect_as("sync", proxy.port), plain(PORTS[2])
+    remote.execute_command("INCRBY@eventual", key, 0)
+    with isolated(3):
+        proxy.lose_reply_to = b"INCR"
+        db.at("eventual").incr(key)
+        proxy.replay(PORTS[2])
+        # This is resolved after the replayed attempt.
+        remote.execute_command("INCRBY@eventual", key, 1000)
+        until(lambda: db.get(key) == b"1")
+        for _ in range(70):
+            db.incr(key)
+    until(lambda: int(db.get(key)) > 1000)
+    assert db.get(key) == b"1071"
+
+
 def test_a_write_without_a_request_id_is_not_resent(connect, proxy, key):
     db = connect(proxy.port)
     proxy.lose_reply_to = b"EXEC"

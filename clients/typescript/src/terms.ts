@@ -19,6 +19,10 @@ export interface Terms extends LevelOptions {
 
 export const LINEARIZABLE: Terms = { level: 'linearizable' };
 
+export function mayBeWeak({ level }: Terms): boolean {
+  return /causal|eventual/i.test(level);
+}
+
 /** The arguments for WITH and CONSISTENCY. */
 export function termWords({ level, maxStalenessMs, deadlineMs, acks }: Terms): (string | number)[] {
   const options = Object.entries({

@@ -92,7 +92,7 @@ export async function startProxy() {
     node.on('data', (data) => (isDoomed ? close() : client.write(data)));
     client.on('data', (data) => {
       if (proxy.loseReplyTo && data.includes(proxy.loseReplyTo))
-        [isDoomed, proxy.loseReplyTo] = [true, undefined];
+        [isDoomed, proxy.loseReplyTo, proxy.unanswered] = [true, undefined, data];
       if (!proxy.isSilent) node.write(data);
     });
   });

@@ -1,8 +1,10 @@
 // What goes wrong without an error when levels are sent as raw commands.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import net from 'node:net';
 import { mock } from 'node:test';
 import { BehindError, NoQuorumError, UnknownOutcomeError } from 'quartet-client';
-import { connect, isolated, PORTS, startProxy, test, testBoth, until } from './support.mjs';
+import { connect, HOST, isolated, PORTS, startProxy, test, testBoth, until } from './support.mjs';
 
 testBoth('the level holds after a reconnect', async (key, cluster) => {
   const proxy = await startProxy();
@@ -79,6 +81,27 @@ testBoth('a write whose reply is lost counts once', async (key, cluster) => {
     assert.equal(await db.at(level).incr(key + level), 1);
     assert.deepEqual([await db.get(key + level), proxy.loseReplyTo], ['1', undefined]);
   }
+});
+
+test('a weak write counts once if an attempt is resolved much later', async (key) => {
+  const proxy = await startProxy();
+  const [db, remote] = [connect({ port: proxy.port }), connect({ port: PORTS[2] }).client];
+  await remote.call('INCRBY@eventual', key, 0);
+  await isolated(3, async () => {
+    proxy.loseReplyTo = 'incr';
+    await db.at('eventual').incr(key);
+    const replay = net.connect(PORTS[2], HOST);
+    replay.write(proxy.unanswered);
+    const [reply] = await once(replay, 'data');
+    replay.destroy();
+    assert.match(String(reply), /tentative/);
+    // This is resolved after the replayed attempt.
+    await remote.call('INCRBY@eventual', key, 1000);
+    await until(async () => (await db.get(key)) === '1');
+    for (let count = 0; count < 70; count++) await db.incr(key);
+  });
+  await until(async () => (await db.get(key)) > 1000);
+  assert.equal(await db.get(key), '1071');
 });
 
 test('a write is not sent after its request ID may have expired', async (key) => {

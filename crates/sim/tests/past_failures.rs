@@ -161,3 +161,11 @@ fn forced_recovery_removes_lost_nodes_while_the_metadata_group_has_its_quorum() 
 fn waiting_times_are_not_checked_while_a_node_is_behind_its_clock() {
     passes_in(140, Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() });
 }
+
+/// A copy of a retried weak write was resolved after 64 later writes under the same client name,
+/// and counted again.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_retried_weak_write_counts_once_after_many_later_writes() {
+    passes_in(8_100_588, Options::default());
+}

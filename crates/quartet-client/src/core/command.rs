@@ -198,6 +198,11 @@ impl Command {
         self.access == Access::Read && self.ladder(terms).strongest() < Level::Linearizable
     }
 
+    /// Whether a node may serve it at `causal` or `eventual`.
+    pub(crate) fn may_be_weak(&self, terms: &Terms) -> bool {
+        self.ladder(terms).steps().iter().any(|step| step.level.is_weak())
+    }
+
     fn ladder(&self, terms: &Terms) -> Ladder {
         self.ladder.unwrap_or(terms.ladder)
     }

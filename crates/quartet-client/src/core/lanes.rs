@@ -3,11 +3,11 @@
 //!
 //! The cluster keeps the latest 64 replies per client name and rejects older sequence numbers. If
 //! all writes shared one name, 64 later writes could evict one that is still being retried. One
-//! lane per write in flight prevents that. Free lanes are reused, so the number of names is bounded
-//! by the peak number of concurrent writes.
+//! lane per write in flight prevents that. Free lanes are reused, so a client needs about as many
+//! names as it has concurrent writes.
 //!
-//! After a write ends as `Unknown`, its lane continues with the next sequence number, because the
-//! client never sends the old one again.
+//! A lane is not reused after a weak write with an attempt of unknown outcome. A node may submit
+//! that attempt much later, and the shard recognises it only while it has the reply.
 
 /// The request ID of a write: client name, lane and sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Lanes {
         }
     }
 
-    /// Frees the lane of a finished write, whatever its outcome.
+    /// Frees the lane of a finished write.
     pub(crate) fn release(&mut self, number: RequestId) {
         self.free.push(number);
     }

@@ -18,6 +18,7 @@
 
 pub(crate) mod administrators;
 pub mod operations;
+mod request_ids;
 pub mod stats;
 pub mod tentative_mix;
 pub(crate) mod together;
@@ -40,6 +41,7 @@ use proto::level::{Ladder, Level};
 use proto::log_entry::ClientRequestId;
 use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
+use request_ids::RequestIds;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How often an idempotent write is sent before its client gives up on it, while faults are on.
@@ -83,7 +85,7 @@ struct Client {
     again: VecDeque<Operation>,
     pipeline: usize,
     uses_request_ids: bool,
-    next_number: u64,
+    request_ids: RequestIds,
     final_requests: VecDeque<ClientRequest>,
     /// Requests that it sends next, without a pause in between.
     pipelined: VecDeque<ClientRequest>,
@@ -145,7 +147,7 @@ impl Workload {
                 // several requests in flight would bring several tokens.
                 pipeline: if number % 4 == 3 { params.pipeline } else { 1 },
                 uses_request_ids: number % 2 == 1,
-                next_number: 1,
+                request_ids: RequestIds::default(),
                 final_requests: VecDeque::new(),
                 pipelined: VecDeque::new(),
                 carries_session: number % 4 == 2,
@@ -264,10 +266,9 @@ impl Workload {
         self.stats.operations += 1;
         let client = &mut self.clients[index];
         let number = (client.uses_request_ids && asked.can_be_idempotent()).then(|| {
-            let number = client.next_number;
-            client.next_number += 1;
-            let name = if self.params.starts_after_disaster { "later-client" } else { "client" };
-            ClientRequestId { client: Bytes::from(format!("{name}-{index}")), number }
+            let (name, number) = client.request_ids.next(client.in_flight.values().filter_map(weak_number));
+            let prefix = if self.params.starts_after_disaster { "later-" } else { "" };
+            ClientRequestId { client: Bytes::from(format!("{prefix}{name:06}-{index}")), number }
         });
         let name = format!("{index}.{}", client.lives);
         let session = match client.connection {
@@ -486,6 +487,7 @@ impl Workload {
         let client = &mut self.clients[client_index];
         client.lives += 1;
         operation.may_have_been_applied |= operation.asked.is_write();
+        client.request_ids.unanswered.extend(weak_number(&operation));
         if operation.number.is_some() && (operation.attempts < MAX_ATTEMPTS || self.closing) {
             client.again.push_back(operation);
             return;
@@ -600,6 +602,11 @@ impl Workload {
     pub fn history(&self) -> &[Record] {
         &self.history
     }
+}
+
+/// The number in an operation's request ID, if it may be accepted as a tentative write.
+fn weak_number(operation: &Operation) -> Option<u64> {
+    Some(operation.number.as_ref()?.number).filter(|_| weakest(&operation.ladder).is_weak())
 }
 
 #[cfg(test)]

@@ -13,6 +13,10 @@ class Terms:
     deadline: float | None = None
     acks: int | None = None
 
+    @property
+    def may_be_weak(self) -> bool:
+        return any(level in self.level.lower() for level in ("causal", "eventual"))
+
     def words(self) -> list[str | int]:
         """The arguments for WITH and CONSISTENCY."""
         words: list[str | int] = [self.level]

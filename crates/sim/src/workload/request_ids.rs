@@ -1,0 +1,27 @@
+//! A client's request IDs. Like the client libraries, it changes its name before later writes
+//! displace the reply to a weak write that may be resolved again.
+
+use proto::limits::MAX_REPLIES_PER_CLIENT;
+
+#[derive(Debug, Default)]
+pub(super) struct RequestIds {
+    last: u64,
+    /// The last number of the previous name. It also serves as the current name.
+    name: u64,
+    /// The numbers of weak writes with an attempt of unknown outcome.
+    pub(super) unanswered: Vec<u64>,
+}
+
+impl RequestIds {
+    /// Returns a name and a number. `in_flight` has the numbers of weak writes without a reply.
+    pub(super) fn next(&mut self, in_flight: impl Iterator<Item = u64>) -> (u64, u64) {
+        let number = self.last + 1;
+        let is_displaced = |open: u64| open > self.name && number - open >= MAX_REPLIES_PER_CLIENT as u64;
+        if in_flight.chain(self.unanswered.iter().copied()).any(is_displaced) {
+            self.name = self.last;
+            self.unanswered.clear();
+        }
+        self.last = number;
+        (self.name, number)
+    }
+}
