@@ -105,6 +105,10 @@ def error(value: Reply, pattern: str) -> bool:
     return value.is_error and re.search(pattern.encode(), value.data, re.DOTALL) is not None
 
 
+def is_expired_msetex(command: Command) -> bool:
+    return command.name == "MSETEX" and re.search(rb" [EP]XAT \d{1,7}\b", b" ".join(command.upper)) is not None
+
+
 def number(value: Reply) -> float | None:
     try:
         return float(value.data) if value.kind in ("$", ",") else None
@@ -245,7 +249,7 @@ def watch_sees_unchanged_bits(case: Case) -> bool:
 def watch_ignores_writes_without_effect(case: Case) -> bool:
     """These commands do not abort a transaction if they leave the watched key as it was. In Redis they do."""
     names = "LTRIM|H?P?EXPIREAT|GETEX"
-    written = any(re.fullmatch(names, each.name) for each in case.context.since_watch)
+    written = any(re.fullmatch(names, each.name) or is_expired_msetex(each) for each in case.context.since_watch)
     return case.named("EXEC") and written and case.context.watched_unchanged and case.redis.is_nil and case.quartet.kind == "*"
 
 
@@ -336,8 +340,7 @@ def expired_msetex_is_counted(case: Case) -> bool:
     """Redis stores the keys of an MSETEX whose expiry has passed, and DBSIZE counts them until they are removed."""
     if not case.named("DBSIZE") or not case.redis.kind == case.quartet.kind == ":":
         return False
-    writes = (earlier for earlier, _ in case.history if earlier.name == "MSETEX")
-    expired = {key for write in writes if re.search(rb" [EP]XAT \d{1,7}\b", b" ".join(write.upper)) for key in write.keys}
+    expired = {key for earlier, _ in case.history if is_expired_msetex(earlier) for key in earlier.keys}
     return 0 < int(case.redis.data) - int(case.quartet.data) <= len(expired)
 
 
@@ -430,6 +433,9 @@ def binary_name_in_error(case: Case, redis: Reply, quartet: Reply) -> Reply | No
     if not redis.is_error or not quartet.is_error:
         return None
     text = redis.data.decode(errors="replace").encode()
+    # `redis.error_reply` adds ERR to a text without a space.
+    if case.named("EVAL.*|FCALL") and re.search(rb"\x00.* ", quartet.data) and not quartet.data.startswith(b"ERR "):
+        text = text.removeprefix(b"ERR ")
     return quartet if text in (quartet.data, re.sub(rb"\x00[^']*", b"", quartet.data), quartet.data.split(b"\x00")[0]) else None
 
 
