@@ -48,7 +48,12 @@ async function openPage(browser, url, options = {}) {
 }
 
 /** Waits until an element that matches `selector` is visible and contains `text`. */
-const see = (page, selector, text) => page.locator(selector, { hasText: text }).first().waitFor();
+async function see(page, selector, text) {
+  await page.locator(selector, { hasText: text }).first().waitFor().catch(async (cause) => {
+    const shown = await page.locator(selector.split(' ')[0]).allTextContents().catch(() => []);
+    throw new Error(`the page shows: ${shown.join('\n').slice(0, 2000)}`, { cause });
+  });
+}
 
 const press = (scope, name) => scope.getByRole('button', { name, exact: true }).click();
 
