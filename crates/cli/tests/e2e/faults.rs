@@ -136,11 +136,14 @@ fn a_paused_node_does_not_respond_and_resumes_by_itself() {
     let mut waiting = TcpStream::connect(&cluster.node(2).http).expect("it listens");
     let begun = Instant::now();
     expect_exit(&fault(&cluster, 1, &["pause", "2", "--for", "6s"]), 0);
+    // The pause begins after the reply.
+    while Connection::open(&cluster.node(2).resp, None, Duration::from_millis(500)).is_ok() {
+        assert!(begun.elapsed() < TIMEOUT, "the node keeps responding");
+    }
     waiting.write_all(b"GET /healthz HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").expect("written");
     waiting.set_read_timeout(Some(Duration::from_millis(500))).expect("a timeout");
     let silence = waiting.read(&mut [0; 1]).expect_err("no answer");
     assert!(matches!(silence.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{silence}");
-    assert!(Connection::open(&cluster.node(2).resp, None, Duration::from_millis(500)).is_err());
     // The paused node cannot process `heal`, so the command reports an unknown outcome.
     let output = fault(&cluster, 3, &["heal"]);
     if begun.elapsed() < Duration::from_secs(6) {
