@@ -91,7 +91,7 @@ class Proxy:
         """Sends the request whose reply was lost to another node."""
         with socket.create_connection((HOST, port)) as node:
             node.sendall(self.unanswered)
-            assert (reply := node.recv(999)).startswith(b"*"), reply
+            return node.recv(999)
 
     def _accept(self):
         with suppress(OSError), self.server:

@@ -96,7 +96,8 @@ def test_a_weak_write_counts_once_if_an_attempt_is_resolved_much_later(connect_a
     with isolated(3):
         proxy.lose_reply_to = b"INCR"
         db.at("eventual").incr(key)
-        proxy.replay(PORTS[2])
+        for _ in range(2):
+            assert proxy.replay(PORTS[2]).split()[:2] == [b"*2", b":1"]
         # This is resolved after the replayed attempt.
         remote.execute_command("INCRBY@eventual", key, 1000)
         until(lambda: db.get(key) == b"1")

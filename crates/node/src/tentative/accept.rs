@@ -150,9 +150,13 @@ impl Tentative {
         let mut version = Timestamp::ZERO;
         for write in writes {
             let (holdings, marks) = (&self.shards[&id].holdings, machine.arbitration.marks());
-            let held = holdings.of_keys(single_key(write), marks, Some(self.origin));
+            let mut held = holdings.of_keys(single_key(write), marks, Some(self.origin));
             if held.len() >= MAX_HELD_OF_KEY {
                 return Err(key_is_full().into());
+            }
+            // Only one attempt of a write takes effect, so the reply must not count earlier ones.
+            if let Weak::Write { client: client @ Some(_), .. } = &request.what {
+                held.retain(|operation| operation.client != *client);
             }
             let mut estimate = overlay::estimate(machine, &held, write);
             if let Some(session) = session.as_mut().filter(|_| write.reply_depends_on_state()) {
