@@ -16,6 +16,7 @@ use proto::limits::MAX_CLIENT_NAME_BYTES;
 use proto::printable::redact_url;
 use proto::reply::Reply;
 use std::fmt;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::{Duration, Instant};
 
 /// The delay between attempts.
@@ -136,8 +137,7 @@ impl PinnedSession {
 
     /// Returns the request ID of the next operation.
     pub fn next_id(&self) -> String {
-        let renamed = self.renamed_after.map(|number| format!("{}~{number}", self.name));
-        let renamed = renamed.filter(|name| name.len() <= MAX_CLIENT_NAME_BYTES);
+        let renamed = self.renamed_after.map(|number| name_after(&self.name, number));
         format!("{}:{}", renamed.as_ref().unwrap_or(&self.name), self.number + 1)
     }
 
@@ -214,6 +214,16 @@ impl PinnedSession {
     }
 }
 
+/// The client name for the writes after this number. A hash replaces a name that leaves no room for
+/// the suffix.
+fn name_after(name: &str, number: u64) -> String {
+    let suffixed = format!("{name}~{number}");
+    if suffixed.len() <= MAX_CLIENT_NAME_BYTES {
+        return suffixed;
+    }
+    format!("{:016x}~{number}", BuildHasherDefault::<DefaultHasher>::default().hash_one(name))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -237,5 +247,13 @@ mod tests {
             assert_eq!(session.write(level, &[b"INCR", b"k"]).unwrap_err().kind, ErrorKind::Unknown);
             assert_eq!(session.next_id(), next);
         }
+    }
+
+    #[test]
+    fn the_longest_names_change_too_and_stay_distinct() {
+        let [a, b] = ["a", "b"].map(|end| "n".repeat(MAX_CLIENT_NAME_BYTES - 1) + end);
+        let names = [name_after(&a, 1), name_after(&a, u64::MAX), name_after(&b, 1), a, b];
+        assert!(names.iter().all(|name| name.len() <= MAX_CLIENT_NAME_BYTES));
+        assert_eq!(std::collections::BTreeSet::from(names).len(), 5);
     }
 }
