@@ -10,7 +10,7 @@
 //! * `together`: wraps some commands in transactions. `transacting`: separate clients for
 //!   cross-shard requests.
 //! * `administrators`: separate clients that change users. `watchers`: those that watch keys.
-//! * `stats`: operation counts.
+//! * `outcomes`: records replies, failures and lost connections. `stats`: operation counts.
 //!
 //! Invariants: an operation is recorded when it is first sent. An unknown outcome can become *ok*
 //! through a retry with the same request ID, but never *failed*. Not here: delivering requests and
@@ -18,6 +18,7 @@
 
 pub(crate) mod administrators;
 pub mod operations;
+mod outcomes;
 mod request_ids;
 pub mod stats;
 pub mod tentative_mix;
@@ -25,27 +26,23 @@ pub(crate) mod together;
 pub(crate) mod transacting;
 pub(crate) mod watchers;
 
-use crate::checkers::read_order::{self, ReadOrder};
+use crate::checkers::read_order::ReadOrder;
 use crate::coverage::Coverage;
 use crate::params::WorkloadParams;
-use crate::workload::operations::{Chooser, ClientReply, ClientRequest, ReplyMeaning};
+use crate::workload::operations::{Chooser, ClientRequest};
 use crate::workload::stats::WorkloadStats;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use bytes::Bytes;
-use checker::{Record, Status};
-use proto::command::{Command, InSession, Request};
-use proto::error::ErrorKind;
+use checker::Record;
+use outcomes::weak_number;
+use proto::command::{InSession, Request};
 use proto::ids::{ConnectionId, RequestId};
 use proto::level::{Ladder, Level};
 use proto::log_entry::ClientRequestId;
-use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
 use request_ids::RequestIds;
 use std::collections::{BTreeMap, VecDeque};
-
-/// How often an idempotent write is sent before its client gives up on it, while faults are on.
-const MAX_ATTEMPTS: u32 = 12;
 
 /// The ladder's last step: the weakest level that the reply may have.
 fn weakest(ladder: &Ladder) -> Level {
@@ -369,137 +366,6 @@ impl Workload {
         (ladder, is_bounded.then(|| self.levels.between(20, 2_000)))
     }
 
-    /// Records a reply. An error describes a reply that no store could give.
-    pub fn answered(
-        &mut self,
-        client_index: usize,
-        request: RequestId,
-        outcome: Outcome,
-        achieved: Achieved,
-        now: Instant,
-    ) -> Result<(), String> {
-        let Some(mut operation) = self.clients[client_index].in_flight.remove(&request) else {
-            return Err(format!(
-                "client {client_index} received a duplicate or unexpected reply to request {request}"
-            ));
-        };
-        if let Some(token) = &achieved.token {
-            self.clients[client_index].token = Some((Bytes::from(token.clone()), now.0));
-        }
-        match outcome {
-            Outcome::Done { reply, certificate } => {
-                if !operation.ladder.steps().iter().any(|step| step.level == achieved.level) {
-                    return Err(format!(
-                        "requested at {}, but served at {}",
-                        operation.ladder, achieved.level
-                    ));
-                }
-                let is_first = operation.attempts == 1;
-                if let Some((slot, access)) =
-                    read_order::access(&operation.asked.command, &operation.ladder, is_first)
-                {
-                    self.clients[client_index].read_order.record(request, slot, certificate.as_of, access)?;
-                }
-                let records: Vec<&mut Record> = {
-                    let (first, count) =
-                        (operation.records.first().copied().unwrap_or(0), operation.records.len());
-                    self.history[first..first + count].iter_mut().collect()
-                };
-                let (achieved, is_repeated) = (&achieved, operation.may_have_been_applied);
-                let client_reply = ClientReply { reply, certificate, achieved, is_repeated };
-                match self.chooser.interpret(&operation.asked, client_reply, now.0, records)? {
-                    ReplyMeaning::Succeeded => {
-                        self.coverage.answered(&operation.asked.command, achieved.level);
-                        self.stats.acknowledged += 1;
-                        self.stats.weak += u64::from(achieved.level.is_weak());
-                        self.acknowledged.extend(achieved.dot);
-                        self.pushes.extend(operation.asked.pushes());
-                        if operation.may_have_been_applied && weakest(&operation.ladder).is_weak() {
-                            self.mark_unknown(&operation);
-                        }
-                    }
-                    ReplyMeaning::Rejected if operation.may_have_been_applied => self.stats.unknown += 1,
-                    ReplyMeaning::Rejected => self.failed(&operation),
-                }
-            }
-            Outcome::Failed(failure) => {
-                if matches!(operation.asked.command, Command::SessionResume { .. }) {
-                    self.clients[client_index].joins.pop();
-                }
-                self.stats.invalid += u64::from(failure.kind == ErrorKind::Invalid);
-                self.stats.out_of_memory +=
-                    u64::from(matches!(failure.kind, ErrorKind::OutOfMemory | ErrorKind::DiskFull));
-                match failure.kind {
-                    ErrorKind::Unknown | ErrorKind::Closed => self.no_reply(client_index, operation),
-                    ErrorKind::Expired => {
-                        self.stats.unknown += 1;
-                        self.clients[client_index].lives += 1;
-                    }
-                    ErrorKind::Invalid | ErrorKind::Level => {
-                        return Err(format!("a valid request was rejected as invalid: {}", failure.message));
-                    }
-                    ErrorKind::Behind
-                    | ErrorKind::NoQuorum
-                    | ErrorKind::Retry
-                    | ErrorKind::OutOfMemory
-                    | ErrorKind::DiskFull => {
-                        // Memory may stay full. Every other rejection is transient and must end in
-                        // the liveness phase.
-                        let passes = failure.kind != ErrorKind::OutOfMemory;
-                        let retries = if self.closing { passes } else { operation.attempts < MAX_ATTEMPTS };
-                        if retries && (operation.number.is_some() || self.closing) {
-                            self.clients[client_index].again.push_back(operation);
-                        } else if operation.may_have_been_applied {
-                            self.stats.unknown += 1;
-                        } else {
-                            operation.attempts = 0;
-                            self.failed(&operation);
-                        }
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Marks a retried idempotent weak write as unknown. Several nodes may have accepted it. It
-    /// takes effect once, but nothing shows under which dot.
-    fn mark_unknown(&mut self, operation: &Operation) {
-        for place in &operation.records {
-            let record = &self.history[*place];
-            let mut unknown = Record::invoked(&*record.client, record.op, &*record.key, record.invoke_ns);
-            unknown.value.clone_from(&record.value);
-            unknown.session.clone_from(&record.session);
-            unknown.level = Some(weakest(&operation.ladder).name().to_owned());
-            self.history[*place] = unknown;
-        }
-    }
-
-    fn failed(&mut self, operation: &Operation) {
-        self.stats.failed += 1;
-        for record in &operation.records {
-            self.history[*record].status = Status::Fail;
-        }
-    }
-
-    /// Ends an attempt whose outcome the client will never learn.
-    fn no_reply(&mut self, client_index: usize, mut operation: Operation) {
-        let client = &mut self.clients[client_index];
-        client.lives += 1;
-        operation.may_have_been_applied |= operation.asked.is_write();
-        client.request_ids.unanswered.extend(weak_number(&operation));
-        if operation.number.is_some() && (operation.attempts < MAX_ATTEMPTS || self.closing) {
-            client.again.push_back(operation);
-            return;
-        }
-        self.stats.unknown += 1;
-        if self.closing && !operation.asked.is_write() {
-            // The client retries the read, because the liveness phase requires a reply to every
-            // final request.
-            client.final_requests.push_back(operation.asked);
-        }
-    }
-
     /// A client's next move, now that something has happened to it.
     pub fn next(&mut self, client_index: usize) -> Next {
         let done = self.closing
@@ -604,248 +470,5 @@ impl Workload {
     }
 }
 
-/// The number in an operation's request ID, if it may be accepted as a tentative write.
-fn weak_number(operation: &Operation) -> Option<u64> {
-    Some(operation.number.as_ref()?.number).filter(|_| weakest(&operation.ladder).is_weak())
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::params::Params;
-    use crate::workload::tentative_mix::WeakParams;
-    use proto::error::Failure;
-    use proto::hlc::Timestamp;
-    use proto::outcome::{Certificate, State};
-    use proto::reply::Reply;
-
-    /// Two clients that only write. The second one numbers its writes and has a connection.
-    fn writers() -> Workload {
-        let mut params = Params::draw(1).workload;
-        (params.clients, params.reads_percent, params.sequential_percent) = (2, 0, 0);
-        let mut workload = Workload::new(params, 3, Random::new(1));
-        workload.connected(1, 0, ConnectionId(1));
-        workload
-    }
-
-    fn next_idempotent(workload: &mut Workload) -> (RequestId, Request) {
-        loop {
-            let (request, body) = workload.ask(1, Instant(5)).unwrap();
-            if body.client.is_some() && workload.clients[1].in_flight[&request].records.len() == 1 {
-                return (request, body);
-            }
-            let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
-            workload.answered(1, request, nothing, Achieved::default(), Instant(6)).unwrap();
-            workload.clients[1].again.clear();
-        }
-    }
-
-    #[test]
-    fn an_idempotent_write_is_retried_until_its_outcome_is_known() {
-        let mut workload = writers();
-        let (request, body) = next_idempotent(&mut workload);
-        workload
-            .answered(1, request, Outcome::Failed(Failure::unknown()), Achieved::default(), Instant(9))
-            .unwrap();
-        workload.disconnected(1);
-        workload.connected(1, 2, ConnectionId(2));
-        let (again, same) = workload.ask(1, Instant(20)).unwrap();
-        assert_eq!((again, &same), (RequestId(1), &body));
-        // A failed retry does not turn an unknown outcome into a failure.
-        let no_quorum = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
-        workload.answered(1, again, no_quorum, Achieved::default(), Instant(30)).unwrap();
-        let (last, _) = workload.ask(1, Instant(40)).unwrap();
-        let certificate = Certificate { version: Timestamp(77), ..Certificate::default() };
-        let record = workload.clients[1].in_flight[&last].records[0];
-        let reply = match workload.history[record].op {
-            checker::OpName::Incr | checker::OpName::Append | checker::OpName::Del => Reply::Int(1),
-            _ => Reply::OK,
-        };
-        workload
-            .answered(1, last, Outcome::Done { reply, certificate }, Achieved::default(), Instant(50))
-            .unwrap();
-        let record = &workload.history[record];
-        assert_eq!((record.status, record.invoke_ns, record.return_ns), (Status::Ok, 5, Some(50)));
-        assert_eq!(record.version, Some(77));
-    }
-
-    /// Three clients of three nodes. Every operation that can be weak is causal, or ends there. The
-    /// third client carries its session.
-    fn weak(ladder_percent: u64) -> Workload {
-        let mut params = Params::draw_with(1, Some(100)).workload;
-        (params.clients, params.reads_percent, params.pipeline) = (3, 0, 1);
-        let (eventual_percent, deletes_percent, joins_one_in) = (0, 30, 1_000_000);
-        params.weak =
-            WeakParams { ladder_percent, eventual_percent, deletes_percent, joins_one_in, ..params.weak };
-        let mut workload = Workload::new(params, 3, Random::new(1));
-        for client in 0..3 {
-            workload.connected(client, client, ConnectionId(client as u64 + 1));
-        }
-        workload
-    }
-
-    /// The next checked write of a client that may be taken at a weak level.
-    fn next_weak_write(workload: &mut Workload, client: usize) -> (RequestId, Request, usize) {
-        loop {
-            let (request, body) = workload.ask(client, Instant(5)).unwrap();
-            let operation = &workload.clients[client].in_flight[&request];
-            if let ([record], true) = (&operation.records[..], weakest(&body.ladder).is_weak()) {
-                return (request, body, *record);
-            }
-            let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
-            workload.answered(client, request, nothing, Achieved::default(), Instant(5)).unwrap();
-            workload.clients[client].again.clear();
-        }
-    }
-
-    fn dot(number: u64) -> Dot {
-        Dot { origin: proto::tentative::Origin::first_of(proto::ids::NodeId(1)), number }
-    }
-
-    fn taken(number: u64) -> Achieved {
-        let (level, state) = (Level::Causal, State::Tentative);
-        Achieved { level, state, dot: Some(dot(number)), ..Achieved::default() }
-    }
-
-    /// The reply to a write of this kind.
-    fn done(workload: &Workload, record: usize) -> Outcome {
-        let reply = match workload.history[record].op {
-            checker::OpName::Incr | checker::OpName::Append | checker::OpName::Del => Reply::Int(1),
-            _ => Reply::OK,
-        };
-        let (version, as_of) = (Timestamp(7), Timestamp(9));
-        let served_by = proto::ids::NodeId(2);
-        Outcome::Done { reply, certificate: Certificate { version, as_of, served_by } }
-    }
-
-    #[test]
-    fn a_tentative_write_is_recorded_with_its_dot_and_level() {
-        let mut workload = weak(100);
-        let (request, body, place) = next_weak_write(&mut workload, 0);
-        assert!(body.ladder.steps().len() > 1, "{}", body.ladder);
-        // Before the reply, the history has the weakest of the levels.
-        assert_eq!(workload.history[place].level.as_deref(), Some("causal"));
-        let outcome = done(&workload, place);
-        workload.answered(0, request, outcome, taken(4), Instant(8)).unwrap();
-        let line = workload.history[place].to_line();
-        for part in [
-            r#""dots":[["n1.0.1",4]]"#,
-            r#""state":"tentative""#,
-            r#""level":"causal""#,
-            r#""version":7"#,
-            r#""as_of":9"#,
-            r#""node":"n2""#,
-            r#""status":"ok""#,
-        ] {
-            assert!(line.contains(part), "{part} is not in {line}");
-        }
-        assert_eq!(workload.history[place].validate(), Ok(()));
-        assert_eq!(workload.acknowledged().collect::<Vec<_>>(), [dot(4)]);
-        assert_eq!(workload.stats.weak, 1);
-    }
-
-    #[test]
-    fn replies_that_violate_their_level_are_errors() {
-        for (achieved, why) in [
-            (Achieved { dot: None, ..taken(1) }, "without its dot"),
-            (Achieved { state: State::Committed, ..taken(1) }, "reported as committed"),
-            (Achieved { level: Level::Eventual, ..taken(1) }, "requested at causal"),
-            (Achieved { level: Level::Sequential, ..taken(1) }, "requested at causal"),
-        ] {
-            let mut workload = weak(0);
-            let (request, _, place) = next_weak_write(&mut workload, 0);
-            let outcome = done(&workload, place);
-            let error = workload.answered(0, request, outcome, achieved, Instant(8)).unwrap_err();
-            assert!(error.contains(why), "{error}");
-        }
-    }
-
-    #[test]
-    fn a_retried_weak_write_is_recorded_as_unknown() {
-        let mut workload = weak(0);
-        let (request, body, place) = loop {
-            let (request, body, place) = next_weak_write(&mut workload, 1);
-            if body.client.is_some() {
-                break (request, body, place);
-            }
-            let outcome = done(&workload, place);
-            workload.answered(1, request, outcome, taken(1), Instant(6)).unwrap();
-        };
-        workload
-            .answered(1, request, Outcome::Failed(Failure::unknown()), Achieved::default(), Instant(9))
-            .unwrap();
-        let (again, same) = workload.ask(1, Instant(20)).unwrap();
-        assert_eq!(body.client, same.client);
-        let outcome = done(&workload, place);
-        workload.answered(1, again, outcome, taken(5), Instant(30)).unwrap();
-        let record = &workload.history[place];
-        assert_eq!((record.status, record.return_ns, record.version), (Status::Unknown, None, None));
-        assert!(record.dots.is_empty() && record.validate().is_ok());
-        // The cluster must resolve it all the same.
-        assert!(workload.acknowledged().any(|owed| owed == dot(5)));
-    }
-
-    #[test]
-    fn an_imported_token_applies_only_to_its_connection() {
-        let mut workload = weak(0);
-        workload.params.weak.joins_one_in = 1;
-        workload.clients[2].token = Some((Bytes::from_static(b"token"), 4));
-        let (request, body) = loop {
-            let (request, body) = workload.ask(0, Instant(5)).unwrap();
-            if matches!(body.command, Command::SessionResume { .. }) {
-                break (request, body);
-            }
-            let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
-            workload.answered(0, request, nothing, Achieved::default(), Instant(5)).unwrap();
-        };
-        assert_eq!(body.command, Command::SessionResume { token: Bytes::from_static(b"token") });
-        let (reply, certificate) = (Reply::OK, Certificate::default());
-        workload
-            .answered(0, request, Outcome::Done { reply, certificate }, Achieved::default(), Instant(6))
-            .unwrap();
-        workload.params.weak.joins_one_in = 1_000_000;
-        let (_, _, place) = next_weak_write(&mut workload, 0);
-        assert_eq!(workload.history[place].joins, [("2".to_owned(), 4)]);
-        workload.disconnected(0);
-        workload.connected(0, 1, ConnectionId(9));
-        assert!(workload.clients[0].joins.is_empty());
-    }
-
-    #[test]
-    fn after_quiescence_every_node_is_read_at_every_level() {
-        let mut workload = weak(0);
-        let (request, _, place) = next_weak_write(&mut workload, 0);
-        let outcome = done(&workload, place);
-        workload.answered(0, request, outcome, taken(1), Instant(6)).unwrap();
-        workload.close();
-        workload.clients.iter_mut().for_each(|client| client.final_requests.clear());
-        workload.settle(&[0, 1, 2]);
-        let key = workload.history[place].key.clone();
-        for client in 0..3 {
-            assert_eq!(workload.home(client), Some(client));
-            let asked: Vec<(Level, String)> = workload.clients[client]
-                .final_requests
-                .iter()
-                .map(|asked| (asked.level.unwrap(), asked.keys().collect()))
-                .collect();
-            for level in Level::ALL {
-                assert!(asked.contains(&(level, key.clone())), "{asked:?}");
-            }
-        }
-        let (request, body) = workload.ask(1, Instant(50)).unwrap();
-        assert!(workload.clients[1].in_flight[&request].asked.settled);
-        assert_eq!(body.ladder.steps().len(), 1);
-        assert!(workload.history.last().is_some_and(|record| record.settled));
-    }
-
-    #[test]
-    fn a_lost_connection_leaves_operations_unknown() {
-        let mut workload = writers();
-        workload.connected(0, 0, ConnectionId(1));
-        let (request, _) = workload.ask(0, Instant(5)).unwrap();
-        let records = workload.clients[0].in_flight[&request].records.clone();
-        workload.disconnected(0);
-        assert!(records.iter().all(|record| workload.history[*record].status == Status::Unknown));
-        assert!(!workload.awaits(0, ConnectionId(1), request));
-    }
-}
+mod tests;
