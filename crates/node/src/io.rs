@@ -181,6 +181,8 @@ pub enum Busy {
     Peer(NodeId),
     /// A worker of this node. Every worker receives this.
     Core(CoreId),
+    /// The sequencer, which is transferring a large value. One worker forwards this to the others.
+    Sequencer,
 }
 
 /// An output, from the core to the driver.

@@ -71,6 +71,7 @@ marks! {
     CopiesFetched: "the sequencer fetched keys from another node",
     ShardFetched: "the sequencer fetched a whole shard from another node",
     ShardLent: "a worker lent a shard to the sequencer",
+    ChunkStaged: "a shard staged a chunk of a large value",
     LockedKeyExpired: "a key expired while a batch had locked it",
     TrialResultInstalled: "the time between a vote and its outcome would have changed a key",
     WriteAwaitsLock: "a write waited for a locked key",

@@ -47,6 +47,27 @@ pub struct BatchPart {
     pub sources: Dots,
     /// The commands of the other requests. The vote returns their replies.
     pub steps: Vec<Step>,
+    /// If present, this attempt is the previous one with a further chunk of its staged values. It
+    /// does not repeat the other fields.
+    pub chunk: Option<StagedChunk>,
+}
+
+/// A chunk of the values that a part's effects refer to.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StagedChunk {
+    /// Encoded records, which continue those of the previous chunk.
+    pub records: Bytes,
+    /// Whether it completes the last value.
+    pub is_last: bool,
+}
+
+/// A value that is too large for its effect, and follows the part in chunks.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StagedValue {
+    /// Its position among the staged values of the part.
+    pub index: u32,
+    /// The memory that it uses.
+    pub bytes: u64,
 }
 
 /// A write that a program has made, within one shard.
@@ -57,6 +78,8 @@ pub struct Effect {
     /// The cross-shard command whose result the write stores. It names the keyspace notification,
     /// and determines whether the write is allowed at the memory limit.
     pub cause: Option<Box<Write>>,
+    /// If present, the write stores a placeholder, which this value replaces at once.
+    pub staged: Option<StagedValue>,
 }
 
 /// A shard's vote for its part.
@@ -74,6 +97,8 @@ pub struct Vote {
     pub replies: Vec<Reply>,
     /// Whether errors replace some replies, because all together are too large.
     pub is_truncated: bool,
+    /// Whether chunks of staged values are missing. The replies are then not final.
+    pub needs_chunks: bool,
     /// Whether a key may have expired after the batch's time and before it was locked, or was
     /// written then and has its time to live read. The batch then needs a later time.
     pub is_late: bool,
@@ -126,6 +151,7 @@ impl BatchPart {
             + self.watches.iter().map(Watch::weight_bytes).sum::<usize>()
             + self.effects.iter().map(Effect::weight_bytes).sum::<usize>()
             + self.steps.iter().map(Step::weight_bytes).sum::<usize>()
+            + self.chunk.as_ref().map_or(0, |chunk| chunk.records.len())
     }
 }
 

@@ -69,12 +69,21 @@ pub const MAX_COPIED_KEYS: usize = 4_096;
 pub const MAX_OBSERVED_SCRIPTS: usize = 16_384;
 /// Keys of recent cross-shard scripts that a worker remembers. A new key replaces an older one.
 pub const MAX_HOT_SCRIPT_KEYS: usize = 1_024;
-/// Bytes of one value that the sequencer fetches from another node, and of the writes of one
-/// cross-shard script or command.
+/// Bytes of memory of a value that is encoded whole: for DUMP, and for a cross-shard request until
+/// the cluster uses `Versions::BATCHES`.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;
-/// Bytes of whole shards that the sequencer fetches from other nodes, for a script that reads all
-/// keys.
-pub const MAX_FETCHED_SHARD_BYTES: u64 = 1024 * 1024 * 1024;
+/// Bytes of the writes that store the results of one request's cross-shard commands, without the
+/// values that are sent in chunks.
+pub const MAX_SPLIT_WRITE_BYTES: usize = 2 * MAX_COPIED_BYTES;
+/// Bytes of memory of a value that the sequencer fetches from another node, of the whole shards
+/// that it fetches for one request, and of the values that one request moves to other shards. All
+/// cross-shard requests wait during a transfer.
+pub const MAX_TRANSFERRED_BYTES: usize = 1024 * 1024 * 1024;
+/// The sequencer sends and fetches larger values in chunks of about this size.
+pub const VALUE_CHUNK_BYTES: usize = 1024 * 1024;
+/// Values that a shard's leader keeps for the sequencer to fetch in chunks. A new one replaces the
+/// oldest, whose transfer then starts again.
+pub const MAX_PINNED_VALUES: usize = 32;
 /// Bytes of the values that the sequencer keeps for later batches. One larger value may stay until
 /// another replaces it.
 pub const MAX_CACHED_COPY_BYTES: u64 = 64 * 1024 * 1024;

@@ -125,6 +125,34 @@ pub enum BatchMessage {
         /// The keys with their items.
         items: Vec<(Bytes, FetchedItem)>,
     },
+    /// To a shard: the sequencer needs a chunk of a `FetchedItem::Pinned`.
+    ChunkWanted(ChunkId),
+    /// To the sequencer: the reply to `ChunkWanted`.
+    Chunk {
+        /// The shard.
+        shard: GroupId,
+        /// As in the request.
+        id: ChunkId,
+        /// The encoded records; `None` if the leader does not have the item pinned.
+        records: Option<Bytes>,
+        /// The offset of the next chunk; `None` after the last one.
+        next: Option<u64>,
+    },
+    /// To all nodes: the sequencer is transferring a large value, so requests take longer.
+    Transferring,
+}
+
+/// The digest of an item's key, version and value. A `u128` would enlarge all messages by its
+/// alignment.
+pub type ItemDigest = [u8; 16];
+
+/// Identifies a chunk of a pinned item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChunkId {
+    /// The item.
+    pub digest: ItemDigest,
+    /// The index of the chunk's first element.
+    pub offset: u64,
 }
 
 /// The part of a value that `LMOVE`, `SMOVE` and `MSETNX` need.
@@ -143,8 +171,10 @@ pub enum FetchedItem {
     Absent,
     /// The encoded item.
     Encoded(Bytes),
-    /// The value exceeds `MAX_COPIED_BYTES`.
+    /// The value exceeds `MAX_TRANSFERRED_BYTES`.
     TooLarge,
+    /// The digest of a large item, which the leader keeps for the sequencer to fetch in chunks.
+    Pinned(ItemDigest),
 }
 
 impl CrossShardRequest {
@@ -186,7 +216,10 @@ impl BatchMessage {
             BatchMessage::Page { items, .. } => {
                 items.iter().map(|(key, item)| key.len() + item.weight_bytes()).sum()
             }
+            BatchMessage::Chunk { records, .. } => records.as_ref().map_or(0, Bytes::len),
             BatchMessage::Outcome { .. }
+            | BatchMessage::ChunkWanted(_)
+            | BatchMessage::Transferring
             | BatchMessage::OutcomeWanted { .. }
             | BatchMessage::Running(_)
             | BatchMessage::CommitIndexWanted

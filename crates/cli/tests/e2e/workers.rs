@@ -186,9 +186,9 @@ fn a_pipeline_keeps_its_order_on_shards_of_other_workers() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_cross_shard_script_does_not_copy_the_values_of_other_workers() {
+fn a_cross_shard_script_uses_a_large_value_of_other_workers() {
     let (_cluster, mut clients) = three_workers(&[]);
-    let elements = proto::limits::MAX_COPIED_BYTES / 1_000_000 + 1;
+    let elements = 4 * proto::limits::VALUE_CHUNK_BYTES / 1_000_000 + 1;
     for _ in 0..elements {
         clients[0].call("EVAL \"return redis.call('rpush', KEYS[1], string.rep('v', 1000000))\" 1 queue");
     }

@@ -83,6 +83,7 @@ impl Core {
             subscribers: &self.subscriber_counts,
             watermarks: &self.coordinator.watermarks,
             knows_time: self.time.is_known_for_logs(),
+            chunk_bytes: self.config.value_chunk_bytes,
             planted: self.config.planted,
         };
         body(&mut self.sequencer, &mut ctx)

@@ -15,7 +15,7 @@ use crate::resources::memory::{GroupGrowth, Memory, Room};
 use crate::resources::outbox::Outbox;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::locks::{KeyLocks, keys_of_step};
-use crate::state_machine::split::counted_writes;
+use crate::state_machine::split::{counted_staged_bytes, counted_writes};
 use crate::subscriber_counts::SubscriberCounts;
 use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
@@ -225,7 +225,9 @@ impl Admitter<'_> {
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
         }
-        match self.room_for(counted_writes(part)) {
+        let (writes, staged_bytes) = (counted_writes(part), counted_staged_bytes(part));
+        match self.growing.room_with_staged(self.group, &self.shard.state, writes, staged_bytes, self.memory)
+        {
             Room::Available => {}
             Room::Unknown => return Admission::Wait,
             Room::Exhausted => return self.reject(part, PartRejection::OutOfMemory),

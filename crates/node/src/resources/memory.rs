@@ -300,11 +300,23 @@ impl GroupGrowth {
         writes: impl IntoIterator<Item = &'a Write>,
         memory: &mut Memory,
     ) -> Room {
+        self.room_with_staged(group, state, writes, 0, memory)
+    }
+
+    /// The same for writes that also store `staged_bytes`, which later entries supply.
+    pub(crate) fn room_with_staged<'a>(
+        &mut self,
+        group: GroupId,
+        state: &ShardState,
+        writes: impl IntoIterator<Item = &'a Write>,
+        staged_bytes: u64,
+        memory: &mut Memory,
+    ) -> Room {
         if memory.limit_bytes.is_none() {
             return Room::Available;
         }
         // A write derived from stored values may include everything that earlier writes have added.
-        let (mut bytes, mut from_arguments, mut enlarged) = (0u64, true, Vec::new());
+        let (mut bytes, mut from_arguments, mut enlarged) = (staged_bytes, true, Vec::new());
         for write in writes {
             match weigh(state, write) {
                 Growth::Nothing => {}

@@ -59,6 +59,10 @@ pub(super) struct Batch {
     pub(super) started: Mono,
     /// How long it has waited since a shard last responded.
     pub(super) waited: Duration,
+    /// The bytes of chunks and pages since `announces_until` was last set.
+    pub(super) transferred_bytes: usize,
+    /// Until this time, it tells all nodes that a transfer is making progress.
+    pub(super) announces_until: Mono,
     /// In the order of the queue.
     pub(super) requests: Vec<Queued>,
     pub(super) copies: Copies,
@@ -96,6 +100,8 @@ impl Batch {
             stage: Stage::Fetching,
             started: ctx.now.mono,
             waited: Duration::ZERO,
+            transferred_bytes: 0,
+            announces_until: Mono::default(),
             requests,
             copies: Copies::default(),
             fetcher: Fetcher::default(),
@@ -152,13 +158,10 @@ impl Batch {
             BatchMessage::Vote { shard, id, attempt, vote } if id == self.id => {
                 self.participants.get_mut(&shard).is_some_and(|participant| participant.voted(attempt, vote))
             }
-            BatchMessage::Items { shard, as_of, items } => {
-                self.fetcher.items_arrived(shard, as_of, items, &mut self.copies)
-            }
-            BatchMessage::Page { shard, as_of, cursor, next, items, all_databases }
-                if all_databases == self.copies.needs_all_databases =>
-            {
-                self.fetcher.page_arrived(shard, as_of, (cursor, next), items, &mut self.copies)
+            BatchMessage::Items { shard, .. } => self.fetcher.receive(shard, message, &mut self.copies),
+            BatchMessage::Page { shard, .. } | BatchMessage::Chunk { shard, .. } => {
+                self.transferred_bytes += message.weight_bytes();
+                self.fetcher.receive(shard, message, &mut self.copies)
             }
             _ => false,
         };

@@ -6,6 +6,7 @@
 
 use super::SequencerContext;
 use super::copies::{Copies, Image, KeyCopy, Source};
+use super::download::Download;
 use super::lending::LendingMessage;
 use crate::marks::{Mark, reached};
 use crate::siblings::messages::WorkerMessage;
@@ -13,13 +14,13 @@ use bytes::Bytes;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::limits::{MAX_BATCH_BYTES, MAX_FETCHED_SHARD_BYTES};
+use proto::limits::{MAX_BATCH_BYTES, MAX_TRANSFERRED_BYTES};
 use proto::sequencer::{BatchMessage, Excerpt, FetchedItem};
 use proto::slots::slot_of;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use storage::state::{ShardState, decode_item};
+use storage::state::{Item, ShardState, decode_item};
 
 /// How long the sequencer waits for a replica of its own node.
 const LOCAL_TIMEOUT: Duration = Duration::from_millis(50);
@@ -36,6 +37,8 @@ struct Want {
     is_whole: bool,
     /// The pages so far, and the cursor of the next one.
     pages: Option<(Image, u64)>,
+    /// A reply whose large items are being fetched.
+    download: Option<Download>,
     /// When the leader is asked next; `None` before the first poll.
     ask_at: Option<Mono>,
     /// Whether this node has a replica, which can supply values of any size.
@@ -49,7 +52,7 @@ pub(super) struct Fetcher {
     /// The number of messages sent.
     sent: u64,
     /// The bytes of all pages.
-    page_bytes: u64,
+    page_bytes: usize,
     /// Whether a shard was too large to fetch whole.
     pub(super) is_exhausted: bool,
 }
@@ -116,32 +119,62 @@ impl Fetcher {
         }
     }
 
-    /// Handles a leader's reply with keys. Returns whether any of them was missing.
-    pub(super) fn items_arrived(
+    /// Handles a leader's reply. Returns whether it has anything that was missing.
+    pub(super) fn receive(&mut self, group: GroupId, message: BatchMessage, copies: &mut Copies) -> bool {
+        let Some(want) = self.wants.get_mut(&group) else { return false };
+        let download = match message {
+            BatchMessage::Chunk { id, records, next, .. } => {
+                let Some(download) = want.download.take_if(|download| download.next_chunk() == Some(id))
+                else {
+                    return false;
+                };
+                want.ask_at = Some(Mono::default());
+                records.and_then(|records| download.with_chunk(&records, next))
+            }
+            reply => want.download.is_none().then(|| Download::of(reply)),
+        };
+        let Some(download) = download.filter(|download| want.accepts(&download.reply, copies)) else {
+            return false;
+        };
+        if download.next_chunk().is_some() {
+            (want.download, want.ask_at) = (Some(download), Some(Mono::default()));
+            return true;
+        }
+        match download.reply {
+            BatchMessage::Items { as_of, items, .. } => {
+                self.items_arrived(group, as_of, items, download.items, copies)
+            }
+            BatchMessage::Page { as_of, next, items, .. } => {
+                self.page_arrived(group, as_of, next, items, download.items, copies)
+            }
+            _ => false,
+        }
+    }
+
+    /// Handles a reply with keys. Returns whether any of them was missing.
+    fn items_arrived(
         &mut self,
         group: GroupId,
         as_of: Timestamp,
         items: Vec<(Bytes, Option<Excerpt>, FetchedItem)>,
+        pinned: Vec<Item>,
         copies: &mut Copies,
     ) -> bool {
-        let Some(want) = self.wants.get_mut(&group).filter(|want| as_of >= want.since) else { return false };
-        let missing = want.keys.len();
+        let Some(want) = self.wants.get_mut(&group) else { return false };
+        let (missing, mut pinned) = (want.keys.len(), pinned.into_iter());
         for (key, excerpt, fetched) in items {
+            let item = item_of(&fetched, &mut pinned);
             // The reply may belong to an earlier batch, which needed less of the value.
             let suffices = excerpt.is_none() || excerpt.as_ref() == copies.excerpts.get(&key);
             let comes_locally = want.is_on_this_node && fetched == FetchedItem::TooLarge;
             if !suffices || comes_locally || !want.keys.remove(&key) {
                 continue;
             }
-            let item = match fetched {
-                FetchedItem::Absent => None,
-                FetchedItem::Encoded(bytes) if let Ok(item) = decode_item(&bytes) => Some(item),
-                FetchedItem::Encoded(_) | FetchedItem::TooLarge => {
-                    copies.keys.remove(&key);
-                    copies.too_large.insert(key);
-                    continue;
-                }
-            };
+            if item.is_none() && fetched != FetchedItem::Absent {
+                copies.keys.remove(&key);
+                copies.too_large.insert(key);
+                continue;
+            }
             copies.put(
                 key,
                 group,
@@ -156,35 +189,32 @@ impl Fetcher {
         is_news
     }
 
-    /// Handles a leader's reply with a page. Returns whether it was the next one.
-    pub(super) fn page_arrived(
+    /// Handles the reply with the next page. Returns whether the transfer continues from it.
+    fn page_arrived(
         &mut self,
         group: GroupId,
         as_of: Timestamp,
-        (cursor, next): (u64, Option<u64>),
+        next: Option<u64>,
         items: Vec<(Bytes, FetchedItem)>,
+        pinned: Vec<Item>,
         copies: &mut Copies,
     ) -> bool {
-        let Some(want) = self.wants.get_mut(&group).filter(|want| as_of >= want.since) else { return false };
-        let Some((mut image, _)) = want.pages.take_if(|(_, expected)| *expected == cursor) else {
-            return false;
-        };
+        let Some(want) = self.wants.get_mut(&group) else { return false };
+        let Some((mut image, _)) = want.pages.take() else { return false };
         if want.is_on_this_node && items.iter().any(|(_, fetched)| *fetched == FetchedItem::TooLarge) {
             return false;
         }
         want.ask_at = Some(Mono::default());
+        self.page_bytes += pinned.iter().map(Item::heap_bytes).sum::<usize>();
+        let mut pinned = pinned.into_iter();
         for (key, fetched) in items {
-            self.page_bytes += (64 + key.len() + fetched.weight_bytes()) as u64;
-            match fetched {
-                FetchedItem::Encoded(bytes)
-                    if let (Ok(item), true) = (decode_item(&bytes), image.state.covers(slot_of(&key))) =>
-                {
-                    image.state.put(&key, item);
-                }
-                _ => self.is_exhausted = true,
+            self.page_bytes += 64 + key.len() + fetched.weight_bytes();
+            match item_of(&fetched, &mut pinned).filter(|_| image.state.covers(slot_of(&key))) {
+                Some(item) => drop(image.state.put(&key, item)),
+                None => self.is_exhausted = true,
             }
         }
-        self.is_exhausted |= self.page_bytes > MAX_FETCHED_SHARD_BYTES;
+        self.is_exhausted |= self.page_bytes > MAX_TRANSFERRED_BYTES;
         image.as_of = image.as_of.min(as_of);
         copies.newest_page = copies.newest_page.max(as_of);
         match next {
@@ -202,6 +232,21 @@ impl Fetcher {
 }
 
 impl Want {
+    /// Whether a reply is new enough, and has a missing key or the next page.
+    fn accepts(&self, reply: &BatchMessage, copies: &Copies) -> bool {
+        match reply {
+            BatchMessage::Items { as_of, items, .. } => {
+                *as_of >= self.since && items.iter().any(|(key, ..)| self.keys.contains(key))
+            }
+            BatchMessage::Page { as_of, cursor, all_databases, .. } => {
+                *as_of >= self.since
+                    && *all_databases == copies.needs_all_databases
+                    && self.pages.as_ref().is_some_and(|(_, expected)| expected == cursor)
+            }
+            _ => false,
+        }
+    }
+
     /// Sends the next request if one is due. Returns whether it did.
     fn ask(&mut self, group: GroupId, copies: &Copies, ctx: &mut SequencerContext<'_>) -> bool {
         let (now, since) = (ctx.now.mono, self.since);
@@ -222,7 +267,9 @@ impl Want {
             _ => {}
         }
         self.ask_at = Some(now + RESEND_TIMEOUT);
-        let message = if self.is_whole {
+        let message = if let Some(chunk) = self.download.as_ref().and_then(Download::next_chunk) {
+            BatchMessage::ChunkWanted(chunk)
+        } else if self.is_whole {
             let all_databases = copies.needs_all_databases;
             let (_, cursor) = self.pages.get_or_insert_with(|| (empty_image(group, all_databases, ctx), 0));
             BatchMessage::PageWanted { since, cursor: *cursor, all_databases }
@@ -237,6 +284,15 @@ impl Want {
         };
         ctx.send_to_leader(group, message);
         true
+    }
+}
+
+/// The item that a leader has sent, if any. `pinned` has the remaining large items of its reply.
+fn item_of(fetched: &FetchedItem, pinned: &mut impl Iterator<Item = Item>) -> Option<Item> {
+    match fetched {
+        FetchedItem::Encoded(bytes) => decode_item(bytes).ok(),
+        FetchedItem::Pinned(_) => pinned.next(),
+        FetchedItem::Absent | FetchedItem::TooLarge => None,
     }
 }
 

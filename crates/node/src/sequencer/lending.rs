@@ -3,6 +3,9 @@
 //! Another worker of the sequencer's node lends an image that shares all values. A leader on
 //! another node encodes single keys, or the shard in pages. These reads prove nothing about
 //! leadership: the shard's vote validates the copies.
+//!
+//! The leader pins a large item instead of encoding it. The pin shares the value, and later writes
+//! do not change it, so its chunks are consistent (`download`).
 
 use super::copies::Image;
 use crate::by_group::GroupMap;
@@ -12,17 +15,23 @@ use crate::resources::outbox::Outbox;
 use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::types::keys::excerpt_of;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId};
-use proto::limits::{MAX_BATCH_BYTES, MAX_COPIED_BYTES};
-use proto::sequencer::{BatchMessage, Excerpt, FetchedItem};
-use std::collections::BTreeMap;
-use storage::state::{Cursor, Item, encode_item};
+use proto::limits::{MAX_BATCH_BYTES, MAX_PINNED_VALUES, MAX_TRANSFERRED_BYTES};
+use proto::sequencer::{BatchMessage, ChunkId, Excerpt, FetchedItem, ItemDigest};
+use proto::time::Mono;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+use storage::state::{Cursor, Item, encode_chunk, encode_item};
 
 /// The keys that are added to a page at a time.
 const KEYS_PER_STEP: usize = 2;
+/// A reply ends once it has pinned this many items.
+const PINS_PER_REPLY: usize = 4;
+/// A shard's items are unpinned after this long without a new pin or a request for a chunk.
+const PIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A message between the sequencer and another worker of its node.
 #[derive(Debug)]
@@ -33,18 +42,49 @@ pub(crate) enum LendingMessage {
     Lent { group: GroupId, image: Option<Box<Image>> },
 }
 
-/// The requests that wait for a replica of this worker to catch up: at most one for each shard.
+/// This worker's state for the sequencer's requests.
 #[derive(Debug, Default)]
-pub(crate) struct Lender(BTreeMap<GroupId, (CoreId, Timestamp)>);
+pub(crate) struct Lender {
+    /// The requests that wait for a replica to catch up: at most one for each shard.
+    waiting: BTreeMap<GroupId, (CoreId, Timestamp)>,
+    pins: BTreeMap<GroupId, Pins>,
+}
+
+/// The pinned items of one shard.
+#[derive(Debug, Default)]
+struct Pins {
+    /// With their digests, the oldest first.
+    items: VecDeque<(ItemDigest, Item)>,
+    used_at: Mono,
+}
+
+/// Builds one reply of a shard's leader.
+pub(crate) struct Supplier<'a> {
+    group: GroupId,
+    pins: &'a mut Pins,
+    chunk_bytes: usize,
+    now: Mono,
+    /// The items that this reply has pinned.
+    pinned: usize,
+}
 
 impl Lender {
+    pub(crate) fn supplier(&mut self, group: GroupId, chunk_bytes: usize, now: Mono) -> Supplier<'_> {
+        Supplier { group, pins: self.pins.entry(group).or_default(), chunk_bytes, now, pinned: 0 }
+    }
+
+    /// Called once per tick.
+    pub(crate) fn unpin_unused(&mut self, now: Mono) {
+        self.pins.retain(|_, pins| now - pins.used_at < PIN_TIMEOUT);
+    }
+
     pub(crate) fn want(&mut self, from: CoreId, group: GroupId, since: Timestamp) {
-        self.0.insert(group, (from, since));
+        self.waiting.insert(group, (from, since));
     }
 
     /// Replies to the requests whose replica is new enough.
     pub(crate) fn lend(&mut self, groups: &GroupMap<Group>, outbox: &mut Outbox) {
-        self.0.retain(|&group, &mut (to, since)| {
+        self.waiting.retain(|&group, &mut (to, since)| {
             let shard = groups.get(&group).and_then(|group| group.machine.as_shard());
             if shard.is_some_and(|shard| shard.state.last() < since) {
                 return true;
@@ -67,60 +107,84 @@ fn image_of(shard: &ShardMachine) -> Image {
     }
 }
 
-/// The reply to `ItemsWanted`, with as many of the keys as fit.
-pub(crate) fn items(
-    group: GroupId,
-    shard: &ShardMachine,
-    keys: Vec<(Bytes, Option<Excerpt>)>,
-) -> BatchMessage {
-    let (mut items, mut bytes) = (Vec::new(), 0);
-    for (key, excerpt) in keys {
-        if bytes >= MAX_BATCH_BYTES {
-            break;
-        }
-        let fetched = match (shard.original(&key), &excerpt) {
-            (None, _) => FetchedItem::Absent,
-            (Some(item), Some(excerpt)) => encoded(&key, &excerpt_of(item, excerpt)),
-            (Some(item), None) => encoded(&key, item),
-        };
-        bytes += key.len() + fetched.weight_bytes();
-        items.push((key, excerpt, fetched));
-    }
-    BatchMessage::Items { shard: group, as_of: shard.state.last(), items }
-}
-
-/// The reply to `PageWanted`; `None` if the cursor is invalid.
-pub(crate) fn page(
-    group: GroupId,
-    shard: &ShardMachine,
-    cursor: u64,
-    all_databases: bool,
-) -> Option<BatchMessage> {
-    let database = (!all_databases).then_some(Database::MAIN);
-    let (mut items, mut bytes, mut next) = (Vec::new(), 0, Some(Cursor::from_number(cursor)?));
-    while let Some(from) = next.filter(|_| bytes < MAX_BATCH_BYTES / 4) {
-        let (found, after) = shard.state.scan_in(database, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
-        for (key, item) in found {
-            let fetched = encoded(key, item);
+impl Supplier<'_> {
+    /// The reply to `ItemsWanted`, with as many of the keys as fit.
+    pub(crate) fn items(mut self, shard: &ShardMachine, keys: Vec<(Bytes, Option<Excerpt>)>) -> BatchMessage {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        for (key, excerpt) in keys {
+            if bytes >= MAX_BATCH_BYTES || self.pinned >= PINS_PER_REPLY {
+                break;
+            }
+            let fetched = match (shard.original(&key), &excerpt) {
+                (None, _) => FetchedItem::Absent,
+                (Some(item), Some(excerpt)) => self.encode_or_pin(&key, &excerpt_of(item, excerpt)),
+                (Some(item), None) => self.encode_or_pin(&key, item),
+            };
             bytes += key.len() + fetched.weight_bytes();
-            items.push((Bytes::copy_from_slice(key), fetched));
+            items.push((key, excerpt, fetched));
         }
-        next = after.filter(|after| shard.state.covers(after.slot()));
+        BatchMessage::Items { shard: self.group, as_of: shard.state.last(), items }
     }
-    Some(BatchMessage::Page {
-        all_databases,
-        shard: group,
-        as_of: shard.state.last(),
-        cursor,
-        next: next.map(Cursor::number),
-        items,
-    })
-}
 
-fn encoded(key: &[u8], item: &Item) -> FetchedItem {
-    if item.heap_bytes() > MAX_COPIED_BYTES {
-        FetchedItem::TooLarge
-    } else {
-        FetchedItem::Encoded(encode_item(key, item))
+    /// The reply to `PageWanted`; `None` if the cursor is invalid.
+    pub(crate) fn page(
+        mut self,
+        shard: &ShardMachine,
+        cursor: u64,
+        all_databases: bool,
+    ) -> Option<BatchMessage> {
+        let database = (!all_databases).then_some(Database::MAIN);
+        let (mut items, mut bytes, mut next) = (Vec::new(), 0, Some(Cursor::from_number(cursor)?));
+        while let Some(from) = next.filter(|_| bytes < MAX_BATCH_BYTES / 4 && self.pinned < PINS_PER_REPLY) {
+            let (found, after) = shard.state.scan_in(database, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
+            for (key, item) in found {
+                let fetched = self.encode_or_pin(key, item);
+                bytes += key.len() + fetched.weight_bytes();
+                items.push((Bytes::copy_from_slice(key), fetched));
+            }
+            next = after.filter(|after| shard.state.covers(after.slot()));
+        }
+        Some(BatchMessage::Page {
+            all_databases,
+            shard: self.group,
+            as_of: shard.state.last(),
+            cursor,
+            next: next.map(Cursor::number),
+            items,
+        })
+    }
+
+    /// The reply to `ChunkWanted`.
+    pub(crate) fn chunk(self, id: ChunkId) -> BatchMessage {
+        let Some((_, item)) = self.pins.items.iter().find(|(digest, _)| *digest == id.digest) else {
+            return BatchMessage::Chunk { shard: self.group, id, records: None, next: None };
+        };
+        self.pins.used_at = self.now;
+        let mut records = BytesMut::new();
+        let next = encode_chunk(&mut records, item, id.offset as usize, self.chunk_bytes);
+        BatchMessage::Chunk {
+            shard: self.group,
+            id,
+            records: Some(records.freeze()),
+            next: next.map(|next| next as u64),
+        }
+    }
+
+    fn encode_or_pin(&mut self, key: &[u8], item: &Item) -> FetchedItem {
+        if item.heap_bytes() < self.chunk_bytes {
+            return FetchedItem::Encoded(encode_item(key, item));
+        }
+        if item.heap_bytes() > MAX_TRANSFERRED_BYTES {
+            return FetchedItem::TooLarge;
+        }
+        let digest = item.digest(key).to_le_bytes();
+        self.pins.items.retain(|(other, _)| *other != digest);
+        if self.pins.items.len() >= MAX_PINNED_VALUES {
+            self.pins.items.pop_front();
+        }
+        self.pins.items.push_back((digest, item.clone()));
+        self.pins.used_at = self.now;
+        self.pinned += 1;
+        FetchedItem::Pinned(digest)
     }
 }

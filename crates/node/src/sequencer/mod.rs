@@ -5,10 +5,11 @@
 //!
 //! 1. `queue` accepts requests in the order of their write channels, and forms the batch.
 //! 2. `programs` runs its scripts on `copies` of their keys, which `fetch` and `lending` supply
-//!    when this worker has no replica, and `cache` keeps for later batches.
+//!    when this worker has no replica, and `cache` keeps for later batches. `download` fetches
+//!    large values in chunks.
 //! 3. `parts` sends each shard its part, which locks its keys.
 //! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
-//!    keeps its locks.
+//!    keeps its locks. Otherwise `upload` sends the large values that move between shards.
 //! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
 //!
 //! The sequencer stores nothing. Its successor gets the requests again from the coordinators, and
@@ -20,11 +21,13 @@ mod batch;
 mod cache;
 mod commit;
 mod copies;
+mod download;
 mod fetch;
 pub(crate) mod lending;
 mod parts;
 mod programs;
 mod queue;
+mod upload;
 mod votes;
 mod watches;
 
@@ -47,13 +50,14 @@ use metadata::routing::Routing;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Term};
+use proto::limits::VALUE_CHUNK_BYTES;
 use proto::peer::{ForwardedWrite, Message, RejectReason, RejectedRequest};
 use proto::script::Interpreter;
 use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
 use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use queue::Queue;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use watches::ContendedKeys;
 
@@ -62,6 +66,8 @@ const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout doubles with each batch in a row that exceeds it, this many times at most. So
 /// batches still commit on a very slow network.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
+/// A transfer extends deadlines while its chunks follow each other within this time.
+const MAX_CHUNK_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause after a batch has given way to a transaction without a sequencer.
 const YIELD_DELAY: Duration = Duration::from_millis(20);
 
@@ -81,6 +87,8 @@ pub(crate) struct SequencerContext<'a> {
     pub(crate) watermarks: &'a Watermarks,
     /// Whether cluster time is established.
     pub(crate) knows_time: bool,
+    /// `Config::value_chunk_bytes`.
+    pub(crate) chunk_bytes: usize,
     pub(crate) planted: Planted,
 }
 
@@ -88,6 +96,14 @@ impl SequencerContext<'_> {
     /// This worker's replica of a shard.
     fn replica(&self, group: GroupId) -> Option<&ShardMachine> {
         self.groups.get(&group)?.machine.as_shard()
+    }
+
+    /// Lets all nodes extend the deadlines of their requests (`core::network::busy`).
+    fn announce_transfer(&mut self) {
+        let nodes: BTreeSet<_> = self.outbox.reachable().chain([self.outbox.me()]).collect();
+        for node in nodes {
+            self.outbox.send(node, Message::Batch { group: HOME, message: BatchMessage::Transferring });
+        }
     }
 
     fn send_to_leader(&mut self, group: GroupId, message: BatchMessage) {
@@ -283,6 +299,13 @@ impl Sequencer {
         self.follow_leadership(ctx);
         self.cache.age(ctx.now.mono);
         if let Some(batch) = self.batch.as_mut().filter(|batch| batch.stage != Stage::Committing) {
+            if batch.transferred_bytes >= VALUE_CHUNK_BYTES {
+                batch.transferred_bytes = 0;
+                batch.announces_until = ctx.now.mono + MAX_CHUNK_INTERVAL;
+            }
+            if ctx.now.mono < batch.announces_until {
+                ctx.announce_transfer();
+            }
             // Ticks are counted, so that a pause of this process is not blamed on the shards.
             batch.waited += tick;
             if batch.waited > SHARD_TIMEOUT * (1 << self.timeouts) {

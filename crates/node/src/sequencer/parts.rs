@@ -4,11 +4,13 @@
 //! again on corrected copies, with the same writes, needs no further round.
 
 use super::batch::Batch;
+use super::upload::Upload;
 use super::{SequencerContext, group_of};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::batch::locks::keys_of_step;
+use crate::state_machine::split::Cause;
 use metadata::routing::Routing;
 use proto::batch::{BatchPart, Effect, PartRejection, Vote};
 use proto::database::Database;
@@ -34,6 +36,8 @@ pub(super) struct Participant {
     pub(super) part: BatchPart,
     /// The index of the request of each watch.
     pub(super) watchers: Vec<usize>,
+    /// The large values of that part.
+    upload: Upload,
     /// Its reply to that part.
     pub(super) reply: Option<Result<Box<Vote>, PartRejection>>,
     /// The leader that got the part last.
@@ -52,6 +56,15 @@ impl Participant {
         self.reply.as_ref()?.as_deref().ok()
     }
 
+    /// Whether it needs no new attempt for this part. Values that it has staged may differ.
+    fn has(&self, part: &BatchPart) -> bool {
+        self.vote().is_some() && !self.upload.has_begun() && suffices(&self.part, part)
+    }
+
+    pub(super) fn needs_chunks(&self) -> bool {
+        self.vote().is_some_and(|vote| vote.needs_chunks)
+    }
+
     /// Records a reply. Returns whether it was missing.
     pub(super) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, PartRejection>) -> bool {
         let fits = |vote: &Vote| {
@@ -66,13 +79,19 @@ impl Participant {
     }
 
     fn send(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
+        let part = match self.upload.chunk.clone() {
+            None => self.part.clone(),
+            chunk => {
+                BatchPart { id: self.part.id, attempt: self.part.attempt, chunk, ..BatchPart::default() }
+            }
+        };
         let leader = ctx.routing.group_leader(group);
         self.resend_timeout = match std::mem::replace(&mut self.sent_to, leader) {
             before if before == leader && before.is_some() => 2 * self.resend_timeout,
-            _ => RESEND_TIMEOUT + Duration::from_millis((self.part.weight_bytes() / BYTES_PER_MS) as u64),
+            _ => RESEND_TIMEOUT + Duration::from_millis((part.weight_bytes() / BYTES_PER_MS) as u64),
         };
         self.resend_at = ctx.now.mono + self.resend_timeout;
-        ctx.send_to_leader(group, BatchMessage::Prepare(Box::new(self.part.clone())));
+        ctx.send_to_leader(group, BatchMessage::Prepare(Box::new(part)));
     }
 }
 
@@ -81,6 +100,7 @@ impl Participant {
 struct Draft {
     part: BatchPart,
     watchers: Vec<usize>,
+    upload: Upload,
 }
 
 impl Batch {
@@ -88,21 +108,20 @@ impl Batch {
     pub(super) fn send_parts(&mut self, ctx: &mut SequencerContext<'_>) {
         let mut drafts = self.draft_parts(ctx);
         let is_known = |group: &GroupId, draft: &Draft| {
-            self.participants
-                .get(group)
-                .is_some_and(|known| known.vote().is_some() && suffices(&known.part, &draft.part))
+            self.participants.get(group).is_some_and(|known| known.has(&draft.part))
         };
         if drafts.iter().all(|(group, draft)| is_known(group, draft)) {
-            return self.keep_watchers(drafts);
+            return self.keep_parts(drafts);
         }
         (self.rounds, self.checks) = (self.rounds + 1, 0);
         if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
             drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);
         }
-        for (group, Draft { mut part, watchers }) in drafts {
+        for (group, Draft { mut part, watchers, upload }) in drafts {
             let known = self.participants.entry(group).or_default();
-            known.watchers = watchers;
-            if known.vote().is_some() && suffices(&known.part, &part) {
+            let has_it = known.has(&part);
+            (known.watchers, known.upload) = (watchers, upload);
+            if has_it {
                 continue;
             }
             if known.part.attempt > 0 {
@@ -122,11 +141,28 @@ impl Batch {
         }
     }
 
-    /// The same watches may now belong to requests at other indexes.
-    fn keep_watchers(&mut self, drafts: BTreeMap<GroupId, Draft>) {
+    /// The same watches may now belong to requests at other indexes, and the same placeholders may
+    /// stand for other values.
+    fn keep_parts(&mut self, drafts: BTreeMap<GroupId, Draft>) {
         for (participant, draft) in self.participants.values_mut().zip(drafts.into_values()) {
-            participant.watchers = draft.watchers;
+            (participant.watchers, participant.upload) = (draft.watchers, draft.upload);
         }
+    }
+
+    /// Sends the next chunk to each shard that needs one. Returns `false` if a shard has had all
+    /// its chunks, and so could not decode one.
+    pub(super) fn send_chunks(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        for (&group, known) in self.participants.iter_mut().filter(|(_, known)| known.needs_chunks()) {
+            if known.upload.is_finished() {
+                return false;
+            }
+            self.transferred_bytes += known.upload.advance(ctx.chunk_bytes);
+            known.part.attempt += 1;
+            (known.reply, known.sent_to) = (None, None);
+            known.send(group, ctx);
+        }
+        self.checks = 0;
+        true
     }
 
     /// Sends the parts again whose vote is overdue, or whose shard has a new leader.
@@ -154,8 +190,7 @@ impl Batch {
         for (&index, ran) in &self.run.results {
             self.executed[index] = true;
             for (write, cause) in ran.effects() {
-                let effect = Effect { write: write.clone(), cause: cause.cloned().map(Box::new) };
-                add_effect(&mut drafts, effect, ctx.routing);
+                add_effect(&mut drafts, write, cause, ctx.routing);
             }
         }
         for (index, queued) in self.requests.iter().enumerate().filter(|(_, queued)| queued.is_live()) {
@@ -206,21 +241,29 @@ fn shards(routing: &Routing) -> impl Iterator<Item = GroupId> {
 
 /// Adds an effect to the part of its shard. A flush goes to the shards of its databases, and spares
 /// stored scripts.
-fn add_effect(drafts: &mut BTreeMap<GroupId, Draft>, effect: Effect, routing: &Routing) {
-    if let Some(key) = keys_of(&effect.write).first() {
-        return drafts.entry(group_of(routing, key)).or_default().part.effects.push(effect);
+fn add_effect(
+    drafts: &mut BTreeMap<GroupId, Draft>,
+    write: &Write,
+    cause: Option<&Cause>,
+    routing: &Routing,
+) {
+    if let Some(key) = keys_of(write).first() {
+        let draft = drafts.entry(group_of(routing, key)).or_default();
+        let staged = cause.and_then(|cause| cause.large_item.as_ref()).map(|item| draft.upload.add(item));
+        let cause = cause.map(|cause| cause.command.clone());
+        return draft.part.effects.push(Effect { write: write.clone(), cause, staged });
     }
     let mut flush = |group: GroupId, database: Database| {
         let write = Write::Key(KeyWrite::FlushDatabase { database });
-        drafts.entry(group).or_default().part.effects.push(Effect { write, cause: None });
+        drafts.entry(group).or_default().part.effects.push(Effect { write, cause: None, staged: None });
     };
-    if let Write::Key(KeyWrite::FlushDatabase { database }) = effect.write
+    if let Write::Key(KeyWrite::FlushDatabase { database }) = *write
         && let Some(slot) = database.slot()
     {
         return flush(routing.shard_of(slot).group(), database);
     }
     shards(routing).for_each(|group| flush(group, Database::MAIN));
-    if effect.write == Write::Key(KeyWrite::Flush) {
+    if *write == Write::Key(KeyWrite::Flush) {
         for database in Database::numbered().filter(|database| *database != Database::SCRIPTS) {
             database.slot().into_iter().for_each(|slot| flush(routing.shard_of(slot).group(), database));
         }

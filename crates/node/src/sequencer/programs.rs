@@ -28,7 +28,7 @@ use metadata::routing::Routing;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
-use proto::limits::{MAX_BATCH_BYTES, MAX_BATCH_SCRIPT_UNITS, MAX_FETCHED_SHARD_BYTES, SLOT_COUNT};
+use proto::limits::{MAX_BATCH_BYTES, MAX_BATCH_SCRIPT_UNITS, MAX_TRANSFERRED_BYTES, SLOT_COUNT};
 use proto::ops::{ListWrite, SetWrite, Step, StringWrite, Write};
 use proto::reply::Reply;
 use proto::script::{Part, Program};
@@ -66,6 +66,7 @@ struct Loader<'a> {
     groups: &'a GroupMap<Group>,
     routing: &'a Routing,
     me: NodeId,
+    chunk_bytes: usize,
     run: u32,
     /// Whether the sandbox already has all keys of the databases that images have.
     has_all_keys: bool,
@@ -119,6 +120,10 @@ impl Originals for Loader<'_> {
     fn share_a_shard(&self, keys: &[&Bytes]) -> bool {
         let first = group_of(self.routing, keys[0]);
         keys[1..].iter().all(|key| group_of(self.routing, key) == first)
+    }
+
+    fn chunk_bytes(&self) -> Option<usize> {
+        Some(self.chunk_bytes)
     }
 }
 
@@ -214,6 +219,7 @@ impl Batch {
             groups: ctx.groups,
             routing: ctx.routing,
             me: ctx.outbox.me(),
+            chunk_bytes: ctx.chunk_bytes,
             run: self.run.number,
             has_all_keys: self.needs_all_shards,
             may_guess: self.rounds == 0,
@@ -241,7 +247,7 @@ impl Batch {
                     reached(Mark::ShardUnavailable);
                     queued.fail(no_quorum());
                 }
-                Some(Obstacle::ValueTooLarge) => queued.reply(too_large()),
+                Some(Obstacle::ValueTooLarge) => queued.reply(too_large(MAX_TRANSFERRED_BYTES)),
                 None => {
                     ran.transaction.writes().for_each(|write| self.run.watched.note(write));
                     self.run.results.insert(index, ran);
@@ -344,6 +350,6 @@ fn needs_only_excerpts(program: &Program) -> Option<&Write> {
 
 fn too_much_data() -> Reply {
     Reply::error(format!(
-        "ERR this script reads all keys, and the shards on other nodes are too large to copy (at most {MAX_FETCHED_SHARD_BYTES} bytes); nothing was applied: run SCAN outside the script"
+        "ERR this script reads all keys, and the shards on other nodes are too large to copy (at most {MAX_TRANSFERRED_BYTES} bytes); nothing was applied: run SCAN outside the script"
     ))
 }

@@ -9,6 +9,7 @@ use super::batch::{Batch, Progress, Stage};
 use super::cache::CopyCache;
 use super::copies::{KeyCopy, Source};
 use super::group_of;
+use super::parts::Participant;
 use super::queue::{Queue, Queued};
 use crate::group::scripts::Ran;
 use crate::marks::{Mark, reached};
@@ -76,6 +77,9 @@ impl Batch {
             self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_truncated));
         let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
         let stands = stands.iter().all(|holds| *holds) && !(is_truncated && is_shared);
+        if stands && self.participants.values().any(Participant::needs_chunks) {
+            return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
+        }
         if stands && self.check_left_out(queue, ctx.planted) {
             self.queue_commit(ctx);
             self.stage = Stage::Committing;
@@ -197,7 +201,7 @@ impl Batch {
         !is_late
     }
 
-    /// Fails the requests that would grow the data of a shard.
+    /// Fails the requests that would grow the data of a shard, or stage values on its full disk.
     fn fail_writers(&mut self, group: GroupId, failure: &Failure, ctx: &SequencerContext<'_>) {
         let is_there =
             |write: &Write| keys_of(write).first().is_some_and(|key| group_of(ctx.routing, key) == group);
@@ -211,7 +215,12 @@ impl Batch {
                 }
                 CrossShardRequest::Program(_) => {
                     let mut effects = self.run.results.get(&index).into_iter().flat_map(Ran::effects);
-                    effects.any(|(write, cause)| grows(counted(write, cause)) && is_there(write))
+                    effects.any(|(write, cause)| {
+                        let is_staged = cause.is_some_and(|cause| cause.large_item.is_some());
+                        let needs_room = grows(counted(write, cause.map(|cause| &*cause.command)))
+                            || is_staged && *failure == Failure::disk_full();
+                        needs_room && is_there(write)
+                    })
                 }
             };
             if is_writer {

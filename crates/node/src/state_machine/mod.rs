@@ -462,6 +462,7 @@ impl StateMachine {
             StateMachine::Shard(shard) => {
                 shard.state.bytes()
                     + shard.arbitration.bytes()
+                    + shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
                     + shard.history.as_deref().map_or(0, ChangeHistory::bytes)
             }
             StateMachine::Metadata(_) => 0,

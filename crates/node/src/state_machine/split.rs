@@ -7,22 +7,51 @@ use bytes::Bytes;
 use proto::batch::{BatchPart, Effect};
 use proto::database::plain;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_COPIED_BYTES;
 use proto::ops::{
     KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
-use storage::state::{ShardState, encode_item};
+use storage::state::{Blob, Item, ShardState, Value, encode_item};
 
-/// Applies the write to the copies. Returns its reply and the writes to commit; `None` if those
-/// would contain a value above `MAX_COPIED_BYTES`.
+/// One of the writes that store the result of a cross-shard command.
+#[derive(Debug)]
+pub(crate) struct SplitWrite {
+    pub(crate) write: Write,
+    pub(crate) cause: Option<Cause>,
+}
+
+/// The origin of a write that stores data from another shard.
+#[derive(Debug)]
+pub(crate) struct Cause {
+    pub(crate) command: Box<Write>,
+    /// The item to store, if the write has only a placeholder for it.
+    pub(crate) large_item: Option<Item>,
+}
+
+impl SplitWrite {
+    fn plain(write: Write) -> SplitWrite {
+        SplitWrite { write, cause: None }
+    }
+
+    fn caused_by(command: &Write, write: Write, large_item: Option<Item>) -> SplitWrite {
+        SplitWrite { write, cause: Some(Cause { command: Box::new(command.clone()), large_item }) }
+    }
+
+    pub(crate) fn large_item(&self) -> Option<&Item> {
+        self.cause.as_ref()?.large_item.as_ref()
+    }
+}
+
+/// Applies the write to the copies. Returns its reply and the writes to commit. Those have a
+/// placeholder for a value of `large_bytes` or more.
 pub(crate) fn apply_split(
     copies: &mut ShardState,
     at: Timestamp,
     write: &Write,
-) -> Option<(Reply, Vec<Effect>)> {
+    large_bytes: usize,
+) -> (Reply, Vec<SplitWrite>) {
     let digest = |copies: &ShardState, key: &Bytes| copies.get(key).map(|item| item.digest(key));
     let mut changed: BTreeMap<&Bytes, _> =
         keys_of(write).into_iter().map(|key| (key, digest(copies, key))).collect();
@@ -36,13 +65,13 @@ pub(crate) fn apply_split(
             let pop = ListWrite::Pop { key: from.clone(), end: *from_end, count: None };
             let (key, values, end) = (to.clone(), vec![element.clone()], *to_end);
             let push = ListWrite::Push { key, values, end, only_if_present: false };
-            return Some((reply, moved(write, Write::List(pop), Write::List(push))));
+            return (reply, moved(write, Write::List(pop), Write::List(push)));
         }
         (Write::Set(SetWrite::Move { from, to, member }), Reply::Int(1)) if from != to => {
             let members = vec![member.clone()];
             let remove = SetWrite::Remove { key: from.clone(), members: members.clone() };
             let add = SetWrite::Add { key: to.clone(), members };
-            return Some((reply, moved(write, Write::Set(remove), Write::Set(add))));
+            return (reply, moved(write, Write::Set(remove), Write::Set(add)));
         }
         (Write::List(ListWrite::Move { .. }), Reply::Bulk(_)) => vec![write.clone()],
         (Write::List(ListWrite::Move { .. }) | Write::Set(SetWrite::Move { .. }), _) => Vec::new(),
@@ -61,22 +90,29 @@ pub(crate) fn apply_split(
         _ => {
             let effect = |key: &Bytes| {
                 if let Some(write) = pop_of(write, key).or_else(|| delivery_of(write, &reply, key)) {
-                    return Some(Effect { write, cause: None });
+                    return SplitWrite::plain(write);
                 }
-                let fits = copies.bytes_of(key).is_none_or(|bytes| bytes <= MAX_COPIED_BYTES as u64);
-                fits.then(|| Effect { write: assignment(copies, key), cause: Some(Box::new(write.clone())) })
+                match copies.get(key).filter(|item| item.heap_bytes() >= large_bytes) {
+                    Some(item) => SplitWrite::caused_by(write, placeholder(key, item), Some(item.clone())),
+                    None => SplitWrite::caused_by(write, assignment(copies, key), None),
+                }
             };
-            let effects = changed.into_keys().map(effect).collect::<Option<_>>()?;
-            return Some((reply, effects));
+            let effects = changed.into_keys().map(effect).collect();
+            return (reply, effects);
         }
     };
-    Some((reply, writes.into_iter().map(|write| Effect { write, cause: None }).collect()))
+    (reply, writes.into_iter().map(SplitWrite::plain).collect())
 }
 
 /// The effects of a command that moves an element.
-fn moved(command: &Write, removal: Write, addition: Write) -> Vec<Effect> {
-    let cause = Some(Box::new(command.clone()));
-    vec![Effect { write: removal, cause: None }, Effect { write: addition, cause }]
+fn moved(command: &Write, removal: Write, addition: Write) -> Vec<SplitWrite> {
+    vec![SplitWrite::plain(removal), SplitWrite::caused_by(command, addition, None)]
+}
+
+/// The write that sets a key to an empty string with the expiry of this item.
+fn placeholder(key: &Bytes, item: &Item) -> Write {
+    let empty = Item::new(Value::String(Blob::from(&[][..])), item.version, item.expires_at_ms());
+    Write::Key(KeyWrite::Restore { key: key.clone(), item: encode_item(key, &empty) })
 }
 
 /// The write whose growth counts against the limits on memory and disk space. A command that only
@@ -89,6 +125,12 @@ pub(crate) fn counted<'a>(write: &'a Write, cause: Option<&'a Write>) -> &'a Wri
 pub(crate) fn counted_writes(part: &BatchPart) -> impl Iterator<Item = &Write> {
     let effects = part.effects.iter().map(|effect| counted(&effect.write, effect.cause.as_deref()));
     effects.chain(part.steps.iter().filter_map(Step::as_write))
+}
+
+/// The bytes of a part's staged values that count against the memory limit.
+pub(crate) fn counted_staged_bytes(part: &BatchPart) -> u64 {
+    let bytes = |effect: &Effect| effect.staged.filter(|_| effect.cause.as_deref().is_none_or(grows));
+    part.effects.iter().filter_map(bytes).fold(0, |sum, staged| sum.saturating_add(staged.bytes))
 }
 
 /// The write that sets a key to the value of its copy.

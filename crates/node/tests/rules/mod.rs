@@ -5,6 +5,7 @@
 
 mod batches;
 mod blocked_clients;
+mod large_values;
 mod legacy_transactions;
 mod locks;
 

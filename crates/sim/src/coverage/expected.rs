@@ -36,6 +36,9 @@ const RAREST: &[(Family, &str, &str)] = &[
 
 /// Kinds that short batches reach so rarely that any change may lose them.
 const RARE: &[(Family, &str, &str)] = &[
+    (Family::Branches, "a shard staged a chunk of a large value", "few worlds transfer values in chunks"),
+    (Family::Messages, "chunk-wanted", "few worlds transfer values in chunks"),
+    (Family::Messages, "chunk", "as chunk-wanted"),
     (Family::Verdicts, "repeated", "a leader must drop a tentative write that waits for a silent sequencer"),
     (Family::Verdicts, "too early", "as repeated"),
     (
@@ -146,6 +149,7 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
         "changed-keys",
         "no client uses client-side caching; `node/tests/changed_keys.rs` has it",
     ),
+    (Family::Messages, "transferring", "all values are small; `node/tests/rules/large_values.rs` has it"),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
     (Family::Replies, "Invalid", "the workload sends no invalid request"),

@@ -132,6 +132,8 @@ pub struct Params {
     pub administrators: usize,
     /// The size of each shard's history of changes, if the world has watchers.
     pub watch_history_bytes: Option<u64>,
+    /// Whether the sequencer transfers every value in chunks, as it does large ones.
+    pub chunks_all_values: bool,
     /// The direction in which the world is aimed.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
@@ -230,6 +232,7 @@ impl Params {
                 starts_after_disaster: false,
             },
             administrators: *random.fork("administrators", 0).pick(&[0, 0, 0, 0, 2, 3]),
+            chunks_all_values: seed % 15 == 6,
             watch_history_bytes: random
                 .fork("watchers", 0)
                 .chance(1, 5)
@@ -343,6 +346,9 @@ impl fmt::Display for Params {
         }
         if self.max_cores > 1 {
             write!(f, ", up to {} cores", self.max_cores)?;
+        }
+        if self.chunks_all_values {
+            write!(f, ", values in chunks")?;
         }
         if let Some(bytes) = self.watch_history_bytes {
             write!(f, ", watchers with {} KiB of history", bytes / 1_024)?;

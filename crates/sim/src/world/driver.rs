@@ -90,6 +90,9 @@ impl World {
         config.snapshot_min_log_bytes = self.params.snapshot_log_bytes;
         // With 0, every expiry takes the bulk path.
         config.expired_at_once = 0;
+        if self.params.chunks_all_values {
+            config.value_chunk_bytes = 0;
+        }
         config.record_applied = true;
         config.watch_history_bytes = self.params.watch_history_bytes.unwrap_or(config.watch_history_bytes);
         config.tail_bytes = self.params.snapshot_log_bytes as usize;

@@ -92,7 +92,7 @@ impl LazyFree {
 
     /// Queues a reference to a value that is about to be deleted or replaced, if freeing it would
     /// be slow.
-    pub(super) fn take_value(&mut self, value: &Value) {
+    pub fn take_value(&mut self, value: &Value) {
         if value.elements() >= SMALL_ELEMENTS {
             self.push(Part::Value(value.clone()), value.heap_bytes() as u64, value.elements());
         }

@@ -5,7 +5,7 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::group::batch::vote_message;
 use crate::resources::disk_health::growth_rejection;
-use crate::sequencer::lending::{self, LendingMessage};
+use crate::sequencer::lending::LendingMessage;
 use crate::state_machine::apply::grows;
 use crate::state_machine::split::counted_writes;
 use proto::batch::{BatchId, BatchPart, PartRejection};
@@ -33,12 +33,15 @@ impl Core {
     /// Handles a message for the sequencer or for a shard's leader. A node that is not the serving
     /// leader drops it, and the sender repeats it.
     pub(in crate::core) fn batch_message(&mut self, from: NodeId, id: GroupId, message: BatchMessage) {
-        if matches!(
-            message,
-            BatchMessage::Vote { .. } | BatchMessage::Items { .. } | BatchMessage::Page { .. }
-        ) {
-            return self.sequencer.receive(message);
+        match message {
+            BatchMessage::Vote { .. }
+            | BatchMessage::Items { .. }
+            | BatchMessage::Page { .. }
+            | BatchMessage::Chunk { .. } => return self.sequencer.receive(message),
+            BatchMessage::Transferring => return self.sequencer_is_busy(),
+            _ => {}
         }
+        let (now, chunk_bytes) = (self.now.mono, self.config.value_chunk_bytes);
         let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
         let at_least =
             |since: Timestamp| group.machine.as_shard().filter(|shard| shard.state.last() >= since);
@@ -56,11 +59,12 @@ impl Core {
                 return self.dirty.insert(id);
             }
             BatchMessage::ItemsWanted { since, keys } => {
-                at_least(since).map(|shard| lending::items(id, shard, keys))
+                at_least(since).map(|shard| self.lender.supplier(id, chunk_bytes, now).items(shard, keys))
             }
-            BatchMessage::PageWanted { since, cursor, all_databases } => {
-                at_least(since).and_then(|shard| lending::page(id, shard, cursor, all_databases))
-            }
+            BatchMessage::PageWanted { since, cursor, all_databases } => at_least(since).and_then(|shard| {
+                self.lender.supplier(id, chunk_bytes, now).page(shard, cursor, all_databases)
+            }),
+            BatchMessage::ChunkWanted(chunk) => Some(self.lender.supplier(id, chunk_bytes, now).chunk(chunk)),
             _ => None,
         };
         if let Some(message) = reply {
@@ -73,7 +77,8 @@ impl Core {
         if self.disk_health.is_out() || !self.clock.accepts(part.id.time, self.now.wall_ms) {
             return;
         }
-        if growth_rejection(false, &self.disk_health).is_some() && counted_writes(&part).any(grows) {
+        let needs_room = || part.chunk.is_some() || counted_writes(&part).any(grows);
+        if growth_rejection(false, &self.disk_health).is_some() && needs_room() {
             let (to, message) = vote_message(id, &part, Err(PartRejection::DiskFull));
             return self.outbox.send(to, message);
         }
@@ -131,6 +136,7 @@ impl Core {
     /// Runs the sequencer's timers, and asks for overdue outcomes. Called once per tick.
     pub(in crate::core) fn tick_batches(&mut self) {
         let tick = self.config.tick;
+        self.lender.unpin_unused(self.now.mono);
         self.with_sequencer(|sequencer, ctx| sequencer.tick(tick, ctx));
         let Some((_, home_leader)) = self.routing.group_leader(HOME) else { return };
         for message in self.groups.values().filter_map(|group| group.overdue_outcome(self.now.mono)) {

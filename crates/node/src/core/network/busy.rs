@@ -3,6 +3,7 @@
 //! The driver reports such workers (`Input::Busy`). A report counts as a heartbeat for the groups
 //! that the busy node leads, and as a heartbeat response for those that it follows. Requests are
 //! not sent to that node again meanwhile, and the time does not count against default deadlines.
+//! Neither does the time in which the sequencer transfers a large value.
 //!
 //! Invariant: a report only delays elections and timeouts. It grants no lease and proves no read.
 
@@ -56,6 +57,7 @@ impl Core {
                 self.hold_elections(node);
                 self.coordinator.target_is_busy(node, now);
             }
+            Busy::Sequencer => {}
             Busy::Core(core) => {
                 self.busy.is_own_new = true;
                 self.coordinator.target_is_busy(self.me, now);
@@ -69,6 +71,12 @@ impl Core {
                 }
             }
         }
+    }
+
+    /// Handles `BatchMessage::Transferring`.
+    pub(super) fn sequencer_is_busy(&mut self) {
+        self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Sequencer))));
+        self.busy(Busy::Sequencer);
     }
 
     /// Counts a node as alive in all groups that it shares with this worker.

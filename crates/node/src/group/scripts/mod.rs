@@ -16,20 +16,20 @@ mod calls;
 
 use super::{script_costs, script_replies};
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
-use crate::state_machine::split::apply_split;
+use crate::state_machine::split::{Cause, apply_split};
 use crate::state_machine::types::keys::too_large;
 use crate::state_machine::types::{sort, work};
 use crate::state_machine::{apply, arbitration, query};
 use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use calls::ScriptData;
-use proto::batch::Effect;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{
     MAX_COPIED_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES, MAX_SCRIPT_KEY_BYTES,
-    MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, SLOT_COUNT,
+    MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, MAX_SPLIT_WRITE_BYTES, MAX_TRANSFERRED_BYTES,
+    SLOT_COUNT,
 };
 use proto::log_entry::EntryAction;
 use proto::ops::{
@@ -64,6 +64,9 @@ pub(crate) trait Originals {
 
     /// Whether one shard has all these keys, and so can apply a write of them itself.
     fn share_a_shard(&self, keys: &[&Bytes]) -> bool;
+
+    /// The size of the chunks in which large values are sent to their shards, if they can be.
+    fn chunk_bytes(&self) -> Option<usize>;
 }
 
 /// The result of a program.
@@ -72,7 +75,7 @@ pub(crate) struct Ran {
     /// Its writes, messages and reply.
     pub(crate) transaction: Transaction,
     /// For the steps that store the result of a cross-shard command: the index, and that command.
-    causes: Vec<(usize, Box<Write>)>,
+    causes: Vec<(usize, Cause)>,
     /// Whether a command has accessed keys that it does not name, or has tried to.
     pub(crate) uses_unnamed_keys: bool,
     /// Whether those are all keys of a numbered database.
@@ -85,10 +88,10 @@ pub(crate) struct Ran {
 
 impl Ran {
     /// Its writes, each with the cross-shard command whose result it stores.
-    pub(crate) fn effects(&self) -> impl Iterator<Item = (&Write, Option<&Write>)> {
+    pub(crate) fn effects(&self) -> impl Iterator<Item = (&Write, Option<&Cause>)> {
         let mut causes = self.causes.iter().peekable();
         self.transaction.steps.iter().enumerate().filter_map(move |(at, step)| {
-            Some((step.as_write()?, causes.next_if(|(of, _)| *of == at).map(|(_, cause)| &**cause)))
+            Some((step.as_write()?, causes.next_if(|(of, _)| *of == at).map(|(_, cause)| cause)))
         })
     }
 }
@@ -184,7 +187,8 @@ impl Sandbox {
             has_flushed_all: false,
             uses_unnamed_keys: false,
             uses_numbered_database: false,
-            is_too_large: false,
+            exceeded_bytes: None,
+            staged_bytes: 0,
             split_bytes: 0,
             causes: Vec::new(),
             steps: Vec::new(),
@@ -218,14 +222,15 @@ impl Sandbox {
                         return Err(Reply::error("ERR scripting is not enabled on this node"));
                     }
                 };
-                if run.is_too_large {
-                    return Err(too_large());
+                if let Some(limit) = run.exceeded_bytes {
+                    return Err(too_large(limit));
                 }
                 if has_script { run.admit(reply) } else { Ok(reply) }
             })
             .collect();
         run.sandbox.units = run.sandbox.units.saturating_add(run.budget.used);
-        run.sandbox.bytes += run.effect_bytes + run.split_bytes + run.reply_bytes + run.key_bytes;
+        run.sandbox.bytes +=
+            run.effect_bytes + run.split_bytes + run.staged_bytes + run.reply_bytes + run.key_bytes;
         let replies = if run.is_elsewhere { Err(Reply::error(ELSEWHERE)) } else { replies };
         let (is_rejected, uses_unnamed_keys) = (replies.is_err(), run.uses_unnamed_keys && !run.is_elsewhere);
         let (steps, looked_at) = (run.steps, run.looked_at.into_iter().collect());
@@ -267,11 +272,13 @@ struct Run<'a> {
     has_flushed_all: bool,
     uses_unnamed_keys: bool,
     uses_numbered_database: bool,
-    /// Whether a command would pass more data between shards than is allowed.
-    is_too_large: bool,
+    /// The limit on data that passes between shards, if a command has exceeded one.
+    exceeded_bytes: Option<usize>,
     /// The writes that store the results of cross-shard commands.
     split_bytes: usize,
-    causes: Vec<(usize, Box<Write>)>,
+    /// The values for which these writes have placeholders.
+    staged_bytes: usize,
+    causes: Vec<(usize, Cause)>,
     steps: Vec<Step>,
     budget: Budget,
     /// The estimated work of its commands outside of scripts (`state_machine::types::work`).
@@ -387,8 +394,8 @@ impl Run<'_> {
                 };
                 let names: Option<Vec<Bytes>> =
                     sort::named_keys(&self.sandbox.state, key, query).map(counted).collect();
-                self.is_too_large |= names.is_none();
-                self.look_at(&names.ok_or_else(too_large)?);
+                let names = names.ok_or_else(|| self.exceed(MAX_SCRIPT_KEY_BYTES))?;
+                self.look_at(&names);
             }
             None if is_on_numbered_database(step) && self.sandbox.protocol < Versions::BATCHES => {
                 return Err(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
@@ -433,18 +440,30 @@ impl Run<'_> {
 
     /// Executes a write whose keys are in several shards.
     fn execute_split(&mut self, write: &Write) -> Reply {
-        let Some((reply, effects)) = apply_split(&mut self.sandbox.state, self.sandbox.at, write) else {
-            self.is_too_large = true;
-            return too_large();
-        };
-        for Effect { write, cause } in effects {
-            self.split_bytes += write.weight_bytes();
-            self.causes.extend(cause.map(|cause| (self.steps.len(), cause)));
-            self.steps.push(Step::Write(write));
+        let chunk_bytes = self.originals.as_ref().and_then(|originals| originals.chunk_bytes());
+        let large_bytes =
+            chunk_bytes.map_or(MAX_COPIED_BYTES, |bytes| bytes.saturating_sub(self.split_bytes));
+        let (reply, writes) = apply_split(&mut self.sandbox.state, self.sandbox.at, write, large_bytes);
+        for split in writes {
+            self.split_bytes += split.write.weight_bytes();
+            self.staged_bytes += split.large_item().map_or(0, Item::heap_bytes);
+            self.causes.extend(split.cause.map(|cause| (self.steps.len(), cause)));
+            self.steps.push(Step::Write(split.write));
         }
-        // A value of the largest size still fits, with its encoding.
-        self.is_too_large |= self.split_bytes > 2 * MAX_COPIED_BYTES;
-        if self.is_too_large { too_large() } else { reply }
+        if self.staged_bytes > 0 && chunk_bytes.is_none() {
+            self.exceed(MAX_COPIED_BYTES)
+        } else if self.staged_bytes > MAX_TRANSFERRED_BYTES {
+            self.exceed(MAX_TRANSFERRED_BYTES)
+        } else if self.split_bytes > MAX_SPLIT_WRITE_BYTES {
+            self.exceed(MAX_SPLIT_WRITE_BYTES)
+        } else {
+            reply
+        }
+    }
+
+    /// Rejects the program, because it passes more than this between shards. Returns the error.
+    fn exceed(&mut self, limit_bytes: usize) -> Reply {
+        too_large(*self.exceeded_bytes.get_or_insert(limit_bytes))
     }
 }
 

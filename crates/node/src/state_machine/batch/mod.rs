@@ -5,7 +5,8 @@
 //! home shard, `BatchCommit` does. In between, the leader proposes no entry that accesses a locked
 //! key (`group::admission`).
 //!
-//! Locked keys still expire, so the part saves the item of a key that is about to.
+//! Locked keys still expire, so the part saves the item of a key that is about to. Large values
+//! follow their part in chunks (`staged`).
 //!
 //! Invariants: a shard holds at most one part. It stores no part of a batch up to `decided`, and
 //! the home shard commits no such batch.
@@ -13,6 +14,7 @@
 pub(crate) mod locks;
 mod outcome;
 mod saved_items;
+mod staged;
 pub(super) mod trial;
 
 use super::ShardMachine;
@@ -28,6 +30,7 @@ use proto::key_events::KeyEvents;
 use proto::outcome::Outcome;
 use proto::sequencer::HOME;
 use serde::{Deserialize, Serialize};
+use staged::StagedValues;
 use std::collections::BTreeMap;
 use storage::state::{Item, ShardState, Value};
 
@@ -58,6 +61,7 @@ pub struct PreparedPart {
     /// The items that have expired under the lock, entirely or in some fields, as they were before.
     #[serde(with = "saved_items")]
     pub(crate) saved: BTreeMap<Bytes, Item>,
+    pub(crate) staged: StagedValues,
     /// The earliest expiry of a locked item that is not saved.
     next_expiry_ms: Option<u64>,
     /// A key may have expired this late before it was locked, so the batch's time must not be
@@ -169,7 +173,7 @@ impl ShardMachine {
         }
     }
 
-    /// Stores a part, or replaces an earlier attempt.
+    /// Stores a part, or replaces or extends an earlier attempt.
     pub(super) fn prepare_batch(&mut self, at: Timestamp, part: BatchPart) -> Option<BatchProgress> {
         let is_allowed = match self.batches.prepared() {
             Some(known) => known.part.id == part.id && known.part.attempt < part.attempt,
@@ -177,6 +181,13 @@ impl ShardMachine {
         };
         if !is_allowed || self.two_phase.prepared().is_some() {
             return None; // no leader proposes such a part
+        }
+        if let Some(chunk) = &part.chunk {
+            reached(Mark::ChunkStaged);
+            let prepared = self.batches.prepared.as_mut()?;
+            prepared.staged.add(chunk);
+            prepared.part.attempt = part.attempt;
+            return Some(BatchProgress::Prepared);
         }
         reached(Mark::BatchPrepared);
         self.batches.begin_use(at);
@@ -194,6 +205,7 @@ impl ShardMachine {
             }
         }
         prepared.part = part;
+        prepared.staged.discard(self.state.lazy_free());
         prepared.notifications = Some(self.notifications);
         prepared.find_next_expiry(&self.state);
         self.batches.prepared = Some(prepared);
@@ -241,7 +253,7 @@ impl ShardMachine {
     ) -> Option<BatchProgress> {
         self.batches.begin_use(at);
         self.batches.decided = self.batches.decided.max(id);
-        let prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
+        let mut prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
         if let Some(committed) = committed {
             // The writes are applied without the history, which has them from the trial run.
             let mut history = self.history.take();
@@ -251,6 +263,8 @@ impl ShardMachine {
             self.apply_part(at, &prepared);
             (self.history, self.notifications) = (history, notifications);
             self.batches.previous = Some((id, at));
+        } else {
+            prepared.staged.discard(self.state.lazy_free());
         }
         self.date_expiries(at, &prepared);
         Some(committed.map_or(BatchProgress::Dropped(id), |committed| BatchProgress::Applied(id, committed)))

@@ -22,11 +22,12 @@ impl ShardMachine {
         let time_matters = !prepared.saved.is_empty() || part.writes().any(depends_on_time);
         let copies = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
             let mut trial = Trial::new(self, prepared);
-            part.writes().for_each(|write| drop(trial.write(write)));
+            part.effects.iter().for_each(|effect| trial.effect(effect));
+            part.steps.iter().filter_map(Step::as_write).for_each(|write| drop(trial.write(write)));
             trial.copies
         });
         for effect in &part.effects {
-            self.apply_effect(at, effect);
+            self.apply_effect(at, effect, prepared);
         }
         if !part.sources.is_empty() {
             let effects = part.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write));
@@ -42,9 +43,11 @@ impl ShardMachine {
         }
     }
 
-    fn apply_effect(&mut self, at: Timestamp, Effect { write, cause }: &Effect) {
+    fn apply_effect(&mut self, at: Timestamp, effect: &Effect, prepared: &PreparedPart) {
+        let Effect { write, cause, .. } = effect;
         let before = self.before(write);
         let (applied, _) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);
+        prepared.staged.replace_placeholder(&mut self.state, effect);
         self.notify_written(before, cause.as_deref().unwrap_or(write), Some(&applied.reply));
     }
 

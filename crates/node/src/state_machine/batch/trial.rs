@@ -8,7 +8,7 @@ use super::locks::keys_of_write;
 use crate::planted::Planted;
 use crate::state_machine::{ShardMachine, apply, arbitration, query};
 use bytes::Bytes;
-use proto::batch::Vote;
+use proto::batch::{Effect, Vote};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_VOTE_REPLY_BYTES;
@@ -40,6 +40,12 @@ impl<'a> Trial<'a> {
             }
         }
         Trial { shard, prepared, copies, whole: None, pending: Vec::new() }
+    }
+
+    /// Applies an effect to the copies.
+    pub(in crate::state_machine) fn effect(&mut self, effect: &'a Effect) {
+        self.write(&effect.write);
+        self.prepared.staged.replace_placeholder(&mut self.copies, effect);
     }
 
     /// Applies a write to the copies.
@@ -106,6 +112,7 @@ impl ShardMachine {
             changed_watches: changed.map(|(index, _)| index).collect(),
             is_late: part.time != Timestamp::ZERO && part.time.wall_ms() < self.earliest_ms(prepared),
             previous: self.batches.previous,
+            needs_chunks: prepared.staged.are_missing(part),
             ..Vote::default()
         };
         for key in prepared.locks.named() {
@@ -114,7 +121,7 @@ impl ShardMachine {
         if prepared.locks.is_whole_shard() {
             vote.dots.join(&self.arbitration.all_dots());
         }
-        if part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
+        if vote.needs_chunks || part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
             vote.replies = vec![Reply::OK; part.steps.len()];
         } else if !part.steps.is_empty() || !part.effects.is_empty() {
             self.run_steps(prepared, &mut vote);
@@ -140,7 +147,7 @@ impl ShardMachine {
     fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote) {
         let (mut trial, mut bytes) = (Trial::new(self, prepared), 0);
         for effect in &prepared.part.effects {
-            trial.write(&effect.write);
+            trial.effect(effect);
         }
         vote.replies.reserve_exact(prepared.part.steps.len());
         for step in &prepared.part.steps {

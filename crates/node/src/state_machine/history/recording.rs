@@ -157,12 +157,16 @@ impl ShardMachine {
                 trial.copies.put(key, earlier);
             }
         }
-        let effects = part.effects.iter().map(|effect| (&effect.write, effect.cause.as_deref()));
-        for (write, cause) in
+        let effects = part.effects.iter().map(|effect| (&effect.write, Some(effect)));
+        for (write, effect) in
             effects.chain(part.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))
         {
             let before = Before::capture(&trial.copies, write, |key| history.records(key));
-            trial.write(write);
+            match effect {
+                Some(effect) => trial.effect(effect),
+                None => drop(trial.write(write)),
+            }
+            let cause = effect.and_then(|effect| effect.cause.as_deref());
             let times = Some((committed, self.state.last()));
             changed.extend(
                 history

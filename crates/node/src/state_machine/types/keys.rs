@@ -129,9 +129,9 @@ fn describe(state: &ShardState, keys: &[Bytes]) -> Reply {
 }
 
 /// The error for a cross-shard command whose values are too large to transfer.
-pub(crate) fn too_large() -> Reply {
+pub(crate) fn too_large(limit_bytes: usize) -> Reply {
     Reply::error(format!(
-        "ERR these values are in several shards and have more than {MAX_COPIED_BYTES} bytes together; give the keys one {{hash tag}}"
+        "ERR these values are in several shards and have more than {limit_bytes} bytes together; give the keys one {{hash tag}}"
     ))
 }
 
@@ -148,7 +148,7 @@ fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
                 let held =
                     if *part == ItemPart::Whole { state.bytes_of(key).unwrap_or(0) as usize } else { 0 };
                 let Some(rest) = left.checked_sub(held) else {
-                    return too_large();
+                    return too_large(MAX_COPIED_BYTES);
                 };
                 left = rest;
                 Reply::Bulk(encode_item(key, &part_of(item, part)))

@@ -62,6 +62,9 @@ pub(super) fn draw_moves(draw: &mut Draw<'_>) -> Vec<Checked> {
 }
 
 pub(super) fn check_state(state: &State<'_>) -> Result<(), String> {
+    for value in PARCELS.map(|key| state.read(&format!("GET {key}"))) {
+        require([Reply::Nil, Reply::bulk("contents")].contains(&value), format!("a parcel has {value:?}"))?;
+    }
     check_census(&state.read_all(&census()))
 }
 

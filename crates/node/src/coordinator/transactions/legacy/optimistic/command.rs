@@ -10,6 +10,7 @@ use crate::state_machine::types::work;
 use proto::command::{Across, Command};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::limits::MAX_COPIED_BYTES;
 use proto::ops::{ItemPart, ListWrite, SetWrite, Step, StringWrite, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -83,7 +84,9 @@ impl CommandRun {
                 (query::read(&state, at.wall_ms(), read).reply, Vec::new())
             }
             Step::Write(write) => {
-                apply_split(&mut state, at, write).unwrap_or_else(|| (too_large(), Vec::new()))
+                let (reply, writes) = apply_split(&mut state, at, write, MAX_COPIED_BYTES);
+                let fits = writes.iter().all(|write| write.large_item().is_none());
+                if fits { (reply, writes) } else { (too_large(MAX_COPIED_BYTES), Vec::new()) }
             }
             Step::Publish(_) => (Reply::Int(0), Vec::new()),
         };

@@ -42,7 +42,7 @@ impl Copy {
     /// From the answer to `Command::Items`. The error is the answer for the client.
     pub(super) fn all_of(reply: &Reply) -> Result<Vec<Copy>, Reply> {
         if reply.weight_bytes() > MAX_COPIED_BYTES {
-            return Err(too_large());
+            return Err(too_large(MAX_COPIED_BYTES));
         }
         let time = |reply: &Reply| match reply {
             Reply::Int(time) => Some(Timestamp(time.unsigned_abs())),

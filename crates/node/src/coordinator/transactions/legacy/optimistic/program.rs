@@ -82,6 +82,10 @@ impl Originals for ByKey<'_> {
     fn share_a_shard(&self, _: &[&Bytes]) -> bool {
         false
     }
+
+    fn chunk_bytes(&self) -> Option<usize> {
+        None
+    }
 }
 
 /// What the shards were asked.

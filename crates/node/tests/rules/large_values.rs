@@ -1,0 +1,165 @@
+//! Values that the sequencer fetches and moves in chunks.
+
+use super::{A, B, CLIENT, each_leads_its_shard, in_the_end, is_news, reply_of, send_losing};
+use crate::cluster::lines::{script, transaction, words};
+use crate::cluster::{Cluster, text};
+use node::planted::Planted;
+use proto::command::Request;
+use proto::error::ErrorKind;
+use proto::ids::ConnectionId;
+use proto::limits::{DEFAULT_DEADLINE_MS, MAX_COPIED_BYTES};
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::sequencer::BatchMessage;
+use proto::versions::Versions;
+use std::cell::Cell;
+use std::rc::Rc;
+
+const ELEMENT_BYTES: usize = 100_000;
+/// Enough for four chunks.
+const ELEMENTS: i64 = 40;
+/// A key in each of five shards.
+const KEYS: [&str; 5] = ["f", "b", "c", "d", "a"];
+
+/// Repeats a command, with a different large element in place of `?`.
+fn fill(cluster: &mut Cluster, line: &str, count: i64) {
+    for number in 0..count {
+        let element = format!("{number}{}", "x".repeat(ELEMENT_BYTES));
+        assert!(!cluster.call(CLIENT, &line.replace('?', &element)).is_error(), "{line}");
+    }
+}
+
+fn with_list(elements: i64) -> Cluster {
+    let mut cluster = each_leads_its_shard(Planted::Nothing, Versions::OURS.newest);
+    fill(&mut cluster, "RPUSH c ?", elements);
+    cluster
+}
+
+fn rename() -> Request {
+    proto::commands::parse_request(&words("RENAME c a")).expect("a command").request
+}
+
+fn is_last_chunk(message: &Message) -> bool {
+    matches!(message, Message::Batch { message: BatchMessage::Prepare(part), .. }
+        if part.chunk.as_ref().is_some_and(|chunk| chunk.is_last))
+}
+
+fn lengths(cluster: &mut Cluster) -> [Reply; 2] {
+    ["LLEN c", "LLEN a"].map(|line| in_the_end(cluster, line))
+}
+
+#[test]
+fn every_type_passes_through_all_shards_of_five_nodes() {
+    let mut cluster = Cluster::new(5, 5).upgraded();
+    for (write, setup, read) in [
+        ("RPUSH f ?", "", "LRANGE f 0 -1"),
+        ("SADD f ?", "", "SMEMBERS f"),
+        ("ZADD f 1 ?", "", "ZRANGE f 0 -1 WITHSCORES"),
+        ("APPEND f ?", "", "GET f"),
+        ("HSET f ? v", "HSET f n v;HEXPIRE f 900 FIELDS 1 n", "HGETALL f;HPEXPIRETIME f FIELDS 1 n"),
+        ("XADD f * n ?", "XGROUP CREATE f g 0;XREADGROUP GROUP g c STREAMS f >", "XRANGE f - +;XPENDING f g"),
+    ] {
+        fill(&mut cluster, write, ELEMENTS);
+        for line in setup.split_terminator(';').chain(["EXPIRE f 1000"]) {
+            assert!(!cluster.call(CLIENT, line).is_error(), "{line}");
+        }
+        let read = |cluster: &mut Cluster| -> Vec<Reply> {
+            read.split(';').chain(["PEXPIRETIME f"]).map(|line| cluster.call(CLIENT, line)).collect()
+        };
+        let before = read(&mut cluster);
+        for (from, to) in KEYS.iter().zip(KEYS.iter().cycle().skip(1)) {
+            // This write outdates the copy that the sequencer has kept.
+            assert_eq!(cluster.call(CLIENT, &format!("RENAME {from} {{{from}}}")), Reply::OK);
+            assert_eq!(cluster.call(CLIENT, &format!("RENAME {{{from}}} {to}")), Reply::OK);
+        }
+        assert!(read(&mut cluster) == before, "{write}");
+        assert_eq!(["DBSIZE", "DEL f"].map(|line| cluster.call(CLIENT, line)), [1, 1].map(Reply::Int));
+    }
+}
+
+#[test]
+fn a_slow_transfer_extends_the_deadlines_of_the_requests_that_wait() {
+    let elements = (MAX_COPIED_BYTES / ELEMENT_BYTES) as i64 + 1;
+    let mut cluster = with_list(elements);
+    cluster.delay_ms = 30;
+    let (started_ms, request) = (cluster.now.wall_ms, cluster.send_request(CLIENT, rename()));
+    cluster.pass(200);
+    let (push, other) = (cluster.send(A, "RPUSH a late"), cluster.send(B, "MSET {a}1 1 {c}1 1"));
+    assert_eq!(reply_of(&mut cluster, CLIENT, request), Some(Reply::OK));
+    assert!(cluster.now.wall_ms > started_ms + DEFAULT_DEADLINE_MS + 1_000);
+    assert_eq!(reply_of(&mut cluster, A, push), Some(Reply::Int(elements + 1)));
+    assert_eq!(reply_of(&mut cluster, B, other), Some(Reply::OK));
+}
+
+#[test]
+fn later_commands_of_the_batch_see_the_whole_value() {
+    let mut cluster = with_list(ELEMENTS);
+    let moves = script("a c", "COPY c {a}copy;RPUSH c 1;RENAME c a;RPUSH a 2");
+    cluster.send_by(CLIENT, ConnectionId(2), Request::new(moves));
+    let request = cluster.send_request(CLIENT, transaction(vec![], &["RPUSH a 3", "LLEN {a}copy", "LLEN c"]));
+    let expected = [ELEMENTS + 3, ELEMENTS, 0].map(Reply::Int);
+    assert_eq!(cluster.reply_to(CLIENT, request), Reply::Array(expected.to_vec()));
+    assert_eq!(lengths(&mut cluster), [0, ELEMENTS + 3].map(Reply::Int));
+}
+
+#[test]
+fn a_stale_copy_is_not_moved() {
+    let mut cluster = with_list(ELEMENTS);
+    cluster.pass(100);
+    cluster.lost = Some(Box::new(|message| is_news(message, CLIENT, B)));
+    cluster.call(CLIENT, "LSET c 0 old");
+    cluster.call(CLIENT, "LSET c 0 new");
+    assert_eq!(cluster.call(CLIENT, "RENAME c a"), Reply::OK);
+    assert_eq!(cluster.call(A, "LINDEX a 0"), text("new"));
+}
+
+#[test]
+fn a_move_survives_the_restart_of_any_leader() {
+    for (node, is_client_told) in [(A, true), (B, true), (CLIENT, false)] {
+        let mut cluster = with_list(ELEMENTS);
+        let request = send_losing(&mut cluster, rename(), is_last_chunk, 60);
+        cluster.kill(node);
+        cluster.start(node);
+        if is_client_told {
+            assert_eq!(reply_of(&mut cluster, CLIENT, request), Some(Reply::OK));
+        }
+        assert_eq!(lengths(&mut cluster), [0, ELEMENTS].map(Reply::Int));
+    }
+}
+
+#[test]
+fn an_incomplete_move_has_no_effect() {
+    let mut cluster = with_list(ELEMENTS);
+    cluster.call(A, "RPUSH a old");
+    let request = send_losing(&mut cluster, rename(), is_last_chunk, 15_000);
+    assert_eq!(reply_of(&mut cluster, CLIENT, request), None);
+    assert_eq!(lengths(&mut cluster), [ELEMENTS, 1].map(Reply::Int));
+}
+
+#[test]
+fn a_script_lists_the_keys_of_remote_shards_although_chunks_are_lost() {
+    let mut cluster = Cluster::new(5, 5).upgraded();
+    KEYS.iter().for_each(|key| fill(&mut cluster, &format!("RPUSH {key} ?"), ELEMENTS));
+    let chunks = Rc::new(Cell::new(0));
+    let counter = chunks.clone();
+    cluster.lost = Some(Box::new(move |message| {
+        matches!(message, Message::Batch { message: BatchMessage::Chunk { .. }, .. })
+            && counter.replace(counter.get() + 1) % 3 == 1
+    }));
+    for key in KEYS {
+        let request =
+            cluster.send_request(CLIENT, Request::new(script("a c", &format!("DBSIZE;LLEN {key}"))));
+        assert_eq!(cluster.reply_to(CLIENT, request), Reply::Int(ELEMENTS));
+    }
+    assert!(chunks.get() > 0);
+}
+
+#[test]
+fn a_copy_counts_against_the_memory_limit_and_a_move_does_not() {
+    let mut cluster = Cluster::with_memory(3, 3, Some(12_000_000)).upgraded();
+    fill(&mut cluster, "RPUSH c ?", 100);
+    assert_eq!(cluster.fails(CLIENT, "COPY c a"), ErrorKind::OutOfMemory);
+    assert_eq!(cluster.call(CLIENT, "RENAME c a"), Reply::OK);
+    cluster.pass(500);
+    assert_eq!(cluster.call(CLIENT, "RPUSH a more"), Reply::Int(101));
+}
