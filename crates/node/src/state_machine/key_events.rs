@@ -84,10 +84,12 @@ impl ShardMachine {
             if before == after && !is_set_again {
                 continue;
             }
-            if before.is_none() {
+            let named = name(write, &key, before, after);
+            // Redis deletes the destination of these commands, and then creates it.
+            if before.is_none() || matches!(named, Some((_, "rename_to" | "copy_to"))) {
                 self.notify(KeyEvents::NEW, "new", &key);
             }
-            let Some((class, event)) = name(write, &key, before, after) else { continue };
+            let Some((class, event)) = named else { continue };
             let is_moved = is_move(event);
             if let Some((class, event)) = leading_event(write, after) {
                 self.notify(class, event, &key);
