@@ -75,9 +75,9 @@ pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;
 /// Bytes of the writes that store the results of one request's cross-shard commands, without the
 /// values that are sent in chunks.
 pub const MAX_SPLIT_WRITE_BYTES: usize = 2 * MAX_COPIED_BYTES;
-/// Bytes of memory of a value that the sequencer fetches from another node, of the whole shards
-/// that it fetches for one request, and of the values that one request moves to other shards. All
-/// cross-shard requests wait during a transfer.
+/// Bytes of memory of the large values that one batch fetches from other nodes, of the whole shards
+/// that it fetches, and of the values that one request moves to other shards. All cross-shard
+/// requests wait during a transfer.
 pub const MAX_TRANSFERRED_BYTES: usize = 1024 * 1024 * 1024;
 /// The sequencer sends and fetches larger values in chunks of about this size.
 pub const VALUE_CHUNK_BYTES: usize = 1024 * 1024;

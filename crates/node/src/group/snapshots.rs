@@ -135,7 +135,8 @@ impl Snapshots {
             let group = groups.get(&id)?;
             let durable = self.durable.get(&id).copied().unwrap_or_default();
             let may = !group.replica_ref().frozen() && !occupied(id) && group.applied() > durable;
-            may.then_some((id, group))
+            let is_staging = group.machine.as_shard().is_some_and(|shard| shard.is_staging());
+            (may && !is_staging).then_some((id, group))
         });
         let Some((id, group)) = due else { return false };
         let point = group.point();

@@ -53,6 +53,8 @@ pub(super) struct Fetcher {
     sent: u64,
     /// The bytes of all pages.
     page_bytes: usize,
+    /// The size of the newest copy of each key that was fetched in chunks.
+    large_bytes: BTreeMap<Bytes, usize>,
     /// Whether a shard was too large to fetch whole.
     pub(super) is_exhausted: bool,
 }
@@ -163,12 +165,16 @@ impl Fetcher {
         let Some(want) = self.wants.get_mut(&group) else { return false };
         let (missing, mut pinned) = (want.keys.len(), pinned.into_iter());
         for (key, excerpt, fetched) in items {
-            let item = item_of(&fetched, &mut pinned);
+            let mut item = item_of(&fetched, &mut pinned);
             // The reply may belong to an earlier batch, which needed less of the value.
             let suffices = excerpt.is_none() || excerpt.as_ref() == copies.excerpts.get(&key);
             let comes_locally = want.is_on_this_node && fetched == FetchedItem::TooLarge;
             if !suffices || comes_locally || !want.keys.remove(&key) {
                 continue;
+            }
+            if let (FetchedItem::Pinned(_), Some(large)) = (&fetched, &item) {
+                self.large_bytes.insert(key.clone(), large.heap_bytes());
+                item.take_if(|_| self.large_bytes.values().sum::<usize>() > MAX_TRANSFERRED_BYTES);
             }
             if item.is_none() && fetched != FetchedItem::Absent {
                 copies.keys.remove(&key);

@@ -24,13 +24,13 @@ use proto::sequencer::{BatchMessage, ChunkId, Excerpt, FetchedItem, ItemDigest};
 use proto::time::Mono;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
-use storage::state::{Cursor, Item, encode_chunk, encode_item};
+use storage::state::{Cursor, Item, LazyFree, encode_chunk, encode_item};
 
 /// The keys that are added to a page at a time.
 const KEYS_PER_STEP: usize = 2;
 /// A reply ends once it has pinned this many items.
 const PINS_PER_REPLY: usize = 4;
-/// A shard's items are unpinned after this long without a new pin or a request for a chunk.
+/// An item is unpinned after this long without a request for it, or for one pinned before it.
 const PIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A message between the sequencer and another worker of its node.
@@ -47,21 +47,21 @@ pub(crate) enum LendingMessage {
 pub(crate) struct Lender {
     /// The requests that wait for a replica to catch up: at most one for each shard.
     waiting: BTreeMap<GroupId, (CoreId, Timestamp)>,
-    pins: BTreeMap<GroupId, Pins>,
+    /// The pinned items of each shard, the oldest first.
+    pins: BTreeMap<GroupId, VecDeque<Pin>>,
 }
 
-/// The pinned items of one shard.
-#[derive(Debug, Default)]
-struct Pins {
-    /// With their digests, the oldest first.
-    items: VecDeque<(ItemDigest, Item)>,
+#[derive(Debug)]
+struct Pin {
+    digest: ItemDigest,
+    item: Item,
     used_at: Mono,
 }
 
 /// Builds one reply of a shard's leader.
 pub(crate) struct Supplier<'a> {
     group: GroupId,
-    pins: &'a mut Pins,
+    pins: &'a mut VecDeque<Pin>,
     chunk_bytes: usize,
     now: Mono,
     /// The items that this reply has pinned.
@@ -74,8 +74,13 @@ impl Lender {
     }
 
     /// Called once per tick.
-    pub(crate) fn unpin_unused(&mut self, now: Mono) {
-        self.pins.retain(|_, pins| now - pins.used_at < PIN_TIMEOUT);
+    pub(crate) fn unpin_unused(&mut self, now: Mono, lazy_free: &mut LazyFree) {
+        self.pins.retain(|_, pins| {
+            while let Some(pin) = pins.pop_front_if(|pin| now - pin.used_at >= PIN_TIMEOUT) {
+                lazy_free.take_value(&pin.item.value);
+            }
+            !pins.is_empty()
+        });
     }
 
     pub(crate) fn want(&mut self, from: CoreId, group: GroupId, since: Timestamp) {
@@ -156,12 +161,12 @@ impl Supplier<'_> {
 
     /// The reply to `ChunkWanted`.
     pub(crate) fn chunk(self, id: ChunkId) -> BatchMessage {
-        let Some((_, item)) = self.pins.items.iter().find(|(digest, _)| *digest == id.digest) else {
+        let Some(at) = self.pins.iter().position(|pin| pin.digest == id.digest) else {
             return BatchMessage::Chunk { shard: self.group, id, records: None, next: None };
         };
-        self.pins.used_at = self.now;
+        self.pins.range_mut(at..).for_each(|pin| pin.used_at = self.now);
         let mut records = BytesMut::new();
-        let next = encode_chunk(&mut records, item, id.offset as usize, self.chunk_bytes);
+        let next = encode_chunk(&mut records, &self.pins[at].item, id.offset as usize, self.chunk_bytes);
         BatchMessage::Chunk {
             shard: self.group,
             id,
@@ -178,12 +183,11 @@ impl Supplier<'_> {
             return FetchedItem::TooLarge;
         }
         let digest = item.digest(key).to_le_bytes();
-        self.pins.items.retain(|(other, _)| *other != digest);
-        if self.pins.items.len() >= MAX_PINNED_VALUES {
-            self.pins.items.pop_front();
+        self.pins.retain(|pin| pin.digest != digest);
+        if self.pins.len() >= MAX_PINNED_VALUES {
+            self.pins.pop_front();
         }
-        self.pins.items.push_back((digest, item.clone()));
-        self.pins.used_at = self.now;
+        self.pins.push_back(Pin { digest, item: item.clone(), used_at: self.now });
         self.pinned += 1;
         FetchedItem::Pinned(digest)
     }

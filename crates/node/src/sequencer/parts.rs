@@ -149,9 +149,12 @@ impl Batch {
         }
     }
 
-    /// Sends the next chunk to each shard that needs one. Returns `false` if a shard has had all
-    /// its chunks, and so could not decode one.
+    /// Sends the next chunk to each shard that needs one. Returns `false` if no client waits for
+    /// the values any more, or a shard has had all its chunks and so could not decode one.
     pub(super) fn send_chunks(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
+        if self.run.results.keys().all(|index| ctx.now.mono >= self.requests[*index].deadline) {
+            return false;
+        }
         for (&group, known) in self.participants.iter_mut().filter(|(_, known)| known.needs_chunks()) {
             if known.upload.is_finished() {
                 return false;

@@ -23,8 +23,9 @@ use std::sync::Arc;
 use storage::state::{Item, ShardState, SlotState};
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
-/// origins, the transactions without a sequencer, the batches, and the history of changes. Trailing
-/// parts that a shard does not use are omitted, so tables of earlier versions end before them.
+/// origins, the transactions without a sequencer, the batches, the history of changes, and the
+/// staged values. Trailing parts that a shard does not use are omitted, so tables of earlier
+/// versions end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -92,17 +93,18 @@ pub struct Frozen {
 impl StateMachine {
     /// A copy of the state as it is now, for a snapshot.
     pub fn freeze(&self) -> Frozen {
-        self.freeze_with(self.history())
+        let prepared = self.as_shard().and_then(|shard| shard.batches.prepared());
+        self.freeze_with(self.history(), &prepared.map_or_else(Vec::new, |prepared| prepared.staged.encode()))
     }
 
-    /// The same for a backup. A restored cluster has no use for the history of changes.
+    /// The same for a backup. A restored cluster has no use for the history or staged values.
     pub(crate) fn freeze_for_backup(&self) -> Frozen {
-        self.freeze_with(None)
+        self.freeze_with(None, &[])
     }
 
-    fn freeze_with(&self, history: Option<&ChangeHistory>) -> Frozen {
+    fn freeze_with(&self, history: Option<&ChangeHistory>, staged: &[Bytes]) -> Frozen {
         let slots = self.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
-        Frozen { slots, tables: self.tables(history), rebuilds: encode(self.rebuilds()) }
+        Frozen { slots, tables: self.tables(history, staged), rebuilds: encode(self.rebuilds()) }
     }
 
     /// The history of changes, if any key is watched.
@@ -111,7 +113,7 @@ impl StateMachine {
     }
 
     /// Everything that is not in slots, encoded.
-    fn tables(&self, history: Option<&ChangeHistory>) -> Bytes {
+    fn tables(&self, history: Option<&ChangeHistory>, staged: &[Bytes]) -> Bytes {
         match self {
             StateMachine::Shard(shard) => {
                 let tables = ShardTablesRef {
@@ -123,6 +125,9 @@ impl StateMachine {
                 };
                 match (shard.two_phase.is_empty(), shard.batches.is_unused()) {
                     _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
+                    _ if !staged.is_empty() => {
+                        encode(&(tables, &shard.two_phase, &shard.batches, history, staged))
+                    }
                     _ if history.is_some() => encode(&(tables, &shard.two_phase, &shard.batches, history)),
                     (true, true) => encode(&tables),
                     (false, true) => encode(&(tables, &shard.two_phase)),
@@ -162,8 +167,11 @@ impl StateMachine {
                     found
                 };
                 let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
-                let Some((batches, rest)) = optional::<Batches>(rest) else { return false };
-                let Some((history, _)) = optional(rest) else { return false };
+                let Some((mut batches, rest)) = optional::<Batches>(rest) else { return false };
+                let Some((history, rest)) = optional(rest) else { return false };
+                if !optional::<Vec<Bytes>>(rest).is_some_and(|(staged, _)| batches.restore_staged(&staged)) {
+                    return false;
+                }
                 let mut state = ShardState::new(shard.first, shard.count);
                 for (slot, content) in slots {
                     state.replace_slot(slot, content);
@@ -216,7 +224,7 @@ impl StateMachine {
     /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
-        hash.update(&self.tables(None));
+        hash.update(&self.tables(None, &[]));
         if let Some(history) = self.history() {
             hash.update(&encode(history.header()));
         }

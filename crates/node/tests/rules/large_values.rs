@@ -1,19 +1,25 @@
 //! Values that the sequencer fetches and moves in chunks.
 
-use super::{A, B, CLIENT, each_leads_its_shard, in_the_end, is_news, reply_of, send_losing};
+use super::{A, B, CLIENT, after, each_leads_its_shard, in_the_end, is_news, reply_of, send_losing};
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
+use bytes::{Bytes, BytesMut};
 use node::planted::Planted;
+use proto::batch::{BatchId, BatchPart, Effect, StagedChunk, StagedValue};
 use proto::command::Request;
 use proto::error::ErrorKind;
+use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_COPIED_BYTES};
+use proto::log_entry::LogEntry;
+use proto::ops::{KeyWrite, Write};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
+use storage::state::{Blob, Collection, Item, List, ListEnd, encode_chunk, encode_item};
 
 const ELEMENT_BYTES: usize = 100_000;
 /// Enough for four chunks.
@@ -39,9 +45,13 @@ fn rename() -> Request {
     proto::commands::parse_request(&words("RENAME c a")).expect("a command").request
 }
 
+fn chunk_of(message: &Message) -> Option<&StagedChunk> {
+    let Message::Batch { message: BatchMessage::Prepare(part), .. } = message else { return None };
+    part.chunk.as_ref()
+}
+
 fn is_last_chunk(message: &Message) -> bool {
-    matches!(message, Message::Batch { message: BatchMessage::Prepare(part), .. }
-        if part.chunk.as_ref().is_some_and(|chunk| chunk.is_last))
+    chunk_of(message).is_some_and(|chunk| chunk.is_last)
 }
 
 fn lengths(cluster: &mut Cluster) -> [Reply; 2] {
@@ -162,4 +172,45 @@ fn a_copy_counts_against_the_memory_limit_and_a_move_does_not() {
     assert_eq!(cluster.call(CLIENT, "RENAME c a"), Reply::OK);
     cluster.pass(500);
     assert_eq!(cluster.call(CLIENT, "RPUSH a more"), Reply::Int(101));
+}
+
+#[test]
+fn a_move_that_is_too_slow_ends_at_its_deadline() {
+    let (mut cluster, mut sent) = (with_list(3 * ELEMENTS), 0);
+    cluster.lost = Some(Box::new(move |message| {
+        let is_chunk = chunk_of(message).is_some();
+        sent += u32::from(is_chunk);
+        is_chunk && sent % 4 != 0
+    }));
+    let request = cluster.send_request(CLIENT, Request { deadline_ms: Some(400), ..rename() });
+    cluster.pass(15_000);
+    assert_eq!(reply_of(&mut cluster, CLIENT, request), None);
+    assert_eq!(lengths(&mut cluster), [3 * ELEMENTS, 0].map(Reply::Int));
+}
+
+#[test]
+fn chunks_survive_snapshots_and_a_part_that_has_lost_one_is_not_applied() {
+    let (proposed, key, mut list) = (Timestamp(10), Bytes::from("a"), List::default());
+    (0..3).for_each(|byte| list.push(ListEnd::Back, Blob::from(&vec![byte; ELEMENT_BYTES][..])));
+    let (item, id) =
+        (Item::new(list.into_value(), proposed, None), BatchId { time: proposed, ..BatchId::default() });
+    let write = Write::Key(KeyWrite::Restore { item: encode_item(&key, &Item::string(b"", proposed)), key });
+    let effects = vec![Effect { write, cause: None, staged: Some(StagedValue { index: 0, bytes: 1 }) }];
+    let prepare = |part| LogEntry::BatchPrepare { proposed, part: Box::new(BatchPart { id, ..part }) };
+    let mut entries =
+        vec![prepare(BatchPart { attempt: 1, time: proposed, effects, ..BatchPart::default() })];
+    for offset in 0..3 {
+        let mut records = BytesMut::new();
+        let is_last = encode_chunk(&mut records, &item, offset, 0).is_none();
+        let chunk = Some(StagedChunk { records: records.freeze(), is_last });
+        entries.push(prepare(BatchPart { attempt: 2 + offset as u32, chunk, ..BatchPart::default() }));
+    }
+    entries.push(LogEntry::BatchOutcome { is_awaited: true, proposed, id, committed: Some(proposed) });
+    let value_after = |entries: &[LogEntry]| {
+        Some(after(Planted::Nothing, entries).as_shard()?.state.get(b"a")?.value.clone())
+    };
+    assert!(value_after(&entries) == Some(item.value));
+    for lost in 1..=3 {
+        assert!(value_after(&[&entries[..lost], &entries[lost + 1..]].concat()).is_none(), "chunk {lost}");
+    }
 }

@@ -136,7 +136,7 @@ impl Core {
     /// Runs the sequencer's timers, and asks for overdue outcomes. Called once per tick.
     pub(in crate::core) fn tick_batches(&mut self) {
         let tick = self.config.tick;
-        self.lender.unpin_unused(self.now.mono);
+        self.lender.unpin_unused(self.now.mono, &mut self.remains);
         self.with_sequencer(|sequencer, ctx| sequencer.tick(tick, ctx));
         let Some((_, home_leader)) = self.routing.group_leader(HOME) else { return };
         for message in self.groups.values().filter_map(|group| group.overdue_outcome(self.now.mono)) {

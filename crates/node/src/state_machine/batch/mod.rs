@@ -27,6 +27,7 @@ use proto::batch::{BatchCommit, BatchId, BatchPart};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::key_events::KeyEvents;
+use proto::limits::{MAX_BUSY_MS, VALUE_CHUNK_BYTES};
 use proto::outcome::Outcome;
 use proto::sequencer::HOME;
 use serde::{Deserialize, Serialize};
@@ -106,6 +107,11 @@ impl Batches {
         self.prepared.as_deref()
     }
 
+    /// Adds the staged values of a snapshot to its part. Returns whether they are valid.
+    pub(super) fn restore_staged(&mut self, encoded: &[Bytes]) -> bool {
+        self.prepared.as_mut().is_none_or(|prepared| prepared.staged.restore(encoded))
+    }
+
     /// The greatest ID whose outcome is in the log.
     pub fn decided(&self) -> BatchId {
         self.decided
@@ -173,6 +179,15 @@ impl ShardMachine {
         }
     }
 
+    /// Whether large values are arriving in chunks, and their batch is not overdue. A snapshot
+    /// would have to encode them in one step.
+    pub(crate) fn is_staging(&self) -> bool {
+        self.batches.prepared().is_some_and(|prepared| {
+            prepared.staged.bytes() >= VALUE_CHUNK_BYTES as u64
+                && self.state.last().wall_ms() < prepared.locked_at.wall_ms() + 2 * MAX_BUSY_MS
+        })
+    }
+
     /// Stores a part, or replaces or extends an earlier attempt.
     pub(super) fn prepare_batch(&mut self, at: Timestamp, part: BatchPart) -> Option<BatchProgress> {
         let is_allowed = match self.batches.prepared() {
@@ -185,7 +200,7 @@ impl ShardMachine {
         if let Some(chunk) = &part.chunk {
             reached(Mark::ChunkStaged);
             let prepared = self.batches.prepared.as_mut()?;
-            prepared.staged.add(chunk);
+            prepared.staged.add(chunk, part.attempt == prepared.part.attempt + 1);
             prepared.part.attempt = part.attempt;
             return Some(BatchProgress::Prepared);
         }
@@ -206,6 +221,7 @@ impl ShardMachine {
         }
         prepared.part = part;
         prepared.staged.discard(self.state.lazy_free());
+        prepared.staged = StagedValues::for_part(&prepared.part);
         prepared.notifications = Some(self.notifications);
         prepared.find_next_expiry(&self.state);
         self.batches.prepared = Some(prepared);
@@ -254,6 +270,8 @@ impl ShardMachine {
         self.batches.begin_use(at);
         self.batches.decided = self.batches.decided.max(id);
         let mut prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
+        // A forced recovery can lose chunks of a committed part. The whole part is lost then.
+        let committed = committed.filter(|_| !prepared.staged.are_missing(&prepared.part));
         if let Some(committed) = committed {
             // The writes are applied without the history, which has them from the trial run.
             let mut history = self.history.take();

@@ -15,17 +15,3 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap
     let decode = |(key, item): (Bytes, Bytes)| Ok((key, decode_item(&item).map_err(D::Error::custom)?));
     Vec::deserialize(from)?.into_iter().map(decode).collect()
 }
-
-/// The same for a sequence of items alone.
-pub(super) mod without_keys {
-    use super::{Bytes, Deserialize, Deserializer, Error, Item, Serializer, decode_item, encode_item};
-
-    pub(in super::super) fn serialize<S: Serializer>(items: &[Item], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(items.iter().map(|item| encode_item(&[], item)))
-    }
-
-    pub(in super::super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Item>, D::Error> {
-        let decode = |item: Bytes| decode_item(&item).map_err(D::Error::custom);
-        Vec::deserialize(from)?.into_iter().map(decode).collect()
-    }
-}

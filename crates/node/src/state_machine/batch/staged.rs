@@ -4,18 +4,22 @@
 //!
 //! Invariant: no effect uses a value before all chunks are present.
 
-use super::saved_items;
+use bytes::Bytes;
 use proto::batch::{BatchPart, Effect, StagedChunk};
+use proto::limits::MAX_TRANSFERRED_BYTES;
 use proto::ops::{KeyWrite, Write};
 use serde::{Deserialize, Serialize};
-use storage::state::{Item, LazyFree, ShardState, decode_chunk};
+use storage::state::{Item, LazyFree, ShardState, decode_chunk, decode_item, encode_item};
 
 /// The values that have arrived for one part.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StagedValues {
-    #[serde(with = "saved_items::without_keys")]
+    /// Snapshots store them separately (`encode`). Digests and backups do not need them.
+    #[serde(skip)]
     items: Vec<Item>,
     progress: Progress,
+    /// The memory that they use when they are complete.
+    bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,13 +27,22 @@ enum Progress {
     #[default]
     Incomplete,
     Complete,
-    /// A chunk could not be decoded, so this part cannot commit.
+    /// A chunk was skipped or could not be decoded, so this part cannot commit.
     Invalid,
 }
 
 impl StagedValues {
-    pub(super) fn add(&mut self, chunk: &StagedChunk) {
-        if self.progress != Progress::Incomplete || decode_chunk(&mut self.items, &chunk.records).is_err() {
+    /// The state before the first chunk of this part.
+    pub(super) fn for_part(part: &BatchPart) -> StagedValues {
+        let values = part.effects.iter().filter_map(|effect| effect.staged);
+        let bytes = values.map(|value| value.bytes.min(MAX_TRANSFERRED_BYTES as u64)).sum();
+        StagedValues { bytes, ..StagedValues::default() }
+    }
+
+    /// Adds a chunk. `is_next`: its attempt directly follows the last one.
+    pub(super) fn add(&mut self, chunk: &StagedChunk, is_next: bool) {
+        let is_expected = is_next && self.progress == Progress::Incomplete;
+        if !is_expected || decode_chunk(&mut self.items, &chunk.records).is_err() {
             self.progress = Progress::Invalid;
         } else if chunk.is_last {
             self.progress = Progress::Complete;
@@ -52,45 +65,24 @@ impl StagedValues {
         }
     }
 
-    /// The memory that the values use.
+    /// The memory that is reserved for the values.
     pub(crate) fn bytes(&self) -> u64 {
-        self.items.iter().map(|item| item.heap_bytes() as u64).sum()
+        self.bytes
+    }
+
+    /// The values for a snapshot. This takes time in proportion to their size.
+    pub(in crate::state_machine) fn encode(&self) -> Vec<Bytes> {
+        self.items.iter().map(|item| encode_item(&[], item)).collect()
+    }
+
+    /// The reverse of `encode`. Returns whether the values are valid.
+    pub(super) fn restore(&mut self, encoded: &[Bytes]) -> bool {
+        self.items = encoded.iter().map_while(|item| decode_item(item).ok()).collect();
+        self.items.len() == encoded.len()
     }
 
     /// Frees the values in the background.
     pub(super) fn discard(&mut self, lazy_free: &mut LazyFree) {
         std::mem::take(self).items.iter().for_each(|item| lazy_free.take_value(&item.value));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use bytes::{Bytes, BytesMut};
-    use proto::hlc::Timestamp;
-    use storage::state::{Blob, Collection, List, ListEnd, encode_chunk};
-
-    #[test]
-    fn a_value_survives_a_snapshot_between_any_two_chunks() {
-        let mut list = List::default();
-        (0..5).for_each(|byte| list.push(ListEnd::Back, Blob::from(&vec![byte; 70_000][..])));
-        let item = Item::new(list.into_value(), Timestamp(7), Some(9));
-        let (mut staged, mut next) = (StagedValues::default(), Some(0));
-        while let Some(offset) = next {
-            assert_eq!(staged.progress, Progress::Incomplete);
-            let mut records = BytesMut::new();
-            next = encode_chunk(&mut records, &item, offset, 0);
-            staged.add(&StagedChunk { records: records.freeze(), is_last: next.is_none() });
-            staged = postcard::from_bytes(&postcard::to_stdvec(&staged).expect("encodes")).expect("decodes");
-        }
-        assert!((staged.items, staged.progress) == (vec![item], Progress::Complete));
-    }
-
-    #[test]
-    fn values_with_an_invalid_chunk_never_become_complete() {
-        let mut staged = StagedValues::default();
-        staged.add(&StagedChunk { records: Bytes::from_static(b"?"), is_last: false });
-        staged.add(&StagedChunk { records: Bytes::new(), is_last: true });
-        assert_eq!(staged.progress, Progress::Invalid);
     }
 }
