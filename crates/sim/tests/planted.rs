@@ -236,7 +236,7 @@ fn a_read_under_a_lease_that_expired_during_a_pause_is_caught() {
 
 #[test]
 fn reordered_pipelined_reads_are_caught() {
-    is_caught(Planted::ReadsOutOfOrder, 147);
+    is_caught(Planted::ReadsOutOfOrder, 25);
 }
 
 #[test]
