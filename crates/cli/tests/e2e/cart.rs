@@ -171,8 +171,9 @@ fn cart_edits_on_both_sides_of_a_partition_merge() {
     for shape in [Shape::Set, Shape::List] {
         settles(&cluster, "both", shape, &["milk", "pears", "plums"]);
     }
-    // A node is killed, and the session continues on the next one.
-    let mut moving = cart(&cluster, "both", Shape::Set, 2, "moving");
+    // A node is killed, and the session continues on the next one. That requires a second copy of
+    // its writes.
+    let mut moving = Cart::of("both", Shape::Set, pinned(&cluster, 2, "moving").with_acks(Some(2)));
     moving.put("tea").expect("accepted");
     moving.items().expect("read");
     cluster.kill(2);
