@@ -263,6 +263,13 @@ def approximate_xtrim(case: Case) -> bool:
     return case.named("XTRIM") and case.command.has("~") and both_counted and int(case.quartet.data) < int(case.redis.data)
 
 
+@effect
+def approximate_xtrim_after_xsetid(case: Case) -> bool:
+    """Those hundreds count from the first entry ever added, so ENTRIESADDED moves them. Redis's nodes do not move."""
+    is_moved = any(each.has("ENTRIESADDED") and each.keys == case.command.keys for each, _ in case.history)
+    return case.named("XTRIM") and case.command.has("~") and case.redis.kind == case.quartet.kind == ":" and is_moved
+
+
 @hidden
 def approximate_xadd(case: Case) -> PartPredicate | None:
     """The same holds for XADD."""
