@@ -33,10 +33,13 @@ fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_lo
     // The first comes back. A fourth node takes over from the second, which leaves.
     let _first = cluster.spawn(0, &[]);
     let _fourth = cluster.spawn(3, &["--join", &cluster.address(0, 200), "--zone", "elsewhere"]);
-    cluster.until(3, "the fourth node", |status| {
-        let nodes = status["nodes"].as_array();
-        nodes.is_some_and(|nodes| nodes.len() == 4 && nodes.iter().all(|node| node["state"] == "up"))
-    });
+    // A node rejects `leave` until it has heard from the fourth one itself.
+    for at in 0..4 {
+        cluster.until(at, "the fourth node", |status| {
+            let nodes = status["nodes"].as_array();
+            nodes.is_some_and(|nodes| nodes.len() == 4 && nodes.iter().all(|node| node["state"] == "up"))
+        });
+    }
     let rejected = cluster.quartet(0, &["leave", "9"]);
     expect_exit(&rejected, 2);
     assert!(stderr(&rejected).contains("no node 9"), "{}", stderr(&rejected));
