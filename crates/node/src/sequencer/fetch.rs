@@ -154,7 +154,7 @@ impl Fetcher {
     }
 
     /// Handles a reply with keys. Returns whether any of them was missing.
-    fn items_arrived(
+    pub(super) fn items_arrived(
         &mut self,
         group: GroupId,
         as_of: Timestamp,

@@ -31,7 +31,7 @@ const KEYS_PER_STEP: usize = 2;
 /// A reply ends once it has pinned this many items.
 const PINS_PER_REPLY: usize = 4;
 /// An item is unpinned after this long without a request for it, or for one pinned before it.
-const PIN_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const PIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A message between the sequencer and another worker of its node.
 #[derive(Debug)]
@@ -102,7 +102,7 @@ impl Lender {
     }
 }
 
-fn image_of(shard: &ShardMachine) -> Image {
+pub(super) fn image_of(shard: &ShardMachine) -> Image {
     Image {
         state: shard.state.overlay(),
         saved: shard.batches.prepared().map(|prepared| prepared.saved.clone()).unwrap_or_default(),

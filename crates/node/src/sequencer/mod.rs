@@ -27,6 +27,8 @@ pub(crate) mod lending;
 mod parts;
 mod programs;
 mod queue;
+#[cfg(test)]
+mod transfer_tests;
 mod upload;
 mod votes;
 mod watches;

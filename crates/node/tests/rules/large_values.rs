@@ -1,16 +1,17 @@
 //! Values that the sequencer fetches and moves in chunks.
 
-use super::{A, B, CLIENT, after, each_leads_its_shard, in_the_end, is_news, reply_of, send_losing};
+use super::{A, B, CLIENT, after, each_leads_its_shard, group, in_the_end, is_news, reply_of, send_losing};
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use bytes::{Bytes, BytesMut};
+use node::io::Input;
 use node::planted::Planted;
 use proto::batch::{BatchId, BatchPart, Effect, StagedChunk, StagedValue};
 use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
-use proto::limits::{DEFAULT_DEADLINE_MS, MAX_COPIED_BYTES};
+use proto::limits::{DEFAULT_DEADLINE_MS, MAX_COPIED_BYTES, MAX_SPLIT_WRITE_BYTES, MAX_VALUE_BYTES};
 use proto::log_entry::LogEntry;
 use proto::ops::{KeyWrite, Write};
 use proto::peer::Message;
@@ -19,6 +20,7 @@ use proto::sequencer::BatchMessage;
 use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
+use storage::disk::Disk;
 use storage::state::{Blob, Collection, Item, List, ListEnd, encode_chunk, encode_item};
 
 const ELEMENT_BYTES: usize = 100_000;
@@ -172,6 +174,54 @@ fn a_copy_counts_against_the_memory_limit_and_a_move_does_not() {
     assert_eq!(cluster.call(CLIENT, "RENAME c a"), Reply::OK);
     cluster.pass(500);
     assert_eq!(cluster.call(CLIENT, "RPUSH a more"), Reply::Int(101));
+}
+
+#[test]
+fn only_small_values_move_to_a_full_disk() {
+    let set_free_space = |cluster: &mut Cluster, free_bytes| {
+        cluster.inputs.extend([A, B, CLIENT].map(|at| (at, Input::DiskSpace { free_bytes })));
+        cluster.pass(1_000);
+    };
+    let mut cluster = with_list(ELEMENTS);
+    cluster.call(CLIENT, "SET {c}small 1");
+    set_free_space(&mut cluster, 200 << 20);
+    assert_eq!(cluster.fails(CLIENT, "RENAME c a"), ErrorKind::DiskFull);
+    assert_eq!(cluster.call(CLIENT, "RENAME {c}small {a}small"), Reply::OK);
+    assert_eq!(lengths(&mut cluster), [ELEMENTS, 0].map(Reply::Int));
+    set_free_space(&mut cluster, 1 << 30);
+    assert_eq!(cluster.call(CLIENT, "RENAME c a"), Reply::OK);
+    assert_eq!(lengths(&mut cluster), [0, ELEMENTS].map(Reply::Int));
+}
+
+#[test]
+fn a_script_that_moves_too_many_bytes_of_elements_has_no_effect() {
+    let mut cluster = with_list(0);
+    cluster.call(CLIENT, &format!("RPUSH c {}", "x".repeat(MAX_VALUE_BYTES)));
+    let round_trips = "RPOPLPUSH c a;RPOPLPUSH a c;".repeat(MAX_SPLIT_WRITE_BYTES / MAX_VALUE_BYTES / 2);
+    let moves = script("a c", &format!("{round_trips}RPOPLPUSH c a;LLEN a"));
+    let request = cluster.send_request(CLIENT, Request::new(moves));
+    let reply = format!("{:?}", cluster.reply_to(CLIENT, request));
+    assert!(reply.contains(&format!("more than {MAX_SPLIT_WRITE_BYTES} bytes")), "{reply}");
+    assert_eq!(lengths(&mut cluster), [1, 0].map(Reply::Int));
+}
+
+#[test]
+fn a_snapshot_waits_until_no_value_is_staged() {
+    let has_snapshot = |cluster: &mut Cluster| {
+        let files = cluster.data_dirs[A].list().expect("in memory");
+        files.iter().any(|name| name.starts_with(&format!("snapshot-{}-", group(A))))
+    };
+    let mut cluster = with_list(ELEMENTS);
+    cluster.lost = Some(Box::new(is_last_chunk));
+    cluster.send_by(CLIENT, ConnectionId(2), rename());
+    cluster.pass(50);
+    // These writes make the log larger than the state.
+    fill(&mut cluster, "SET {a}other ?", ELEMENTS);
+    cluster.pass(300);
+    assert!(!has_snapshot(&mut cluster));
+    cluster.lost = None;
+    cluster.pass(3_000);
+    assert!(has_snapshot(&mut cluster));
 }
 
 #[test]
