@@ -66,6 +66,8 @@ class Checker:
         self.stuck = False
         # Known differences that show only in the stored data, by key.
         self.hidden: dict[bytes, tuple[str, known.PartPredicate]] = {}
+        # For streams that an approximate XTRIM left with different lengths: the exact command.
+        self.exact_trims: dict[bytes, Command] = {}
 
     def record(self, command: Command, context: Context) -> None:
         self.history.append((command, context))
@@ -93,6 +95,8 @@ class Checker:
             self.statistics.known[entry.name] += 1
             if entry.diverges:
                 self.distrust(command)
+            if exact := known.exact_trim(case):
+                self.exact_trims[command.keys[0]] = exact
         else:
             self.fail(command, context, redis, quartet)
             self.distrust(command)
@@ -123,6 +127,7 @@ class Checker:
         self.suspect.update(command.keys)
         for key in command.keys:
             self.hidden.pop(key, None)
+            self.exact_trims.pop(key, None)
         self.all_suspect |= command.name in ("FLUSHALL", "FLUSHDB")
 
     def fail(self, command: Command, context: Context, redis: object, quartet: object, what: str = "") -> None:
@@ -186,6 +191,8 @@ class Checker:
 
     def resynchronize(self, databases: list[Client], database: int) -> None:
         """`databases` has an idle client for each database."""
+        for trim in () if self.all_suspect else self.exact_trims.values():
+            self.check_trim(databases[database], trim)
         for client in databases if self.all_suspect else [databases[database]] if self.suspect else []:
             for key, case in self.differing(client, self.all_keys(client) if self.all_suspect else self.suspect).items():
                 if key in self.hidden and not self.all_suspect:
@@ -194,7 +201,13 @@ class Checker:
                     if not all(accepts(*part) for part in self.unexplained(case)):
                         self.fail(case.command, case.context, case.redis, case.quartet, "stored data differs: ")
                 self.delete(client, key)
-        self.suspect, self.all_suspect, self.hidden = set(), False, {}
+        self.suspect, self.all_suspect, self.hidden, self.exact_trims = set(), False, {}, {}
+
+    def check_trim(self, client: Client, exact: Command) -> None:
+        """Checks that an approximate trim has removed no entry that the exact one keeps."""
+        redis, quartet = (connection.pipeline([exact.argv, (b"XLEN", *exact.keys)])[1] for connection in client.both)
+        if redis != quartet:
+            self.fail(exact, client.context, redis, quartet, "the length differs after ")
 
     def delete(self, client: Client, key: bytes) -> None:
         self.history.append((command("DEL", key, keys=(key,)), client.context))

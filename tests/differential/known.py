@@ -270,6 +270,18 @@ def approximate_xtrim_after_xsetid(case: Case) -> bool:
     return case.named("XTRIM") and case.command.has("~") and case.redis.kind == case.quartet.kind == ":" and is_moved
 
 
+def exact_trim(case: Case) -> Command | None:
+    """An approximate XTRIM without `~` and LIMIT. After it, the lengths must agree.
+
+    This bounds the two entries above, unless a later command of the batch uses the stream.
+    """
+    if not (case.named("XTRIM") and case.command.has("~") and case.redis.kind == case.quartet.kind == ":"):
+        return None
+    upper = case.command.upper
+    kept = (word for at, word in enumerate(case.command.argv) if word != b"~" and b"LIMIT" not in upper[at - 1 : at + 1])
+    return Command(tuple(kept), case.command.keys)
+
+
 @hidden
 def approximate_xadd(case: Case) -> PartPredicate | None:
     """The same holds for XADD."""
