@@ -280,6 +280,9 @@ impl RespFrontend {
         achieved: Achieved,
         now: Mono,
     ) {
+        if achieved.is_batched && matches!(outcome, Outcome::Done { .. }) {
+            self.admission.record_batched();
+        }
         if !self.audited.is_empty() {
             self.audit_completed(connection, request, &outcome);
         }

@@ -28,6 +28,10 @@
 //! with the unloaded latency of its kind. The limit is a small multiple of that number, with a
 //! floor that keeps WAL batches large enough to amortize the fsync.
 //!
+//! **Cross-shard batches.** The sequencer runs one batch at a time, and each costs two log entries
+//! per shard. So the floor rises to the batched commands that complete in one window, up to a full
+//! batch. Slow commands do not raise it: their deadlines would expire at the sequencer.
+//!
 //! **Unloaded latency.** The minimum observed latency is used, and decays slowly. While commands
 //! are queued, the frontend periodically lowers the limit for one window (a *probe*) to measure it
 //! again.
@@ -44,8 +48,8 @@ pub(super) mod scheduling;
 use proto::error::{ErrorKind, Failure};
 use proto::level::Level;
 use proto::limits::{
-    DEFAULT_DEADLINE_MS, MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_DEADLINE_MS,
-    MAX_READ_AHEAD_BYTES,
+    DEFAULT_DEADLINE_MS, MAX_BATCH_REQUESTS, MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES,
+    MAX_DEADLINE_MS, MAX_READ_AHEAD_BYTES,
 };
 use proto::time::Mono;
 use std::time::Duration;
@@ -91,6 +95,8 @@ pub(crate) struct Admission {
     window_began: Mono,
     /// The total unloaded latency of the commands completed in this window.
     volume: Duration,
+    /// The commands that the sequencer has executed in this window.
+    batched: u32,
     /// Commands that would be in flight without queueing.
     busy: usize,
     /// The start of the last probe, or the end of the last window without queued commands.
@@ -106,6 +112,7 @@ impl Admission {
             kinds: vec![[UNKNOWN; Level::ALL.len()]; rows],
             window_began: Mono::default(),
             volume: Duration::ZERO,
+            batched: 0,
             busy: 0,
             last_probe: Mono::default(),
         }
@@ -135,6 +142,11 @@ impl Admission {
         self.volume += kind.unloaded.min(took);
     }
 
+    /// Records that the sequencer has executed a command.
+    pub(crate) fn record_batched(&mut self) {
+        self.batched = self.batched.saturating_add(1);
+    }
+
     /// Recomputes the limit if a window has passed. `has_queue`: commands wait for admission.
     pub(crate) fn tick(&mut self, has_queue: bool, now: Mono) {
         let elapsed = now - self.window_began;
@@ -146,8 +158,11 @@ impl Admission {
             let higher = kind.unloaded.saturating_add(kind.unloaded / DECAY_DIVISOR);
             kind.unloaded = std::mem::replace(&mut kind.shortest, Duration::MAX).min(higher);
         }
-        let volume = std::mem::take(&mut self.volume);
-        let busy = usize::try_from(volume.as_nanos() / elapsed.as_nanos()).unwrap_or(MAX_COMMANDS_IN_FLIGHT);
+        let average = |volume: Duration| {
+            usize::try_from(volume.as_nanos() / elapsed.as_nanos()).unwrap_or(MAX_COMMANDS_IN_FLIGHT)
+        };
+        let batch_floor = average(WINDOW * std::mem::take(&mut self.batched)).min(MAX_BATCH_REQUESTS);
+        let busy = average(std::mem::take(&mut self.volume)).max(batch_floor / GAIN);
         // The estimate rises at once and falls slowly.
         self.busy = busy.max(self.busy - self.busy.div_ceil(8));
         if !has_queue {
@@ -223,6 +238,23 @@ mod tests {
         );
         windows(&mut admission, &mut now, 50, 1, 90 * MS, true);
         assert_eq!(admission.limit, MIN_LIMIT);
+    }
+
+    #[test]
+    fn only_fast_batched_commands_raise_the_limit_and_at_most_to_one_batch() {
+        for (count, elapsed, limit) in [
+            (100, WINDOW, MIN_LIMIT),
+            (600, WINDOW, 600),
+            (600, 10 * WINDOW, MIN_LIMIT),
+            (9_000, WINDOW, MAX_BATCH_REQUESTS),
+        ] {
+            let (mut admission, mut now) = (Admission::new(1), Mono(0) + elapsed);
+            (0..count).for_each(|_| admission.record_batched());
+            admission.tick(true, now);
+            assert_eq!(admission.limit, limit);
+            windows(&mut admission, &mut now, 20, 1, MS, true);
+            assert_eq!(admission.limit, MIN_LIMIT);
+        }
     }
 
     #[test]
