@@ -169,3 +169,14 @@ fn waiting_times_are_not_checked_while_a_node_is_behind_its_clock() {
 fn a_retried_weak_write_counts_once_after_many_later_writes() {
     passes_in(8_100_588, Options::default());
 }
+
+/// A graceful stop ended just before the simulator checked waiting times, so the only replica of a
+/// shard was down.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn waiting_times_are_checked_only_after_a_stopped_node_has_restarted() {
+    passes_in(
+        480_003_451,
+        Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
+    );
+}

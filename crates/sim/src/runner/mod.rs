@@ -241,6 +241,10 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         let settles_at = world.now();
         run_until_quiescent(world, settles_at);
     }
+    while world.failure.is_none() && !world.prepare_contention() {
+        let stopped_at = world.now();
+        run_until_quiescent(world, stopped_at);
+    }
     if world.failure.is_none() && world.contend() {
         world.workload.stats.has_contended = true;
         let ended_at = world.now();

@@ -109,18 +109,26 @@ impl World {
         self.transacting.iter_mut().for_each(|all| all.leaders_known_at = known_at);
     }
 
+    /// Waits until no core is delayed. Returns `false` if a graceful stop has ended meanwhile, so
+    /// that the cluster must converge again.
+    pub(crate) fn prepare_contention(&mut self) -> bool {
+        let stopping = self.stopping_nodes();
+        self.machines.iter_mut().for_each(|machine| machine.schedule_cores_promptly());
+        self.run_until(self.now().after(MAX_DELAY_US * 1_000));
+        self.stopping_nodes() >= stopping
+    }
+
+    fn stopping_nodes(&self) -> usize {
+        self.machines.iter().flat_map(|machine| &machine.process).filter(|process| process.stopping).count()
+    }
+
     /// Runs the phase, if the cluster has a sequencer and its time agrees with the clocks. Returns
     /// whether it did.
     pub(crate) fn contend(&mut self) -> bool {
-        self.machines.iter_mut().for_each(|machine| machine.schedule_cores_promptly());
-        // A core may already be delayed.
-        self.run_until(self.now().after(MAX_DELAY_US * 1_000));
         let serving: Vec<usize> =
             (0..self.nodes()).filter(|node| self.serving_process(*node).is_some()).collect();
         // A graceful stop that began in the safety phase is still a fault.
-        let is_stopping =
-            self.machines.iter().flat_map(|machine| &machine.process).any(|process| process.stopping);
-        let is_possible = !is_stopping
+        let is_possible = self.stopping_nodes() == 0
             && serving.iter().all(|node| {
                 self.has_sequencer(*node) && !self.is_ahead_of_clock(*node) && !self.is_behind_clock(*node)
             });
