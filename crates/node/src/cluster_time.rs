@@ -101,11 +101,17 @@ impl ClockHealth {
 /// A forward jump of cluster time. The skipped span has not really elapsed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Step {
-    from_ms: u64,
-    to_ms: u64,
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
 }
 
 impl Step {
+    /// The part of the step that has happened by `at`. A worker learns of a step before it reads
+    /// its clock again, and a better estimate can set the time back.
+    pub fn until(self, at: Timestamp) -> Step {
+        Step { to_ms: self.to_ms.min(at.wall_ms()), ..self }
+    }
+
     /// How many milliseconds of the step are ahead of a log whose newest entry is at `last`. A
     /// difference within the clock offset allowed between two leaders is not a step.
     pub fn ahead_of(self, last: Timestamp) -> u64 {

@@ -310,9 +310,9 @@ impl LeaderState {
     }
 
     /// If the time was set forward since the shard's last entry, the next entry records by how
-    /// much.
-    pub fn keep_step(&mut self, step: Step, last: Timestamp) {
-        let by_ms = step.ahead_of(last.max(self.proposed));
+    /// much. That entry gets the time `at`, so no part of the step is recorded twice.
+    pub fn keep_step(&mut self, step: Step, last: Timestamp, at: Timestamp) {
+        let by_ms = step.until(at).ahead_of(last.max(self.proposed));
         if by_ms > 0 && !matches!(self.proposals.front(), Some(Proposal::Stepped(_))) {
             reached(Mark::StepTold);
             let proposal = Proposal::Stepped(by_ms);
@@ -523,6 +523,20 @@ mod tests {
         assert!(!leader_state.proposals_wait());
         leader_state.want_time(Timestamp(8));
         assert!(leader_state.proposals_wait());
+    }
+
+    #[test]
+    fn time_step_is_logged_once_and_only_after_the_time_has_moved() {
+        let (before, after) = (Timestamp::from_wall_ms(1_000), Timestamp::from_wall_ms(9_000));
+        let mut leader_state = LeaderState::default();
+        let mut entries_at = |at: Timestamp| -> Vec<LogEntry> {
+            leader_state.keep_step(Step { from_ms: 1_000, to_ms: 9_000 }, before, at);
+            let batch = leader_state.next_batch(Mono(0), false, || at, |_, _| Admission::Propose);
+            batch.entries.iter().map(|entry| postcard::from_bytes(entry).unwrap()).collect()
+        };
+        assert_eq!(entries_at(before), []);
+        assert_eq!(entries_at(after), [LogEntry::Stepped { proposed: after, by_ms: 8_000 }]);
+        assert_eq!(entries_at(after), []);
     }
 
     #[test]

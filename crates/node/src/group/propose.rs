@@ -73,8 +73,8 @@ impl Group {
             sandbox: None,
             discarded: Vec::new(),
         });
-        if admitter.is_some() {
-            self.leader_state.keep_step(ctx.step, self.machine.last());
+        if let Some(admitter) = &admitter {
+            self.leader_state.keep_step(ctx.step, self.machine.last(), admitter.at);
         }
         let EncodedBatch { entries, prepares } = self.leader_state.next_batch(
             now.mono,
