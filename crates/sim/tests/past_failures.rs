@@ -180,3 +180,24 @@ fn waiting_times_are_checked_only_after_a_stopped_node_has_restarted() {
         Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
     );
 }
+
+/// The checker took a chunk of a large value for a new attempt, and forgot the part's writes.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_write_in_a_part_with_chunks_is_ordered_at_its_commit_time() {
+    passes_in(
+        480_007_716,
+        Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
+    );
+}
+
+/// Time stepped forward while a proposal was waiting. The leader logged the step with its old time,
+/// again and again, until it had 64 MiB of uncommitted entries.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_time_step_is_logged_once_while_a_proposal_waits() {
+    passes_in(
+        480_009_902,
+        Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
+    );
+}

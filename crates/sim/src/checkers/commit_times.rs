@@ -61,7 +61,7 @@ impl CommitTimes {
         shard.applied = entry.place();
         shard.last = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed).max(shard.last.next());
         let committed = match decoded {
-            Some(LogEntry::BatchPrepare { part, .. }) if entry.fresh => {
+            Some(LogEntry::BatchPrepare { part, .. }) if entry.fresh && part.chunk.is_none() => {
                 let since = if part.attempt == 1 { shard.last } else { shard.prepared.0 };
                 shard.prepared = (since, part.writes().filter_map(string_key).collect());
                 return;

@@ -122,7 +122,7 @@ impl Contents {
                 shard.prepared = Some(part.transaction);
                 Ok(())
             }
-            (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh => {
+            (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh && part.chunk.is_none() => {
                 let steps = part.writes().cloned().map(Step::Write).collect();
                 shard.prepared = Some(Transaction { steps, ..Transaction::default() });
                 Ok(())
