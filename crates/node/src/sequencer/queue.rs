@@ -44,6 +44,8 @@ pub(super) struct Queued {
     /// From this time on it is rejected if the sequencer is overloaded. The rest of its time is for
     /// the reply.
     shed_at: Mono,
+    /// From this time on it is rejected if it delays the rejection of a later request.
+    shed_early_at: Mono,
     /// By how much its deadline may still be extended.
     extension_left: Duration,
     bytes: usize,
@@ -69,6 +71,7 @@ impl Queued {
         let by = span.min(self.extension_left);
         self.extension_left -= by;
         (self.deadline, self.shed_at) = (self.deadline + by, self.shed_at + by);
+        self.shed_early_at = self.shed_early_at + by;
     }
 }
 
@@ -113,6 +116,7 @@ impl Queue {
             batch_limit: MAX_BATCH_REQUESTS,
             deadline: now + timeout,
             shed_at: now + timeout * 3 / 4,
+            shed_early_at: now + timeout / 4,
             extension_left: Duration::from_millis(MAX_BUSY_MS),
             bytes,
         });
@@ -153,13 +157,26 @@ impl Queue {
         (self.expected, self.gather_until) = (usize::MAX, until);
     }
 
+    /// Rejects the requests that have waited too long. A rejection is committed in queue order, so
+    /// earlier requests with more time left would delay it until the client gets `UNKNOWN`.
+    fn shed(&mut self, now: Mono) {
+        let mut delays_rejection = false;
+        for queued in self.waiting.iter_mut().rev() {
+            delays_rejection |= (queued.shed_at..queued.deadline).contains(&now);
+            let due = if delays_rejection { queued.shed_early_at } else { queued.shed_at };
+            if now >= due && queued.is_live() {
+                queued.fail(Failure::new(ErrorKind::Retry, OVERLOADED));
+            }
+        }
+    }
+
     /// Takes the requests of the next batch.
     pub(super) fn take_batch(&mut self, now: Mono) -> Vec<Queued> {
+        if self.is_backlogged {
+            self.shed(now);
+        }
         let (mut batch, mut live, mut bytes, mut limit) = (Vec::new(), 0, 0, MAX_BATCH_REQUESTS);
-        while let Some(next) = self.waiting.front_mut().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
-            if self.is_backlogged && now >= next.shed_at {
-                next.fail(Failure::new(ErrorKind::Retry, OVERLOADED));
-            }
+        while let Some(next) = self.waiting.front().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
             if next.is_live() {
                 limit = limit.min(next.batch_limit);
                 if live > 0 && (live >= limit || bytes + next.bytes > MAX_BATCH_BYTES) {
@@ -204,13 +221,17 @@ mod tests {
     }
 
     fn add(queue: &mut Queue, number: u64) {
+        add_with_deadline(queue, number, 2_000);
+    }
+
+    fn add_with_deadline(queue: &mut Queue, number: u64, deadline_ms: u64) {
         let (coordinator, incarnation) = (CoordinatorId(1).to_sequencer(), Incarnation(1));
         let position =
             ChannelPosition { coordinator, incarnation, number, previous: number - 1, acknowledged: 0 };
         let request = CrossShardRequest::Steps { watches: Vec::new(), steps: Vec::new() };
         let action = EntryAction::Sequence { request: Box::new(request), lists_keys: false };
         let forward =
-            ForwardedWrite { position, deadline_ms: 2_000, session: Timestamp::ZERO, client: None, action };
+            ForwardedWrite { position, deadline_ms, session: Timestamp::ZERO, client: None, action };
         assert_eq!(queue.accept(forward, 0, Mono(0)), Acceptance::Accepted);
     }
 
@@ -223,6 +244,22 @@ mod tests {
         assert_eq!(late.len(), MAX_BATCH_REQUESTS);
         let overloaded = Outcome::Failed(Failure::new(ErrorKind::Retry, OVERLOADED));
         assert!(late.iter().all(|queued| queued.verdict.as_ref() == Some(&overloaded)));
+    }
+
+    #[test]
+    fn a_backlog_is_rejected_early_if_it_delays_a_rejection() {
+        let executed = |deadline_ms: u64, now_ms: u64| {
+            let mut queue = Queue { is_backlogged: true, ..Queue::default() };
+            for (number, deadline_ms) in (1..).zip([60_000, 2_000, deadline_ms, 2_000]) {
+                add_with_deadline(&mut queue, number, deadline_ms);
+            }
+            let live = queue.take_batch(Mono(now_ms * MS)).into_iter().filter(Queued::is_live);
+            live.map(|queued| queued.position.number).collect::<Vec<_>>()
+        };
+        assert_eq!(executed(1_000, 700), [1, 2, 3, 4]);
+        assert_eq!(executed(1_000, 800), [1, 4]);
+        assert_eq!(executed(1_000, 1_100), [1, 2, 4], "its client no longer waits");
+        assert_eq!(executed(100, 80), [1, 2, 4], "a short deadline does not affect other clients");
     }
 
     #[test]
