@@ -201,3 +201,14 @@ fn a_time_step_is_logged_once_while_a_proposal_waits() {
         Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
     );
 }
+
+/// One shard's time was too far ahead for another leader, which then evaluated expiry by its own
+/// clock. An MGET showed only one of two keys as expired.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_read_of_several_shards_has_one_expiry_time_when_a_shard_is_far_ahead() {
+    passes_in(
+        490_005_223,
+        Options { max_cores: Some(4), is_short: true, has_moves: true, ..Options::default() },
+    );
+}

@@ -54,6 +54,8 @@ pub struct PendingRead {
     /// The wall time in milliseconds against which expiry is checked. It is set when the read is
     /// first attempted.
     pub expiry_time_ms: Option<u64>,
+    /// In a read of several shards, the other parts may show expiries up to this time.
+    pub min_expiry_time_ms: u64,
     /// The read may take longer than a lease lasts, and would then run twice. So a round proves it.
     pub is_slow: bool,
 }
@@ -77,6 +79,7 @@ impl PendingRead {
             deadline,
             read,
             expiry_time_ms,
+            min_expiry_time_ms: 0,
             is_slow: false,
         }
     }
@@ -345,6 +348,7 @@ mod tests {
             deadline: Mono(u64::MAX),
             read: Read::String(StringRead::Get { key: Bytes::from_static(b"k") }),
             expiry_time_ms: None,
+            min_expiry_time_ms: 0,
             is_slow: false,
         }
     }

@@ -13,6 +13,7 @@ use crate::consensus::View;
 use crate::group::leader_reads::PendingRead;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::state_machine::query::needs_empty_entry;
 use crate::state_machine::types::effort::effort;
 use crate::state_machine::{ShardMachine, StateMachine};
 use proto::hlc::Timestamp;
@@ -20,7 +21,7 @@ use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::ops::Read;
 use proto::outcome::{Certificate, Outcome, State};
-use proto::peer::Message;
+use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::time::Mono;
 
 /// A read that visits at most this many elements is always served immediately.
@@ -101,15 +102,20 @@ impl Group {
             let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
             let expiry_time_ms = *proven.read.expiry_time_ms.get_or_insert(wall_ms);
             if safe.wall_ms() < expiry_time_ms
-                && crate::state_machine::query::needs_empty_entry(
-                    &shard.state,
-                    expiry_time_ms,
-                    &proven.read.read,
-                )
+                && needs_empty_entry(&shard.state, expiry_time_ms, &proven.read.read)
             {
                 reached(Mark::ReadAwaitsExpiry);
                 self.leader_state.want_time(Timestamp::from_wall_ms(expiry_time_ms));
                 self.leader_state.reads.put_back(proven);
+                continue;
+            }
+            // That time was too far ahead to merge. The coordinator retries until it no longer is.
+            let PendingRead { coordinator, incarnation, id, min_expiry_time_ms, .. } = proven.read;
+            if expiry_time_ms < min_expiry_time_ms
+                && needs_empty_entry(&shard.state, min_expiry_time_ms, &proven.read.read)
+            {
+                let (what, why) = (RejectedRequest::Read(id), RejectReason::Busy);
+                ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
                 continue;
             }
             if !may_answer(shard, &proven.read.read, ctx.effort) {
@@ -170,7 +176,7 @@ impl Group {
             let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
             if waiting.expiry.is_none()
                 && safe.wall_ms() < wall_ms
-                && crate::state_machine::query::needs_empty_entry(&shard.state, wall_ms, &waiting.read.read)
+                && needs_empty_entry(&shard.state, wall_ms, &waiting.read.read)
             {
                 waiting.await_expiry(Timestamp::from_wall_ms(wall_ms), now);
                 self.safe_reads.put_back(waiting);

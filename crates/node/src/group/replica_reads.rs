@@ -159,6 +159,7 @@ mod tests {
             deadline: Mono(1_000 * MS),
             read: Read::String(StringRead::Get { key: Bytes::from_static(b"k") }),
             expiry_time_ms: None,
+            min_expiry_time_ms: 0,
             is_slow: false,
         }
     }

@@ -375,7 +375,8 @@ impl Core {
             }
             ReadRequirement::EverythingAt { after_write, dots, at } => {
                 self.clock.merge_session(at, self.now.wall_ms);
-                self.forwarded_read(id, PendingRead { after_write, dots, ..read });
+                let min_expiry_time_ms = at.wall_ms();
+                self.forwarded_read(id, PendingRead { after_write, dots, min_expiry_time_ms, ..read });
             }
             ReadRequirement::Session { session, max_staleness_ms } => {
                 self.weak_read(id, read, Some(session), max_staleness_ms);
