@@ -343,6 +343,14 @@ def bitfield_saturation(command: Command) -> Argv | None:
 
 
 @effect
+def watch_misses_failed_bitfield(case: Case) -> bool:
+    """A BITFIELD whose writes all overflow still creates or extends the string, but Redis does not abort its watchers."""
+    may_fail = any(each.name == "BITFIELD" and each.has("FAIL") for each in case.context.since_watch)
+    changed = not case.context.watched_unchanged
+    return case.named("EXEC") and may_fail and changed and case.quartet.is_nil and case.redis.kind == "*"
+
+
+@effect
 def lset_index_overflow(case: Case) -> bool:
     """Redis truncates a 64-bit index of LSET on a small list, and overwrites some element."""
     return case.named("LSET") and case.command.argv[2:3] in ((MIN,), (MAX,)) and error(case.quartet, "index out of range")

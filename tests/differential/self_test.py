@@ -28,6 +28,13 @@ def accepts(line: str, redis: list[Plain], quartet: Plain) -> bool:
     return not checker.failures
 
 
+def accepts_exec(change: str, redis: Reply, quartet: Reply) -> bool:
+    """`change` is a command that changed a watched key before EXEC."""
+    checker = Checker(Statistics(), trace=False)
+    checker.check(command("EXEC"), Context("multi", 0, 1, 2, since_watch=(command(*change.split()),)), redis, quartet)
+    return not checker.failures
+
+
 # A command, the replies of Redis, a valid reply of Quartet's, and wrong ones.
 CASES: list[tuple[str, list[Plain], Plain, list[Plain]]] = [
     ("GET k", ["1"], "1", [1, "01", Reply("+", b"1"), Reply("$-1")]),
@@ -54,6 +61,10 @@ def main() -> int:
     for line, redis, valid, wrong in CASES:
         results[f"{line} accepts {reply(valid)}"] = accepts(line, redis, valid)
         results.update({f"{line} rejects {reply(each)}": not accepts(line, redis, each) for each in wrong})
+    overflow, ran, aborted = "BITFIELD k OVERFLOW FAIL INCRBY u4 13 100", reply([]), Reply("*-1")
+    results["EXEC may abort after a failed BITFIELD"] = accepts_exec(overflow, ran, aborted)
+    results["EXEC must abort if Redis does"] = not accepts_exec(overflow, aborted, ran)
+    results["EXEC must agree after another BITFIELD"] = not accepts_exec("BITFIELD k INCRBY u4 13 100", ran, aborted)
     failed = [name for name, passed in results.items() if not passed]
     for name in failed:
         print(f"FAILED: {name}")
