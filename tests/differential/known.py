@@ -105,8 +105,12 @@ def error(value: Reply, pattern: str) -> bool:
     return value.is_error and re.search(pattern.encode(), value.data, re.DOTALL) is not None
 
 
-def is_expired_msetex(command: Command) -> bool:
-    return command.name == "MSETEX" and re.search(rb" [EP]XAT \d{1,7}\b", b" ".join(command.upper)) is not None
+def sets_past_expiry(command: Command, *names: str) -> bool:
+    return command.name in names and re.search(rb" ([EP]XAT \d{1,7}|[EP]X 0)\b", b" ".join(command.upper)) is not None
+
+
+def expired_msetex_keys(case: Case) -> set[bytes]:
+    return {key for earlier, _ in case.history if sets_past_expiry(earlier, "MSETEX") for key in earlier.keys}
 
 
 def number(value: Reply) -> float | None:
@@ -249,7 +253,7 @@ def watch_sees_unchanged_bits(case: Case) -> bool:
 def watch_ignores_writes_without_effect(case: Case) -> bool:
     """These commands do not abort a transaction if they leave the watched key as it was. In Redis they do."""
     names = "LTRIM|H?P?EXPIREAT|GETEX"
-    written = any(re.fullmatch(names, each.name) or is_expired_msetex(each) for each in case.context.since_watch)
+    written = any(re.fullmatch(names, each.name) or sets_past_expiry(each, "MSETEX", "HSETEX") for each in case.context.since_watch)
     return case.named("EXEC") and written and case.context.watched_unchanged and case.redis.is_nil and case.quartet.kind == "*"
 
 
@@ -367,8 +371,14 @@ def expired_msetex_is_counted(case: Case) -> bool:
     """Redis stores the keys of an MSETEX whose expiry has passed, and DBSIZE counts them until they are removed."""
     if not case.named("DBSIZE") or not case.redis.kind == case.quartet.kind == ":":
         return False
-    expired = {key for earlier, _ in case.history if is_expired_msetex(earlier) for key in earlier.keys}
-    return 0 < int(case.redis.data) - int(case.quartet.data) <= len(expired)
+    return 0 < int(case.redis.data) - int(case.quartet.data) <= len(expired_msetex_keys(case))
+
+
+@reply
+def expired_msetex_uses_memory(case: Case) -> bool:
+    """MEMORY USAGE finds those keys too."""
+    found_only_by_redis = case.named("MEMORY USAGE") and case.redis.kind == ":" and case.quartet.is_nil
+    return found_only_by_redis and case.command.argv[2] in expired_msetex_keys(case)
 
 
 # Quartet's design.
@@ -452,6 +462,14 @@ def arguments_checked_first(case: Case) -> bool:
     if case.named("XACKDEL|XDELEX"):
         return set(case.redis.leaves()) == {b"-1"}
     return case.named(returns_early) and case.redis.leaves() in ([], [b"0"])
+
+
+@part
+def line_break_ends_error(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """Line breaks in an argument that ends an error become spaces. Redis drops those at the very end."""
+    if not redis.is_error or not quartet.is_error or not any(word.endswith((b"\r", b"\n")) for word in case.command.argv):
+        return None
+    return quartet if quartet.data.rstrip(b" ") == redis.data.decode(errors="replace").encode() else None
 
 
 @part
