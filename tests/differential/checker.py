@@ -159,7 +159,7 @@ class Checker:
             for connection in client.both:
                 connection.send(each.argv for each in commands)
             cases = [
-                known.Case(c, client.context, normalize(c, client.redis.read()), normalize(c, client.quartet.read()))
+                known.Case(c, client.context, normalize(c, client.redis.read()), normalize(c, client.quartet.read()), self.history)
                 for c in commands
             ]
             for case in cases:

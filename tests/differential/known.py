@@ -413,6 +413,14 @@ def edited_hyperloglog_header(case: Case) -> bool:
     return reads_bytes and not edited_hyperloglogs(case).isdisjoint(case.command.keys)
 
 
+@part
+def stored_hyperloglog_header(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """The same shows when stored data is compared. Only the unused bytes and the cached cardinality may differ."""
+    if not case.named("GET") or edited_hyperloglogs(case).isdisjoint(case.command.keys):
+        return None
+    return quartet if redis._replace(data=redis.data[:5] + quartet.data[5:16] + redis.data[16:]) == quartet else None
+
+
 @effect
 def score_is_no_position(case: Case) -> bool:
     """A member with a negative or huge score has no position. Redis converts the score to an unsigned integer."""
@@ -541,6 +549,7 @@ def first_of_several_errors(case: Case) -> bool:
     texts = [
         ("GEORADIUSBYMEMBER(_RO)?", "syntax error", "need numeric radius|unsupported unit|radius cannot be"),
         ("B[LZ]MPOP", "count should be", "timeout is"),
+        ("XPENDING", "syntax error", "not an integer"),
     ]
     return any(case.named(name) and error(case.redis, redis) and error(case.quartet, quartet) for name, redis, quartet in texts)
 
