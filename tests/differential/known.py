@@ -106,7 +106,9 @@ def error(value: Reply, pattern: str) -> bool:
 
 
 def sets_past_expiry(command: Command, *names: str) -> bool:
-    return command.name in names and re.search(rb" ([EP]XAT \d{1,7}|[EP]X 0)\b", b" ".join(command.upper)) is not None
+    # Only HSETEX accepts a TTL of 0.
+    past = rb" ([EP]XAT \d{1,7}|[EP]X 0)\b" if command.name == "HSETEX" else rb" [EP]XAT \d{1,7}\b"
+    return command.name in names and re.search(past, b" ".join(command.upper)) is not None
 
 
 def expired_msetex_keys(case: Case) -> set[bytes]:
@@ -549,9 +551,15 @@ def first_of_several_errors(case: Case) -> bool:
     texts = [
         ("GEORADIUSBYMEMBER(_RO)?", "syntax error", "need numeric radius|unsupported unit|radius cannot be"),
         ("B[LZ]MPOP", "count should be", "timeout is"),
-        ("XPENDING", "syntax error", "not an integer"),
     ]
     return any(case.named(name) and error(case.redis, redis) and error(case.quartet, quartet) for name, redis, quartet in texts)
+
+
+@reply
+def xpending_idle_checked_first(case: Case) -> bool:
+    """With both an invalid IDLE time and too few or too many arguments, Redis reports the latter."""
+    wrong_length = case.named("XPENDING") and case.command.has("IDLE") and not 6 <= len(case.command.argv) <= 9
+    return wrong_length and error(case.redis, "syntax error") and error(case.quartet, "not an integer")
 
 
 @reply

@@ -12,6 +12,8 @@ from resp import Reply
 Plain = Reply | str | int | list["Plain"]
 NOW_MS = int(time.time() * 1000)
 FAR_MS = 4_102_444_800_000
+SYNTAX = Reply("-", b"ERR syntax error")
+NOT_INTEGER = Reply("-", b"ERR value is not an integer or out of range")
 
 
 def reply(value: Plain) -> Reply:
@@ -52,7 +54,9 @@ CASES: list[tuple[str, list[Plain], Plain, list[Plain]]] = [
     ("SSCAN k 0", [["0", ["a", "b"]], ["0", ["a", "b"]]], ["7", ["b"]], [["0", ["b"]], ["7", ["c"]], ["7", ["b", "b"]]]),
     ("XADD k * f v", [f"{NOW_MS}-0"], f"{NOW_MS}-0", ["5-0"]),
     ("XINFO STREAM k FULL", [["idmp-maxsize", 1, "groups", [["name", "g"]]]], ["groups", [["name", "g"]]], [["groups", []]]),
-    ("XACK k g 1-0", [1], 1, [Reply("-", b"ERR syntax error")]),
+    ("XACK k g 1-0", [1], 1, [SYNTAX]),
+    ("XPENDING k g IDLE x - + 1 c extra", [SYNTAX], NOT_INTEGER, [[]]),
+    ("XPENDING k g IDLE 0 - +", [SYNTAX], SYNTAX, [NOT_INTEGER]),
 ]
 
 
