@@ -134,7 +134,9 @@ stories! {
     links {
         a_chain_of_five_elects_one_leader_when_its_middle_dies_and_comes_back
         a_chain_of_three_stays_available
+        a_link_delays_a_write_by_its_round_trip_and_its_rate
         a_one_way_cut_is_routed_around
+        a_returning_node_resolves_its_backlog_while_the_others_write
         a_hub_that_lacks_the_newest_write_lets_the_others_elect_through_it
         a_leader_that_receives_nothing_steps_down
         a_node_that_can_only_send_does_not_depose_the_leader

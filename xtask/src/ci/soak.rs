@@ -202,6 +202,11 @@ fn simulation() -> Vec<Step> {
             ],
             ..LONG
         },
+        Step {
+            name: "wan-seeds",
+            commands: &[BUILD_SIMULATOR, "{target}/soak/sim --from {seed} --minutes 10 --aim wan"],
+            ..LONG
+        },
     ]
 }
 

@@ -7,6 +7,8 @@
 
 use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
+use crate::world::schedule::MILLISECOND;
+use crate::world::wires::PIECE_NS;
 use crate::world::{World, id_of, number_of};
 use node::core::inspect::report::Probe;
 use proto::ids::GroupId;
@@ -15,6 +17,10 @@ use std::collections::BTreeMap;
 pub(super) fn check(world: &World) -> Result<(), Failure> {
     if world.now() < world.link_faults.unclogged_at {
         return Err(Failure::liveness("delayed frames arrive", "a write may be among them"));
+    }
+    if world.wires.backlog_ns() > PIECE_NS {
+        let explanation = format!("one needs {} ms more", world.wires.backlog_ns() / MILLISECOND);
+        return Err(Failure::liveness("the queues of the links drain", explanation));
     }
     if !world.workload.is_done() {
         return Err(Failure::liveness("clients receive their replies", world.workload.missing()));

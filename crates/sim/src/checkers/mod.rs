@@ -8,7 +8,7 @@
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
 //!   the model in `collections`), `users`. At bootstrap: `one_cluster`. On every reply:
 //!   `read_order`.
-//! * After healing: `convergence`, `durability`.
+//! * After healing: `convergence`, `durability`. Last of all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
 //!   prepares it for them.
 //!
@@ -29,6 +29,7 @@ pub(crate) mod read_order;
 mod replicas;
 mod sequentiality;
 mod sessions;
+mod traffic;
 pub(crate) mod users;
 pub(crate) mod watches;
 mod weak;

@@ -30,6 +30,8 @@ pub struct SilentLinkFaults {
     swallowed: Vec<Instant>,
     /// Until when requests for votes come late.
     late_votes: Instant,
+    /// Whether a delayed frame still takes its link's whole latency once the clog ends.
+    pub keeps_latency: bool,
     random: Random,
 }
 
@@ -43,6 +45,7 @@ impl SilentLinkFaults {
             unclogged_at: Instant(0),
             swallowed: none,
             late_votes: Instant(0),
+            keeps_latency: false,
             random,
         }
     }
@@ -112,7 +115,7 @@ impl SilentLinkFaults {
             // The frames keep their order, as in a blocked queue.
             let wait_ns = until.0 - now.0;
             for delay_ns in deliveries.iter_mut() {
-                *delay_ns = wait_ns + *delay_ns / 64;
+                *delay_ns = wait_ns + if self.keeps_latency { *delay_ns } else { *delay_ns / 64 };
             }
             return Some(FrameOutcome::HeldUp);
         }

@@ -26,11 +26,12 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Draws it, given the world's other parameters. Membership changes need the newest protocol.
+    /// Draws it, given the world's other parameters. Membership changes need the newest protocol,
+    /// and the traffic checker needs it at the end.
     pub fn draw(random: &mut Random, params: &Params) -> Protocol {
         match random.below(10) {
             _ if params.members.newcomers + params.members.leavers > 0 => Protocol::Newest,
-            0 => Protocol::Legacy,
+            0 if !params.checks_traffic => Protocol::Legacy,
             1 | 2 => Protocol::UpgradedAt(random.between(20, 50)),
             _ => Protocol::Newest,
         }

@@ -49,11 +49,13 @@ pub enum Aim {
     Cache,
     /// Watchers.
     Watches,
+    /// Links with a rate, and round trips of up to 600 ms.
+    Wan,
 }
 
 impl Aim {
     /// All aims.
-    pub const ALL: [Aim; 11] = [
+    pub const ALL: [Aim; 12] = [
         Aim::Nowhere,
         Aim::Elections,
         Aim::StaleLeaders,
@@ -65,6 +67,7 @@ impl Aim {
         Aim::Members,
         Aim::Cache,
         Aim::Watches,
+        Aim::Wan,
     ];
 
     /// The value for `--aim`.
@@ -81,6 +84,7 @@ impl Aim {
             Aim::Members => "members",
             Aim::Cache => "cache",
             Aim::Watches => "watches",
+            Aim::Wan => "wan",
         }
     }
 
@@ -104,6 +108,7 @@ impl Aim {
                 params.watch_history_bytes = Some(*random.pick(&super::WATCH_HISTORY_BYTES));
                 return;
             }
+            Aim::Wan => return widen(params, random),
             Aim::Cache => {
                 (params.memory_limit_bytes, params.has_cache) = (Some(random.between(30, 80) * 1_024), true);
                 (params.workload.cold_keys, params.workload.cold_value_bytes) = (20, 64);
@@ -215,6 +220,31 @@ impl Aim {
             params.faults.kinds.extend([Kind::ReplicaMoves; 4]);
         }
         params.faults.kinds.sort_unstable();
+    }
+}
+
+/// Gives a world a wide-area network, and scales its clients and faults to the round trips.
+fn widen(params: &mut Params, random: &mut Random) {
+    params.nodes = *random.pick(&[3, 3, 5]);
+    params.replicas = if random.chance(1, 2) { params.nodes } else { 3 };
+    let round_trip_ms = *random.pick(&[30, 70, 150, 230, 400, 600]);
+    params.network.latency_ns = round_trip_ms * MILLISECOND / 3;
+    params.network.bits_per_second = Some(*random.pick(&[10, 20, 20, 100]) * 1_000_000);
+    params.network.loss_ppm = params.network.loss_ppm.min(1_000);
+    params.network.duplication_ppm = 0;
+    params.network.reordering_ppm = 0;
+    params.workload.deadline_ms += 8 * round_trip_ms;
+    params.scenario_ns += 8 * round_trip_ms * MILLISECOND;
+    params.faults.calm_ns += 8 * round_trip_ms * MILLISECOND;
+    params.faults.length_ns += 4 * round_trip_ms * MILLISECOND;
+    // Frames that take 31 times as long would arrive after the cluster has converged.
+    params.faults.kinds.retain(|kind| *kind != Kind::SlowNetwork);
+    params.disasters = DisasterParams::NONE;
+    params.checks_traffic = random.chance(2, 3);
+    if params.checks_traffic {
+        // With a short log, one large write would force a snapshot on the farthest follower.
+        params.snapshot_log_bytes = 8 << 20;
+        params.memory_limit_bytes = None;
     }
 }
 

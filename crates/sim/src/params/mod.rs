@@ -134,6 +134,8 @@ pub struct Params {
     pub watch_history_bytes: Option<u64>,
     /// Whether the sequencer transfers every value in chunks, as it does large ones.
     pub chunks_all_values: bool,
+    /// Whether the run ends with the traffic checker.
+    pub checks_traffic: bool,
     /// The direction in which the world is aimed.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
@@ -195,6 +197,7 @@ impl Params {
                 duplication_ppm: *draw.pick(&[0, 100, 1_000, 20_000]),
                 reordering_ppm: *draw.pick(&[0, 1_000, 10_000, 100_000]),
                 notice_ns: draw.between(200, 4_000) * MILLISECOND,
+                bits_per_second: None,
             },
             disk: DiskParams {
                 sync_ns: *draw.pick(&[20, 100, 500, 2_000, 8_000]) * 1_000,
@@ -237,6 +240,7 @@ impl Params {
                 .fork("watchers", 0)
                 .chance(1, 5)
                 .then(|| *random.fork("history", 0).pick(&WATCH_HISTORY_BYTES)),
+            checks_traffic: false,
             aim: Aim::Nowhere,
             limits: Limits::default(),
         };
@@ -327,6 +331,15 @@ impl fmt::Display for Params {
             network.reordering_ppm,
             network.notice_ns / MILLISECOND
         )?;
+        if let Some(rate) = network.bits_per_second {
+            writeln!(
+                f,
+                "  links: {} Mbit/s, round trips of up to {} ms{}",
+                rate / 1_000_000,
+                network.wide_round_trip_ns().div_ceil(MILLISECOND),
+                if self.checks_traffic { ", traffic checked" } else { "" }
+            )?;
+        }
         write!(
             f,
             "  nodes: sync {} µs, batch {} µs, drift {} ppm, wall clocks ±{} ms and {} ppm, segments {} KiB, snapshot after {} KiB of log",

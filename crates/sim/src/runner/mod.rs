@@ -5,7 +5,7 @@
 //! must converge, and leaders must be balanced. In worlds with weak levels, every node is then read
 //! at every level. Clients then contend for two keys, and their waiting times are checked. Finally
 //! the nodes' contents and the clients' history are checked, and a disaster may follow
-//! (`disasters`).
+//! (`disasters`), or on slow links a check of the traffic.
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
 //! * `verdict`: classes of failure and their exit codes.
@@ -47,6 +47,8 @@ use std::sync::Once;
 const LIVENESS_NS: u64 = 60 * SECOND;
 /// How long after healing tentative writes that were acknowledged before it may stay unresolved.
 const RESOLUTION_TIMEOUT_NS: u64 = 30 * SECOND;
+/// On a wide-area network, both of these grow by this many round trips.
+const WIDE_ROUND_TRIPS: u64 = 50;
 /// How long the cluster must stay converged.
 const REST_NS: u64 = SECOND;
 
@@ -275,19 +277,25 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         world.transacting = None;
         let stats = world.workload.stats;
         crate::disasters::run(world);
+        if world.failure.is_none() && world.params.checks_traffic {
+            world.check_traffic();
+        }
         world.workload.stats = stats;
     }
     healing_ns
 }
 
 /// Runs the world until it is quiescent and stays so, or until it fails.
-fn run_until_quiescent(world: &mut World, since: Instant) {
+pub(crate) fn run_until_quiescent(world: &mut World, since: Instant) {
+    let round_trip_ns = world.params.network.wide_round_trip_ns();
+    let travel_ns = WIDE_ROUND_TRIPS * round_trip_ns;
+    let rest_ns = REST_NS + round_trip_ns;
     let mut rests_since = None;
-    let mut deadline = Deadline::new(since, LIVENESS_NS, world.params.drift_ppm);
+    let mut deadline = Deadline::new(since, LIVENESS_NS + travel_ns, world.params.drift_ppm);
     while world.failure.is_none() {
         world.run_until(world.next_event_at().after(100 * MILLISECOND));
         match world.is_converged() {
-            Ok(()) if rests_since.is_some_and(|since: u64| world.now().0 >= since + REST_NS) => break,
+            Ok(()) if rests_since.is_some_and(|since: u64| world.now().0 >= since + rest_ns) => break,
             Ok(()) => {
                 rests_since.get_or_insert(world.now().0);
             }
@@ -296,7 +304,7 @@ fn run_until_quiescent(world: &mut World, since: Instant) {
                 deadline.observe(world.now(), unshared_lead_ms(world));
                 if world.now() >= deadline.at() {
                     world.fail(failure);
-                } else if world.now() >= since.after(RESOLUTION_TIMEOUT_NS)
+                } else if world.now() >= since.after(RESOLUTION_TIMEOUT_NS + travel_ns)
                     && let Err(failure) = world.is_resolved()
                 {
                     world.fail(failure);

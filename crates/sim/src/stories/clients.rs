@@ -179,6 +179,9 @@ impl Cluster {
         request: RequestId,
         answer: (Outcome, Achieved),
     ) {
+        if self.writers.receives(id, &answer.0) {
+            return;
+        }
         let Some(pending) = self.clients.waiting.remove(&(id, request)) else { return };
         let (outcome, achieved) = answer;
         if let (Some(name), Some(token)) = (&pending.session, &achieved.token) {
@@ -205,6 +208,7 @@ impl Cluster {
 
     /// Ends the connections of a process that is gone.
     pub(super) fn connections_end(&mut self, node: usize) {
+        self.writers.disconnect(node);
         let of_node = self.clients.waiting.extract_if(.., |_, pending| pending.node == node);
         for (key, pending) in of_node.collect::<Vec<_>>() {
             self.deliver_reply(pending, key, "the connection is lost".to_owned());

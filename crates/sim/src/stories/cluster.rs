@@ -1,7 +1,7 @@
 //! The world of a story: virtual time, machines, and a driver for their cores.
 //!
-//! It is the simulator's world without randomness. A frame takes a millisecond, and so does a disk
-//! job by default. A core is stepped as soon as an input arrives, and its outputs are carried out
+//! It is the simulator's world without randomness. By default a frame takes a millisecond, and so
+//! does a disk job. A core is stepped as soon as an input arrives, and its outputs are carried out
 //! at once. All clocks are correct until the story changes them. Machines, disks, clocks and the
 //! schedule come from `world`.
 //!
@@ -10,9 +10,11 @@
 //!
 //! Invariant: events at the same instant run in the order in which they were scheduled.
 
+use super::bounds::Mark;
 use super::clients::Clients;
 use super::links::Links;
 use super::syntax;
+use super::writers::Writers;
 use crate::world::bootstrap;
 use crate::world::clocks::Clocks;
 use crate::world::cores::{Cores, Node};
@@ -46,6 +48,10 @@ const MAX_EVENTS: u64 = 5_000_000;
 pub(super) enum Event {
     /// A frame reaches a machine.
     Arrives { to: usize, from: usize, bytes: Bytes },
+    /// A piece of a frame has left the queue of a link with a rate.
+    PieceLeaves { from: usize, to: usize },
+    /// A `load` may send its next write.
+    LoadWrites { number: u64 },
     /// A process steps its core with the inputs that have come.
     Steps { node: usize, life: u64 },
     /// A process resumes after it was paused between a flush and its outputs.
@@ -101,6 +107,9 @@ pub(super) struct Cluster {
     pub(super) controls: Vec<MachineControls>,
     pub(super) links: Links,
     pub(super) clients: Clients,
+    pub(super) writers: Writers,
+    /// The counts at the last `mark`.
+    pub(super) mark: Option<Mark>,
     /// For each group, the term that the story prints as the first.
     pub(super) first_terms: BTreeMap<GroupId, Term>,
     /// Everything that happened since the last output, as text.
@@ -171,6 +180,8 @@ impl Cluster {
             controls: vec![controls; machines],
             links: Links::new(machines),
             clients: Clients::default(),
+            writers: Writers::default(),
+            mark: None,
             first_terms: BTreeMap::new(),
             happened: String::new(),
             lives: 0,
@@ -276,6 +287,8 @@ impl Cluster {
             Event::Arrives { to, from, bytes } => {
                 self.enqueue(to, Input::Frame { from: id_of(from), bytes });
             }
+            Event::PieceLeaves { from, to } => self.piece_leaves(from, to),
+            Event::LoadWrites { number } => self.load_writes(number),
             Event::Steps { node, life } => self.steps(node, life),
             Event::CarriesOut { node, life, outputs } => {
                 if self.machines[node].process(life).is_some() {
@@ -353,9 +366,8 @@ impl Cluster {
                 Output::Answer { connection, request, outcome, achieved } => {
                     self.reply_arrives(connection, request, (outcome, achieved));
                 }
-                Output::Send { to, frame } | Output::Relay { to, frame } => {
-                    self.send(node, number_of(to), &frame)
-                }
+                Output::Send { to, frame } => self.send(node, number_of(to), &frame, false),
+                Output::Relay { to, frame } => self.send(node, number_of(to), &frame, true),
                 Output::Disk(job) => self.begin_job(node, job),
                 Output::Event(observation) => self.observe(node, &observation),
                 Output::MembersChanged

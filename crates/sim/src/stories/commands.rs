@@ -38,6 +38,7 @@ impl Cluster {
         match name {
             "run" => self.run(syntax::span_ns(first()?)?)?,
             // links
+            "link" => self.links.configure(words)?,
             "cut" => self.cut(words)?,
             "isolate" => {
                 let lonely = node()?;
@@ -95,6 +96,12 @@ impl Cluster {
             "fill" => self.fill(words, "MSET")?,
             "empty" => self.fill(words, "DEL")?,
             "count" => self.count(words)?,
+            "write" => return self.write(words),
+            "load" => self.load(words)?,
+            "stop-load" => return self.stop_load(),
+            // bounds
+            "mark" => self.mark = Some(self.counts()),
+            "at-most" => self.at_most(words)?,
             // inspection
             "leaders" => return Ok(self.leaders()),
             "state" => {

@@ -47,6 +47,14 @@ impl Cluster {
         printed
     }
 
+    /// Whether every shard has a leader that has committed its whole log.
+    pub(super) fn has_leaders(&self) -> bool {
+        self.shards().all(|shard| {
+            let mut views = self.cores().flat_map(|(_, core)| core.views());
+            views.any(|(group, view, _)| group == shard && view.leads && view.committed == view.last)
+        })
+    }
+
     /// The contents of a key at each replica: the committed value and, if it differs, the value
     /// with the overlay applied.
     pub(super) fn state(&mut self, key: &str) -> Result<String, String> {

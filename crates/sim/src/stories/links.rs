@@ -1,8 +1,8 @@
 //! The links of a story, and the rules for messages in flight.
 //!
-//! A frame takes a millisecond. A direction that is cut drops everything, and both ends notice
-//! after half a second, like a real driver's timeout. They notice a killed process at once, and a
-//! power loss as slowly as a cut.
+//! A frame takes a millisecond, unless `link` sets a round trip or a rate (`world::wires`). A
+//! direction that is cut drops everything, and both ends notice after half a second, like a real
+//! driver's timeout. They notice a killed process at once, and a power loss as slowly as a cut.
 //!
 //! Rules apply to single messages, not frames: `hold` keeps matching messages for later, `lose`
 //! drops them, and `repeat` delivers them twice. A held message is delivered even if its link is
@@ -11,16 +11,17 @@
 //! Invariant: messages that match no rule keep their order.
 
 use super::cluster::{Cluster, Event};
-use super::syntax::MessageFilter;
+use super::syntax::{self, MessageFilter};
 use crate::world::machine::Program;
-use crate::world::schedule::MILLISECOND;
+use crate::world::schedule::{Instant, MILLISECOND};
+use crate::world::wires::{Piece, Wires};
 use crate::world::{id_of, number_of};
 use bytes::Bytes;
 use node::io::Input;
 use proto::frame::Frame;
 use std::collections::BTreeSet;
 
-/// How long a frame is on its way, in nanoseconds.
+/// How long a frame is on its way by default, in nanoseconds.
 pub(super) const LATENCY_NS: u64 = MILLISECOND;
 /// How long both ends need to notice that a direction is cut, or that a machine is without power,
 /// in nanoseconds.
@@ -53,6 +54,10 @@ struct HeldFrame {
 #[derive(Debug, Default)]
 pub(super) struct Links {
     nodes: usize,
+    pub(super) wires: Wires,
+    latency_ns: Vec<u64>,
+    /// When the newest frame of each direction arrives.
+    last_arrival: Vec<Instant>,
     cut: Vec<bool>,
     rules: Vec<(MessageFilter, RuleAction)>,
     held: Vec<HeldFrame>,
@@ -61,7 +66,44 @@ pub(super) struct Links {
 impl Links {
     /// Working links between this many nodes.
     pub(super) fn new(nodes: usize) -> Links {
-        Links { nodes, cut: vec![false; nodes * nodes], ..Links::default() }
+        Links {
+            nodes,
+            wires: Wires::new(nodes, None),
+            latency_ns: vec![LATENCY_NS; nodes * nodes],
+            last_arrival: vec![Instant(0); nodes * nodes],
+            cut: vec![false; nodes * nodes],
+            ..Links::default()
+        }
+    }
+
+    /// `link 3 rtt=230ms rate=20Mbit` sets both directions of a node's links, `link 1 2 …` those of
+    /// one link, and `link all …` those of every link.
+    pub(super) fn configure(&mut self, words: &[String]) -> Result<(), String> {
+        let (ends, settings) = words.split_at(words.iter().take_while(|word| !word.contains('=')).count());
+        if !(1..=2).contains(&ends.len()) || settings.is_empty() {
+            return Err("usage: link A [B] rtt=SPAN rate=RATE".to_owned());
+        }
+        let nodes = self.nodes;
+        let ends = ends.iter().filter(|end| *end != "all").map(|end| syntax::node(end, nodes));
+        let ends: Vec<usize> = ends.collect::<Result<_, _>>()?;
+        let directions = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
+        for (from, to) in directions.filter(|(from, to)| ends.iter().all(|end| end == from || end == to)) {
+            for word in settings {
+                match syntax::setting(word) {
+                    ("rtt", span) => self.latency_ns[from * nodes + to] = syntax::span_ns(span)? / 2,
+                    ("rate", rate) => self.wires.get(from, to).set_rate(syntax::rate(rate)?),
+                    (other, _) => return Err(format!("unknown setting '{other}'; use rtt or rate")),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// When something that leaves now arrives. `None` if the direction is cut.
+    fn arrival(&mut self, from: usize, to: usize, now: Instant) -> Option<Instant> {
+        let at = from * self.nodes + to;
+        self.last_arrival[at] = self.last_arrival[at].max(now.after(self.latency_ns[at]));
+        (!self.cut[at]).then_some(self.last_arrival[at])
     }
 
     /// Lets nothing pass in this direction any more.
@@ -136,10 +178,33 @@ impl Links {
 
 impl Cluster {
     /// Sends a frame from a node.
-    pub(super) fn send(&mut self, from: usize, to: usize, bytes: &Bytes) {
-        let linked = self.machines[from].process.as_ref().is_some_and(|process| process.links[to].is_some());
-        if let Some(bytes) = self.links.pass(from, to, bytes).filter(|_| linked) {
-            self.schedule.after(LATENCY_NS, Event::Arrives { to, from, bytes });
+    pub(super) fn send(&mut self, from: usize, to: usize, bytes: &Bytes, is_relayed: bool) {
+        let Some(bytes) = self.links.pass(from, to, bytes) else { return };
+        let Some(connection) = self.machines[from].connection(to) else { return };
+        match self.links.wires.get(from, to).offer(connection, bytes, is_relayed) {
+            Some(bytes) => self.frame_leaves(from, to, bytes),
+            None => self.begin_piece(from, to),
+        }
+    }
+
+    fn begin_piece(&mut self, from: usize, to: usize) {
+        if let Some(span_ns) = self.links.wires.get(from, to).begin_piece() {
+            self.schedule.after(span_ns, Event::PieceLeaves { from, to });
+        }
+    }
+
+    /// A piece of a frame has left the queue of its link.
+    pub(super) fn piece_leaves(&mut self, from: usize, to: usize) {
+        match self.links.wires.get(from, to).end_piece(self.machines[from].connection(to)) {
+            Piece::Last(bytes) => self.frame_leaves(from, to, bytes),
+            Piece::Partial | Piece::Dropped => {}
+        }
+        self.begin_piece(from, to);
+    }
+
+    fn frame_leaves(&mut self, from: usize, to: usize, bytes: Bytes) {
+        if let Some(at) = self.links.arrival(from, to, self.schedule.now()) {
+            self.schedule.at(at, Event::Arrives { to, from, bytes });
         }
     }
 

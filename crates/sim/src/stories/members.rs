@@ -50,6 +50,20 @@ impl Cluster {
                     return Ok("no replica moves\n".to_owned());
                 }
             }
+            ("await", ["leaders"]) => {
+                if !self.wait(|cluster| cluster.has_leaders())? {
+                    return Ok("a shard has no leader\n".to_owned());
+                }
+            }
+            ("await", ["resolved"]) => {
+                let is_resolved = |cluster: &mut Cluster| {
+                    let mut cores = cluster.machines.iter().filter_map(|machine| machine.core());
+                    cores.all(|core| core.unresolved_writes() == 0)
+                };
+                if !self.wait(is_resolved)? {
+                    return Ok(self.pending());
+                }
+            }
             ("await", ["settled"]) => return self.settle(),
             ("voters", []) => return self.voters(),
             _ => return Err(format!("invalid arguments for '{name}'")),

@@ -6,10 +6,11 @@
 //! write one).
 //!
 //! * `cluster`: virtual time and a driver for the cores.
-//! * `links`: partitions, and messages that are held, lost or duplicated.
+//! * `links`: rates, latencies, partitions, and messages that are held, lost or duplicated.
 //! * `faults`: process, disk and clock faults.
 //! * `members`: the operator, who adds, replaces and drains nodes.
-//! * `clients`: connections, sessions and requests.
+//! * `clients`: connections, sessions and requests. `writers`: writes in bulk.
+//! * `bounds`: limits on bytes, elections and time.
 //! * `commands`, `syntax`: the language. `inspect`, `output`: inspection commands and their text.
 //!
 //! Uppercase commands are client commands and go through the real parser. Lowercase commands
@@ -19,6 +20,7 @@
 //! indexes or absolute terms, so unrelated changes do not affect it. Not here: reading and
 //! comparing files (`crates/sim/tests/stories.rs`, with `goldenscript`).
 
+mod bounds;
 mod clients;
 mod cluster;
 mod commands;
@@ -28,6 +30,7 @@ mod links;
 mod members;
 mod output;
 mod syntax;
+mod writers;
 
 use cluster::Cluster;
 

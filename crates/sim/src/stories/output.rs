@@ -64,7 +64,8 @@ pub(super) fn answer(
     if notes.is_empty() { value } else { format!("{value} ({})", notes.join(", ")) }
 }
 
-fn kind(kind: ErrorKind) -> &'static str {
+/// The name of an error.
+pub(super) fn kind(kind: ErrorKind) -> &'static str {
     match kind {
         ErrorKind::Invalid => "INVALID",
         ErrorKind::NoQuorum => "NOQUORUM",

@@ -1,4 +1,5 @@
-//! Parses the arguments of story commands: nodes, durations, message filters, settings.
+//! Parses the arguments of story commands: nodes, durations, sizes, rates, message filters,
+//! settings.
 
 use crate::world::schedule::{MILLISECOND, SECOND};
 use node::kinds::MessageKind;
@@ -20,6 +21,30 @@ pub(super) fn span_ns(word: &str) -> Result<u64, String> {
     let ms = word.strip_suffix("ms").and_then(number).map(|ms| ms * MILLISECOND);
     let span = ms.or_else(|| word.strip_suffix('s').and_then(number).map(|seconds| seconds * SECOND));
     span.ok_or_else(|| format!("invalid duration '{word}'; use a form such as 300ms or 2s"))
+}
+
+/// A whole number.
+pub(super) fn count(word: &str) -> Result<u64, String> {
+    word.parse().map_err(|_| format!("invalid number '{word}'"))
+}
+
+/// A number of bytes: `100`, `20kB`, `8MB`.
+pub(super) fn size_bytes(word: &str) -> Result<u64, String> {
+    scaled(word, &[("MB", 1_000_000), ("kB", 1_000), ("", 1)])
+        .ok_or_else(|| format!("invalid size '{word}'; use a form such as 100, 20kB or 8MB"))
+}
+
+/// A rate in bits per second: `500kbit`, `20Mbit`. `None` for `unlimited`.
+pub(super) fn rate(word: &str) -> Result<Option<u64>, String> {
+    match scaled(word, &[("Mbit", 1_000_000), ("kbit", 1_000)]) {
+        Some(rate @ 1..) => Ok(Some(rate)),
+        None if word == "unlimited" => Ok(None),
+        _ => Err(format!("invalid rate '{word}'; use a form such as 500kbit, 20Mbit or unlimited")),
+    }
+}
+
+fn scaled(word: &str, units: &[(&str, u64)]) -> Option<u64> {
+    units.iter().find_map(|(unit, factor)| word.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*factor))
 }
 
 /// Splits `key=value`. Without `=` the value is empty.
@@ -74,6 +99,13 @@ mod tests {
         assert!(span_ns("2").is_err() && span_ns("s").is_err());
         assert_eq!(node("3", 3), Ok(2));
         assert!(node("4", 3).is_err() && node("0", 3).is_err());
+    }
+
+    #[test]
+    fn sizes_and_rates_are_parsed_or_rejected() {
+        assert_eq!((size_bytes("100"), size_bytes("8MB")), (Ok(100), Ok(8_000_000)));
+        assert_eq!((rate("20Mbit"), rate("unlimited")), (Ok(Some(20_000_000)), Ok(None)));
+        assert!(size_bytes("8GB").is_err() && rate("20").is_err() && rate("0kbit").is_err());
     }
 
     #[test]

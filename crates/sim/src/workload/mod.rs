@@ -10,6 +10,7 @@
 //! * `together`: wraps some commands in transactions. `transacting`: separate clients for
 //!   cross-shard requests.
 //! * `administrators`: separate clients that change users. `watchers`: those that watch keys.
+//! * `bulk`: a client that writes many values and only counts the outcomes.
 //! * `outcomes`: records replies, failures and lost connections. `stats`: operation counts.
 //!
 //! Invariants: an operation is recorded when it is first sent. An unknown outcome can become *ok*
@@ -17,6 +18,7 @@
 //! replies (`world::client_transport`).
 
 pub(crate) mod administrators;
+pub(crate) mod bulk;
 pub mod operations;
 mod outcomes;
 mod request_ids;

@@ -92,6 +92,10 @@ impl World {
         {
             return;
         }
+        if self.bulk_writer.as_mut().is_some_and(|writer| writer.receives(answer.connection, &answer.outcome))
+        {
+            return;
+        }
         if let Err(failure) =
             self.transactor_receives(node, &answer).and_then(|()| self.watcher_receives(node, &answer))
         {

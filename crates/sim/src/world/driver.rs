@@ -17,6 +17,7 @@ use crate::world::bootstrap;
 use crate::world::cores::Cores;
 use crate::world::machine::{Process, Program, lane_index};
 use crate::world::schedule::{Instant, MILLISECOND};
+use crate::world::wires::Piece;
 use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
@@ -27,7 +28,6 @@ use node::config::Config;
 use node::core::Core;
 use node::event::Event as Observation;
 use node::io::{Input, Output};
-use proto::ids::NodeId;
 use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::DiskJob;
@@ -254,7 +254,8 @@ impl World {
                     let delay = self.random.below(50_000);
                     self.schedule.after(delay, Event::ReplyLeaves { node, process, answer });
                 }
-                Output::Send { to, frame } | Output::Relay { to, frame } => self.send_frame(node, to, frame),
+                Output::Send { to, frame } => self.send_frame(node, number_of(to), frame, false),
+                Output::Relay { to, frame } => self.send_frame(node, number_of(to), frame, true),
                 Output::Disk(job) => self.begin_job(node, job),
                 Output::Event(observation) => self.observe(node, observation),
                 Output::MembersChanged
@@ -288,9 +289,33 @@ impl World {
         }
     }
 
-    fn send_frame(&mut self, node: usize, to: NodeId, frame: Bytes) {
-        let to = number_of(to);
-        let linked = self.machines[node].process.as_ref().is_some_and(|process| process.links[to].is_some());
+    fn send_frame(&mut self, from: usize, to: usize, frame: Bytes, is_relayed: bool) {
+        let leaves = match self.machines[from].connection(to) {
+            Some(connection) => self.wires.get(from, to).offer(connection, frame, is_relayed),
+            None => Some(frame),
+        };
+        match leaves {
+            Some(frame) => self.frame_leaves(from, to, frame),
+            None => self.begin_piece(from, to),
+        }
+    }
+
+    fn begin_piece(&mut self, from: usize, to: usize) {
+        if let Some(span_ns) = self.wires.get(from, to).begin_piece() {
+            self.schedule.after(span_ns, Event::PieceLeaves { from, to });
+        }
+    }
+
+    pub(crate) fn piece_leaves(&mut self, from: usize, to: usize) {
+        match self.wires.get(from, to).end_piece(self.machines[from].connection(to)) {
+            Piece::Last(frame) => self.frame_leaves(from, to, frame),
+            Piece::Partial | Piece::Dropped => {}
+        }
+        self.begin_piece(from, to);
+    }
+
+    fn frame_leaves(&mut self, node: usize, to: usize, frame: Bytes) {
+        let linked = self.machines[node].connection(to).is_some();
         let is_cut = self.network.is_cut(node, to);
         let mut deliveries = if linked { self.network.send(node, to, frame.len()) } else { Vec::new() };
         let meddled = self.link_faults.apply(node, to, self.schedule.now(), &frame, &mut deliveries);

@@ -12,6 +12,7 @@ use crate::world::cores::{Cores, Node};
 use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::Instant;
+use crate::world::wires::Connection;
 use metadata::bootstrap::BootstrapRound;
 use node::io::Input;
 use proto::ids::ConnectionId;
@@ -166,6 +167,12 @@ impl Machine {
     /// The running process, if it has this number.
     pub(crate) fn process(&mut self, number: u64) -> Option<&mut Process> {
         self.process.as_mut().filter(|process| process.number == number)
+    }
+
+    /// The connection that the running process has to a peer, as far as it has noticed.
+    pub(crate) fn connection(&self, peer: usize) -> Option<Connection> {
+        let process = self.process.as_ref()?;
+        Some((process.number, process.links[peer]?))
     }
 
     /// The cores that serve here.

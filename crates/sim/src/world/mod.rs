@@ -5,7 +5,7 @@
 //!
 //! * `schedule`, `random`: virtual time and the random generator.
 //! * `machine`, `disk`, `clocks`, `cores`: one machine and its parts.
-//! * `network`, `links`: frame delivery and link notifications.
+//! * `wires`, `network`, `links`: send queues, frame delivery and link notifications.
 //! * `driver`: steps cores and carries out their outputs. `bootstrap`: cluster bootstrap and node
 //!   identities.
 //! * `client_transport`: delivers requests and replies.
@@ -24,6 +24,7 @@ pub mod machine;
 pub mod network;
 pub mod random;
 pub mod schedule;
+pub mod wires;
 
 use crate::checkers::Checkers;
 use crate::coverage::Coverage;
@@ -37,6 +38,7 @@ use crate::runner::write_gaps::Writers;
 use crate::trace::{Trace, TraceParams};
 use crate::workload::Workload;
 use crate::workload::administrators::Administrators;
+use crate::workload::bulk::BulkWriter;
 use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
 use crate::workload::watchers::Watchers;
@@ -45,6 +47,7 @@ use crate::world::machine::Machine;
 use crate::world::network::Network;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
+use crate::world::wires::Wires;
 use bytes::Bytes;
 use checker::shiviz::Stamp;
 use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
@@ -60,6 +63,8 @@ const MAX_EVENTS_PER_SECOND: u64 = 200_000;
 pub(crate) enum Event {
     /// A frame reaches a machine.
     Arrives { to: usize, from: usize, bytes: Bytes, stamp: Stamp },
+    /// A piece of a frame has left the queue of a link with a rate.
+    PieceLeaves { from: usize, to: usize },
     /// A bootstrap message reaches a machine.
     BootstrapArrives { to: usize, message: Box<BootstrapMessage> },
     /// A process steps its core with the inputs that have come. Only valid while the step is still
@@ -148,6 +153,7 @@ pub struct World {
     pub(crate) params: Params,
     pub(crate) schedule: Schedule<Event>,
     pub(crate) machines: Vec<Machine>,
+    pub(crate) wires: Wires,
     pub(crate) network: Network,
     pub(crate) link_faults: SilentLinkFaults,
     pub(crate) workload: Workload,
@@ -159,6 +165,8 @@ pub struct World {
     pub(crate) plan: Option<Plan>,
     /// The writers of `write_gaps`, beside the workload.
     pub(crate) writers: Option<Writers>,
+    /// The writer of the traffic checker.
+    pub(crate) bulk_writer: Option<BulkWriter>,
     pub(crate) backups: Backups,
     pub(crate) operator: Operator,
     /// How many of the plan's faults were due.
@@ -207,6 +215,7 @@ impl World {
         let mut world = World {
             schedule: Schedule::beginning(now),
             machines,
+            wires: Wires::new(nodes, params.network.bits_per_second),
             network: Network::new(nodes, params.network, seed.fork("network", 0)),
             link_faults: SilentLinkFaults::new(nodes, seed.fork("trouble", 0)),
             workload: Workload::new(params.workload, nodes, seed.fork("workload", 0)),
@@ -216,6 +225,7 @@ impl World {
             operator: Operator::new(seed.fork("operator", 0), &params, now),
             faults_due: 0,
             writers: None,
+            bulk_writer: None,
             transacting: None,
             watchers: None,
             administrators: Administrators::new(params.administrators, seed.fork("administrators", 0)),
@@ -237,6 +247,7 @@ impl World {
         if world.params.workload.checks_expiry || world.params.max_cores > 1 {
             world.checkers.expect_times_by_shard();
         }
+        world.link_faults.keeps_latency = world.params.network.is_wide();
         world.workload.limit(world.params.limits.max_operations);
         for node in 0..nodes {
             world.machines[node].start_planned = true;
@@ -306,6 +317,7 @@ impl World {
     fn happen(&mut self, event: Event) {
         match event {
             Event::Arrives { to, from, bytes, stamp } => self.frame_arrives(to, from, bytes, stamp),
+            Event::PieceLeaves { from, to } => self.piece_leaves(from, to),
             Event::BootstrapArrives { to, message } => self.bootstrap_arrives(to, *message),
             Event::Steps { node, process } => self.process_steps(node, process),
             Event::DiskDone { node, process, lane } => self.disk_done(node, process, lane),

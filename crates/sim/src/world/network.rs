@@ -5,6 +5,8 @@
 //! frames are relayed and links break and reconnect. A *cut* is directional: it drops the frames of
 //! one direction.
 //!
+//! In a *wide-area* network, links have a rate (`wires`), and each keeps the order of its frames.
+//!
 //! Both ends receive link notifications as from a real driver. A link is up when both directions
 //! work. It goes down some time after either direction is cut (never, if the cut is short), and
 //! soon after a process dies.
@@ -18,7 +20,7 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 /// How the network behaves when no fault is on, and how unreliable it is all the time.
 #[derive(Clone, Copy, Debug)]
 pub struct NetworkParams {
-    /// A usual one-way latency in nanoseconds.
+    /// A usual one-way latency in nanoseconds. Each pair has from 0.5 to 1.5 times this.
     pub latency_ns: u64,
     /// Frames lost, in parts per million.
     pub loss_ppm: u32,
@@ -28,6 +30,21 @@ pub struct NetworkParams {
     pub reordering_ppm: u32,
     /// How long an end takes to notice that a direction is cut, in nanoseconds.
     pub notice_ns: u64,
+    /// The rate of each direction of a link, if this is a wide-area network.
+    pub bits_per_second: Option<u64>,
+}
+
+impl NetworkParams {
+    /// Whether this is a wide-area network.
+    pub fn is_wide(&self) -> bool {
+        self.bits_per_second.is_some()
+    }
+
+    /// The longest round trip of a wide-area network in nanoseconds, by which timeouts grow. It is
+    /// 0 for other networks.
+    pub fn wide_round_trip_ns(&self) -> u64 {
+        if self.is_wide() { 3 * self.latency_ns } else { 0 }
+    }
 }
 
 /// A shape of partition. Sides and roles are drawn.
@@ -114,7 +131,7 @@ impl Network {
             base_ns,
             storm_loss_ppm: 0,
             storm_slowness: 1,
-            is_steady: false,
+            is_steady: params.is_wide(),
         }
     }
 
@@ -304,6 +321,7 @@ mod tests {
             duplication_ppm: 100_000,
             reordering_ppm: 100_000,
             notice_ns: SECOND,
+            bits_per_second: None,
         };
         Network::new(nodes, params, Random::new(seed))
     }

@@ -105,7 +105,7 @@ impl Contention {
 impl World {
     /// Records that a leadership is being transferred, or has begun.
     pub(crate) fn leader_changes(&mut self) {
-        let known_at = self.now().after(NEW_LEADER_NS);
+        let known_at = self.now().after(NEW_LEADER_NS + self.params.network.wide_round_trip_ns());
         self.transacting.iter_mut().for_each(|all| all.leaders_known_at = known_at);
     }
 
