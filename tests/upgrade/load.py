@@ -24,7 +24,7 @@ TRANSFER = """
 redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) - ARGV[1])
 redis.call('SET', KEYS[2], redis.call('GET', KEYS[2]) + ARGV[1])
 return redis.call('INCR', KEYS[3])"""
-OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "audit"]
+OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit"]
 
 Command = Sequence[object]
 
@@ -60,6 +60,17 @@ def transaction(wire: Wire, *commands: Command) -> Any:
 def populate(wire: Wire) -> None:
     balances = [["SET", account, BALANCE] for account in ACCOUNTS]
     call(wire, *balances, ["RPUSH", QUEUES[0], *JOBS], ["SET", TOKENS[0], "token"])
+    check_first_request_id(wire)
+
+
+def increment(name: str, number: int) -> Command:
+    """An idempotent increment of the key `name`, by the client of that name."""
+    return ["WITH", name, "linearizable", "ID", f"{name}:{number}", "DO", "INCR", name]
+
+
+def check_first_request_id(wire: Wire) -> None:
+    reply = call(wire, increment("first", 1))
+    expect(reply == 1, f"a request ID from before the upgrade was applied again: {reply}")
 
 
 def check_balances(wire: Wire) -> None:
@@ -89,8 +100,6 @@ class Client(threading.Thread):
         super().__init__(name=f"client-{number}", daemon=True)
         self.node, self.counter = node, f"{self.name}:transfers"
         self.stopping = threading.Event()
-        # Set once all nodes use a protocol in which MSET and MGET are atomic.
-        self.is_mset_atomic = False
         self.completed: Counter[str] = Counter()
         self.failures: list[str] = []
         # The last value of the counter, and how many interrupted transfers may still add to it.
@@ -182,10 +191,16 @@ class Client(threading.Thread):
         self.written |= dict.fromkeys(keys, value)
         found = call(wire, ["MGET", *keys])
         expect(found == [value] * len(keys), f"MGET returned {found} after MSET of {value!r}")
-        if self.is_mset_atomic:
-            call(wire, ["MSET", *(word for key in SHARED for word in (key, value))])
-            found = call(wire, ["MGET", *SHARED])
-            expect(len(set(found)) == 1, f"MGET returned parts of different MSETs: {found}")
+        call(wire, ["MSET", *(word for key in SHARED for word in (key, value))])
+        found = call(wire, ["MGET", *SHARED])
+        expect(len(set(found)) == 1, f"MGET returned parts of different MSETs: {found}")
+        return True
+
+    def retry(self, wire: Wire) -> bool:
+        name = f"{self.name}-{self.connections}"
+        number = self.completed["retry"] + 1
+        first, second = (call(wire, increment(name, number)) for _ in range(2))
+        expect(first == second, f"{name}:{number} returned {first} and then {second}")
         return True
 
     def audit(self, wire: Wire) -> bool:

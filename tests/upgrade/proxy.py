@@ -14,11 +14,6 @@ class Recorder:
         self.lock = threading.Lock()
         self.streams: list[bytearray] = []
 
-    def clear(self) -> None:
-        with self.lock:
-            for stream in self.streams:
-                stream.clear()
-
     def size(self) -> int:
         with self.lock:
             return sum(map(len, self.streams))

@@ -5,8 +5,8 @@ The nodes are restarted in random order while clients at every node run cross-sh
 The load continues until after the cluster has switched to the new peer protocol. No operation may
 fail, except at a node that is stopping, and the invariants in load.py must hold throughout.
 
-The nodes share a cluster secret, and their links pass through recording proxies. Data must be
-readable there before the upgrade, and not after it.
+The nodes share a cluster secret, and their links pass through recording proxies. Data must never
+be readable there. Users and request IDs from before the upgrade must work throughout.
 """
 
 import argparse
@@ -27,11 +27,13 @@ from nodes import Node, build_release
 from proxy import Recorder
 from wire import Wire
 
-PREVIOUS_RELEASE = "da7898c"
+PREVIOUS_RELEASE = "e636056"
 # How often the clients of each node must complete each operation in each phase.
 ROUNDS = 5
 # Only ends a hang.
 WAIT_LIMIT_S = 120
+# What a node logs when state digests differ.
+STATE_DIFFERS = "differs between this node and node"
 
 
 def wait_until(what: str, is_true: Callable[[], object]) -> None:
@@ -60,6 +62,10 @@ def run_phase(phase: str, nodes: list[Node], clients: list[load.Client]) -> None
 
     before = counts()
     wait_until(f"operations {phase}", has_progressed)
+    for node in nodes:
+        with Wire(node.address) as wire:
+            load.check_first_request_id(wire)
+            security.check_user(wire)
     failures = sum(len(client.failures) for client in clients)
     print(f"{phase}: {sum(counts())} operations so far, {failures} failed", flush=True)
 
@@ -68,38 +74,31 @@ def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, b
     wait_until_ready(nodes)
     with Wire(nodes[0].address) as wire:
         load.populate(wire)
-    load.expect(security.is_value_visible(nodes, recorder), "the old links do not show a value")
+        security.create_user(wire)
+    security.check_links_are_encrypted(nodes, recorder)
     for client in clients:
         client.start()
     run_phase("before the upgrade", nodes, clients)
-    known_key = load.ACCOUNTS[0].encode()
-    load.expect(recorder.has_seen(known_key), "the old links do not show the clients' keys")
 
     old = nodes[0].status()["protocol"]
-    order = random.sample(nodes, len(nodes))
-    for position, node in enumerate(order):
+    for node in random.sample(nodes, len(nodes)):
         protocols = [it.status()["protocol"] for it in nodes]
         load.expect(set(protocols) == {old}, f"the protocol has changed too early: {protocols}")
-        for upgraded in order[:position]:
-            security.check_users_are_rejected(upgraded)
         node.restart(binary)
         wait_until_ready(nodes)
         run_phase(f"after the restart of {node}", nodes, clients)
 
     wait_until("the new protocol", lambda: all(it.status()["protocol"] > old for it in nodes))
-    recorder.clear()
-    for client in clients:
-        client.is_mset_atomic = True
-    security.check_users_work(nodes)
     run_phase(f"with protocol {nodes[0].status()['protocol']}", nodes, clients)
 
     for client in clients:
         client.stopping.set()
     wait_until("the last replies", lambda: not any(client.is_alive() for client in clients))
-    load.expect(not security.is_value_visible(nodes, recorder), "the new links show a value")
-    load.expect(not recorder.has_seen(known_key), "the new links show the clients' keys")
-    print(f"the proxies found no known data in {recorder.size()} bytes after the upgrade")
+    security.check_links_are_encrypted(nodes, recorder)
+    load.expect(not recorder.has_seen(load.ACCOUNTS[0].encode()), "the links show the clients' keys")
+    print(f"the proxies found no known data in {recorder.size()} bytes")
     for node in nodes:
+        load.expect(STATE_DIFFERS not in node.log.read_text(), f"a replica at {node} has diverged")
         with Wire(node.address) as wire:
             load.check_balances(wire)
             load.check_jobs(wire)
@@ -112,7 +111,6 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--old", type=Path, help=f"default: a build of commit {PREVIOUS_RELEASE}")
     parser.add_argument("--nodes", type=int, default=3)
-    # Below protocol 13, contended transactions miss their deadlines on a busy machine.
     parser.add_argument("--clients", type=int, default=1, help="clients per node")
     parser.add_argument("--port", type=int, default=11_400, help="the first of four ports per node")
     options = parser.parse_args()

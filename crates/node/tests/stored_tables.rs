@@ -11,6 +11,7 @@ use node::state_machine::arbitration::Verdict;
 use node::state_machine::{Applied, StateMachine};
 use proto::command::Command;
 use proto::commands;
+use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
@@ -65,6 +66,10 @@ impl Life {
     }
 
     fn weak(&mut self, dot: Dot, time: u64, text: &str) -> Verdict {
+        self.weak_with(None, dot, time, text)
+    }
+
+    fn weak_with(&mut self, client: Option<ClientRequestId>, dot: Dot, time: u64, text: &str) -> Verdict {
         let operation = Operation {
             dot,
             predecessor: dot.number - 1,
@@ -73,7 +78,7 @@ impl Life {
             held: Dots::NONE,
             dep_hlc: Timestamp::ZERO,
             dots: [Dot { number: 3, ..self::dot(8, 3) }].into_iter().collect(),
-            client: None,
+            client,
             write: write(text).into_tentative(0).expect("the command supports weak levels").remove(0),
         };
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {
@@ -219,4 +224,41 @@ fn the_encoding_of_a_history_of_changes_is_unchanged() {
     let mut after = new_shard();
     assert!(after.restore(frozen.slots.into_iter().collect(), &unhex(RECORDED)), "the tables decode");
     assert_eq!((after.digest(), after.freeze().tables), (before.0.digest(), frozen.tables));
+}
+
+fn id(name: &str, number: u64) -> Option<ClientRequestId> {
+    Some(ClientRequestId { client: Bytes::copy_from_slice(name.as_bytes()), number })
+}
+
+fn error(outcome: Outcome) -> Option<ErrorKind> {
+    match outcome {
+        Outcome::Failed(failure) => Some(failure.kind),
+        Outcome::Done { .. } => None,
+    }
+}
+
+/// A shard whose replies have reached the limits of protocol 13: for one client, and for all.
+fn life_with_a_full_table() -> Life {
+    let mut life = Life(new_shard(), 0);
+    life.strong(None, EntryAction::Apply(write("SETRANGE large 1048576 x")));
+    let read = || EntryAction::Apply(write("GETEX large PERSIST"));
+    life.strong(id("one", 1), EntryAction::Apply(write("INCR n")));
+    life.strong(id("one", 2), read());
+    for worker in 0..15 {
+        assert_eq!(error(life.strong(id(&format!("worker-{worker}"), 1), read())), None);
+    }
+    life
+}
+
+/// The digest is that of release e636056.
+#[test]
+fn entries_of_protocol_13_keep_their_effect_on_a_full_table_of_request_ids() {
+    let mut life = life_with_a_full_table();
+    let increment = || EntryAction::Apply(write("INCR n"));
+    assert_eq!(error(life.strong(id("one", 1), increment())), Some(ErrorKind::Expired));
+    assert_eq!(error(life.strong(id("other", 1), increment())), Some(ErrorKind::Retry));
+    assert_eq!(life.weak_with(id("one", 1), dot(1, 1), 100, "INCR n"), Verdict::Applied);
+    assert_eq!(life.weak_with(id("other", 1), dot(1, 2), 101, "INCR n"), Verdict::Applied);
+    assert!(matches!(life.strong(None, increment()), Outcome::Done { reply: Reply::Int(4), .. }));
+    assert_eq!(format!("{:032x}", life.0.digest()), "79bf4dfbff3fd37feae94dc4cd800cd9");
 }

@@ -20,7 +20,9 @@ pub struct Versions {
 
 impl Versions {
     /// The versions of this build.
-    pub const OURS: Versions = Versions { oldest: 6, newest: 13 };
+    pub const OURS: Versions = Versions { oldest: 6, newest: 14 };
+    /// The newest version of the previous release.
+    pub const PREVIOUS_RELEASE: u8 = 13;
     /// The version of a cluster that has never been upgraded. It is the first that supports rolling
     /// upgrades.
     pub const FIRST: u8 = 6;

@@ -38,7 +38,7 @@ mod trace;
 mod workers;
 
 pub use disk::lock::{Holder, holder};
-pub use disk::{private, rebuild};
+pub use disk::{DataDirDisk, private, rebuild};
 pub use error::ServerError;
 pub use startup::run;
 pub use startup::stored_settings::{Layout, stored_layout};

@@ -6,6 +6,7 @@ use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
 use crate::support::single::Node;
 use crate::support::socket::until;
+use crate::transfer_formats::comparable;
 use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
@@ -119,6 +120,21 @@ fn a_backup_of_the_first_format_restores_and_a_new_one_carries_the_settings() {
     until("the function is there", || call(&new, "FCALL answer 0") == Reply::Int(42));
     let Reply::Bulk(state) = call(&new, "QUARTET BACKUP STATE") else { panic!("no JSON") };
     assert_eq!(serde_json::from_slice::<serde_json::Value>(&state).expect("JSON")["replicas"], 5);
+}
+
+/// Release e636056 wrote the backup and the export of one cluster, which has a user.
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_backup_of_the_second_format_restores_with_its_users() {
+    let (backup, cluster) = (stored().with_file_name("backup-2"), ManualCluster::new());
+    expect_exit(&verify(&backup), 0);
+    expect_exit(&restore(&backup, &cluster.data(0), &[]), 0);
+    let _node = ready(&cluster);
+    assert_eq!(call(&cluster, "AUTH shop swordfish"), Reply::OK);
+    let exported = cluster.quartet(0, &["export"]);
+    expect_exit(&exported, 0);
+    let recorded = std::fs::read_to_string(backup.with_file_name("export-e636056.jsonl")).expect("a file");
+    assert_eq!(comparable(&stdout(&exported)), comparable(&recorded));
 }
 
 #[test]

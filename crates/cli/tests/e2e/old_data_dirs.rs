@@ -5,11 +5,17 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::QUARTET;
+use node::state_machine::StateMachine;
+use proto::ids::{GroupId, NodeId, Slot};
+use proto::wire::Wire;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
+use server::DataDirDisk;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use storage::log::{Log, LogOwner};
 use tempfile::TempDir;
 
 /// The first release, with four shards. The directories have values of every type, a snapshot, and
@@ -32,6 +38,31 @@ const PREPARED_TRANSACTIONS: [(&str, &str, &str); 4] = [
     ("aborted-snapshot-part:3", "aborted-snapshot-decider:62", "old"),
     ("committed-log-part:41", "committed-log-decider:3", "old+new"),
     ("aborted-log-part:23", "aborted-log-decider:41", "old"),
+];
+
+/// Release e636056 (protocol 13), with two shards, a user, a function and a watched prefix. The
+/// writes of `KEPT_TWICE` were made twice: before the snapshots with the name `snapshot`, and after
+/// them with the name `log`. `backup-2` and `export-e636056.jsonl` are of the same cluster.
+const BATCHED: Stored = Stored { archive: "cluster-e636056.tar.gz", subnet: "127.77.2", resp_port: 23001 };
+
+/// For each of its shards, that release's state digest after the last entry, and the hash that also
+/// covers the whole history of changes.
+const BATCHED_DIGESTS: [&str; 2] = [
+    "15d6b71b7b5c49c6e6def6410fc8184f e5d616a9158c6ead4fc2e411bf531b5b",
+    "d36950522dcd29034ae6e8618870b402 af0c7df272bf8678ad3c2c9661464c1d",
+];
+
+/// Commands, with `$` for either name, and the replies of that release. The keys are the results of
+/// batches, runs, operations of Redis 8 and idempotent writes.
+const KEPT_TWICE: &[(&str, &str)] = &[
+    ("MGET {a}$:1 {b}$:2", "one+multi+script two+multi+script"),
+    ("GET $:run", "20"),
+    ("HPEXPIRETIME $:hash FIELDS 2 f g", "4102444800000 -2"),
+    ("XRANGE $:stream - +", "2-1 f b"),
+    ("XPENDING $:stream readers", "1 2-1 2-1 ann 1"),
+    ("SELECT 3\nGET $:moved", "there"),
+    ("LRANGE {a}$:jobs 0 -1", "second"),
+    ("MGET {a}$:count {a}$:weak watched:$", "66 5 seen"),
 ];
 
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
@@ -183,7 +214,7 @@ fn data_dirs_of_the_first_release_open_intact_and_accept_writes() {
 }
 
 #[test]
-fn prepared_transactions_of_the_previous_release_end_atomically_and_release_their_keys() {
+fn prepared_transactions_of_protocol_12_end_atomically_and_release_their_keys() {
     let dir = PREPARED.unpack();
     let keys =
         || PREPARED_TRANSACTIONS.iter().flat_map(|&(part, decider, value)| [(part, value), (decider, value)]);
@@ -220,4 +251,59 @@ fn prepared_transactions_of_the_previous_release_end_atomically_and_release_thei
     drop(nodes);
     let _nodes = PREPARED.start(dir.path(), [2, 1, 1]);
     assert_eq!(first_reply(1, &read_all), values("+plain+multi"));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn data_dirs_of_protocol_13_open_intact_and_accept_writes() {
+    let dir = BATCHED.unpack();
+    let _nodes = BATCHED.start(dir.path(), [1, 2, 1]);
+    for node in 1..=3 {
+        for name in ["snapshot", "log"] {
+            for (lines, expected) in KEPT_TWICE {
+                BATCHED.wait_for_reply(node, &lines.replace('$', name), expected);
+            }
+        }
+        BATCHED.wait_for_reply(node, "FCALL answer 0", "42");
+        BATCHED.wait_for_reply(node, "AUTH shop swordfish\nGET shop:key", "value");
+        let denied = BATCHED.call(node, "AUTH shop swordfish\nGET log:run").expect_err("another key");
+        assert!(denied.starts_with("NOPERM"), "{denied}");
+    }
+    BATCHED.wait_for_reply(2, "WITH log:run linearizable ID later:1 DO INCR log:run", "21");
+}
+
+/// The state of each shard after the last entry in a node's log. A running node would drop the
+/// request IDs and the history at once, because they are old.
+fn replayed(data: &Path) -> [StateMachine; 2] {
+    let mut disk = DataDirDisk::new(data);
+    let identity = storage::identity::load(&mut disk).expect("it decodes").expect("it exists");
+    let (cluster, node, incarnation) = (identity.cluster, identity.node, identity.incarnation);
+    let (_, recovered) =
+        Log::open(&mut disk, &LogOwner { cluster, node, incarnation, core: 0 }).expect("the log opens");
+    [(GroupId(1), Slot(0)), (GroupId(2), Slot(8192))].map(|(group, first)| {
+        let log = &recovered.groups[&group];
+        let (index, _) = log.mark.expect("the shard has a snapshot");
+        let snapshot = storage::snapshot::read(&mut disk, group, index).expect("the snapshot decodes");
+        let mut shard = StateMachine::shard(first, 8192).with_initial_members([1, 2, 3].map(NodeId).to_vec());
+        let slots = snapshot.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state)));
+        assert!(shard.restore(slots.collect(), &snapshot.tables), "the tables decode");
+        for run in log.entries.iter().filter(|entry| entry.index > index) {
+            for entry in proto::entry_run::entries(&run.data) {
+                let mut bytes = Vec::new();
+                entry.iter().for_each(|entry| entry.put(&mut bytes));
+                shard.apply(&bytes);
+            }
+        }
+        shard
+    })
+}
+
+#[test]
+fn snapshots_and_entries_of_protocol_13_give_the_state_digests_of_their_release() {
+    let dir = BATCHED.unpack();
+    for node in 1..=3 {
+        let shards = replayed(&dir.path().join(format!("node-{node}")));
+        let digests = shards.map(|shard| format!("{:032x} {:032x}", shard.digest(), shard.freeze().digest()));
+        assert_eq!(digests, BATCHED_DIGESTS, "node {node}");
+    }
 }

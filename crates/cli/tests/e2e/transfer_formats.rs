@@ -35,7 +35,7 @@ fn exported(cluster: &TestCluster, options: &[&str]) -> Vec<String> {
 
 /// Delivery times are left out, because an export computes them from idle times. So is `more`,
 /// which earlier exports do not have.
-fn comparable(lines: &str) -> Vec<String> {
+pub(crate) fn comparable(lines: &str) -> Vec<String> {
     let without_times = |line: &str| {
         let mut line: Value = serde_json::from_str(line).expect("JSON");
         line.as_object_mut().expect("an object").remove("more");
@@ -109,6 +109,15 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
         exported(&cluster, &[]).into_iter().partition(|line| line.contains("\"counters\""));
     assert_eq!(rest, comparable(&std::fs::read_to_string(&earlier).expect("a file")));
     assert!(counters.concat().contains("\"last-generated-id\":\"3-1\""), "3-1 is pending: {counters:?}");
+
+    ask(&client, "FLUSHALL");
+    let with_databases = stored("export-e636056.jsonl");
+    expect_exit(&cluster.quartet(&["import", &with_databases]), 0);
+    assert_eq!(
+        exported(&cluster, &[]),
+        comparable(&std::fs::read_to_string(&with_databases).expect("a file"))
+    );
+    ask(&client, "FLUSHALL");
 
     let line = |database| {
         format!("{{\"key\":\"k\",\"db\":{database},\"type\":\"string\",\"value\":\"{database}\"}}\n")

@@ -80,7 +80,7 @@ impl Coordinator {
             && (MIN_DEADLINE_MS..=MAX_DEADLINE_MS).contains(&deadline_ms)
             && body.client.is_none()
             && !body.wants_token
-            && routing.protocol() == Versions::OURS.newest;
+            && needs_no_upgrade(&body.command, routing.protocol());
         if !is_plain || self.is_held(connection) {
             return false;
         }
@@ -331,4 +331,21 @@ fn is_free(connection: &Connection, group: GroupId, ordering: OrderingClass) -> 
         && connection.sequenced.is_idle()
         && connection.session.dots.is_empty()
         && connection.allows(group, ordering)
+}
+
+/// Whether the cluster has a sequencer and can execute the command. Otherwise it needs a plan.
+fn needs_no_upgrade(command: &Command, protocol: u8) -> bool {
+    protocol >= Versions::OURS.newest || protocol >= Versions::BATCHES && command.protocol() <= protocol
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_short_path_stays_open_during_an_upgrade_from_the_previous_release() {
+        let command = proto::commands::parse(&["SET".into(), "k".into(), "v".into()]).expect("a command");
+        assert!(needs_no_upgrade(&command, Versions::PREVIOUS_RELEASE));
+        assert!(!needs_no_upgrade(&command, Versions::BATCHES - 1));
+    }
 }

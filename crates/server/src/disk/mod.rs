@@ -50,7 +50,7 @@ static NAME_CHANGES: AtomicU64 = AtomicU64::new(0);
 
 /// A view of a data directory.
 #[derive(Debug)]
-pub(crate) struct DataDirDisk {
+pub struct DataDirDisk {
     dir: PathBuf,
     /// By name.
     open: HashMap<String, Opened>,
@@ -69,7 +69,7 @@ struct Opened {
 impl DataDirDisk {
     /// A view of the directory, which must exist. Several views may coexist if they do not work on
     /// the same file at the same time.
-    pub(crate) fn new(dir: &Path) -> DataDirDisk {
+    pub fn new(dir: &Path) -> DataDirDisk {
         DataDirDisk { dir: dir.to_owned(), open: HashMap::new(), opened_at: 0, is_blocking: false }
     }
 

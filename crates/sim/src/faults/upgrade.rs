@@ -1,4 +1,4 @@
-//! Worlds whose nodes start without a sequencer, and the rolling upgrade in some of them.
+//! Worlds whose nodes start with an earlier protocol, and the rolling upgrade in some of them.
 //!
 //! Below `Versions::BATCHES`, the client's node drives each cross-shard transaction. During an
 //! upgrade, such transactions overlap with batches.
@@ -13,6 +13,8 @@ use std::fmt;
 /// The time between the restarts of two nodes, and how long each is down.
 const RESTART_INTERVAL_NS: u64 = 250 * MILLISECOND;
 const DOWNTIME_NS: u64 = 50 * MILLISECOND;
+/// The last protocol without a sequencer.
+const LEGACY: u8 = Versions::BATCHES - 1;
 
 /// The peer protocol that the nodes of a world support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,8 +23,13 @@ pub enum Protocol {
     Newest,
     /// The last one without a sequencer.
     Legacy,
-    /// That one at first. The upgrade begins after this percentage of the safety phase.
-    UpgradedAt(u64),
+    /// An earlier one at first.
+    Upgraded {
+        /// The earlier version.
+        from: u8,
+        /// The upgrade begins after this percentage of the safety phase.
+        at_percent: u64,
+    },
 }
 
 impl Protocol {
@@ -32,7 +39,8 @@ impl Protocol {
         match random.below(10) {
             _ if params.members.newcomers + params.members.leavers > 0 => Protocol::Newest,
             0 if !params.checks_traffic => Protocol::Legacy,
-            1 | 2 => Protocol::UpgradedAt(random.between(20, 50)),
+            1 | 2 => Protocol::Upgraded { from: LEGACY, at_percent: random.between(20, 50) },
+            3 => Protocol::Upgraded { from: Versions::PREVIOUS_RELEASE, at_percent: random.between(20, 50) },
             _ => Protocol::Newest,
         }
     }
@@ -42,8 +50,8 @@ impl fmt::Display for Protocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Protocol::Newest => Ok(()),
-            Protocol::Legacy => write!(f, ", protocol {}", Versions::BATCHES - 1),
-            Protocol::UpgradedAt(_) => write!(f, ", upgraded from protocol {}", Versions::BATCHES - 1),
+            Protocol::Legacy => write!(f, ", protocol {LEGACY}"),
+            Protocol::Upgraded { from, .. } => write!(f, ", upgraded from protocol {from}"),
         }
     }
 }
@@ -54,18 +62,22 @@ impl World {
         Instant(match self.params.protocol {
             Protocol::Newest => 0,
             Protocol::Legacy => u64::MAX,
-            Protocol::UpgradedAt(percent) => self.params.safety_ns / 100 * percent,
+            Protocol::Upgraded { at_percent, .. } => self.params.safety_ns / 100 * at_percent,
         })
     }
 
     /// The newest protocol of a node that starts now.
     pub(crate) fn supported_protocol(&self) -> u8 {
-        if self.now() < self.upgrade_begins() { Versions::BATCHES - 1 } else { Versions::OURS.newest }
+        match self.params.protocol {
+            Protocol::Legacy => LEGACY,
+            Protocol::Upgraded { from, .. } if self.now() < self.upgrade_begins() => from,
+            Protocol::Upgraded { .. } | Protocol::Newest => Versions::OURS.newest,
+        }
     }
 
     /// Schedules the restarts of the upgrade, if the world has one.
     pub(crate) fn plan_upgrade(&mut self) {
-        if matches!(self.params.protocol, Protocol::UpgradedAt(_)) {
+        if matches!(self.params.protocol, Protocol::Upgraded { .. }) {
             for node in 0..self.nodes() {
                 let at = self.upgrade_begins().after(node as u64 * RESTART_INTERVAL_NS);
                 self.schedule.at(at, Event::Upgrades { node });
