@@ -37,6 +37,11 @@ impl ReplicaSet {
         self.iter().any(|known| known == replica)
     }
 
+    /// How many of its voters are a majority.
+    pub fn quorum(&self) -> usize {
+        self.voters.len() / 2 + 1
+    }
+
     /// How many of these voters must be reachable before a group may change to them: one more than
     /// a majority, so that the group can then lose one, or all if there are at most three.
     pub fn needed(&self) -> usize {

@@ -7,6 +7,7 @@
 //! Invariant: a hint for a group is only ever replaced by one of a newer term.
 
 use crate::map::{ShardMap, ShardPlacement};
+use crate::placement::{Placement, ReplicaSet};
 use crate::state::{Member, MetadataState};
 use proto::ids::{GroupId, NodeId, ShardId, Slot, Term};
 use std::collections::BTreeMap;
@@ -20,6 +21,8 @@ pub struct Routing {
     members: BTreeMap<NodeId, Member>,
     next_node_id: NodeId,
     metadata_replicas: Vec<NodeId>,
+    /// For each shard, [`Routing::committed_copies`].
+    committed_copies: Vec<usize>,
     protocol: u8,
     leaders: Vec<Option<(Term, NodeId)>>,
 }
@@ -44,6 +47,7 @@ impl Routing {
             members: state.members.clone(),
             next_node_id: state.next_node_id,
             metadata_replicas: state.metadata_replicas(),
+            committed_copies: committed_copies(state),
             protocol: state.protocol(),
             leaders: Vec::new(),
         }
@@ -56,6 +60,7 @@ impl Routing {
         self.next_node_id = state.next_node_id;
         self.members = state.members.clone();
         self.metadata_replicas = state.metadata_replicas();
+        self.committed_copies = committed_copies(state);
         self.protocol = state.protocol();
         for leader in &mut self.leaders {
             leader.take_if(|(_, node)| !state.members.contains_key(node));
@@ -103,6 +108,18 @@ impl Routing {
             None => &self.metadata_replicas,
             Some(shard) => self.map.placement(shard).map_or(&[], |placement| &placement.replicas),
         }
+    }
+
+    /// The number of nodes on which a committed entry of a shard is certainly durable: a quorum of
+    /// its voters. Learners do not count. While the voters change, either configuration may have
+    /// committed the entry, so the smaller quorum counts.
+    pub fn committed_copies(&self, group: GroupId) -> usize {
+        group.shard().and_then(|shard| self.committed_copies.get(shard.0 as usize)).copied().unwrap_or(1)
+    }
+
+    /// The lowest [`Routing::committed_copies`] of all shards.
+    pub fn fewest_committed_copies(&self) -> usize {
+        self.committed_copies.iter().copied().min().unwrap_or(1)
     }
 
     /// The last leader on record of a shard; `None` if there has been none.
@@ -155,12 +172,19 @@ impl Routing {
     }
 }
 
+fn committed_copies(state: &MetadataState) -> Vec<usize> {
+    let smaller_quorum =
+        |placement: &Placement| placement.next.iter().chain([&placement.now]).map(ReplicaSet::quorum).min();
+    let placements = state.map.shards.iter().map(|shard| state.membership.groups.get(&shard.shard.group()));
+    placements.map(|placement| placement.and_then(smaller_quorum).unwrap_or(1)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::address::Address;
     use crate::bootstrap::{BootstrapNode, BootstrapSet};
-    use proto::ids::{ClusterId, Incarnation};
+    use proto::ids::{ClusterId, Incarnation, ReplicaId};
     use proto::limits::SLOT_COUNT;
 
     fn state(shards: u32) -> MetadataState {
@@ -195,6 +219,29 @@ mod tests {
         assert_eq!(routing.leader_hint(ShardId(0)), Some(NodeId(1)));
         let why = "the group may have changed its replicas since this map";
         assert!(routing.learn_leader(group, Term(5), NodeId(4)), "{why}");
+    }
+
+    #[test]
+    fn a_commit_proves_only_the_smaller_quorum_of_voters() {
+        let set = |voters: u64, learners: u64| {
+            let replicas = |nodes: std::ops::Range<u64>| nodes.map(|node| ReplicaId(node + 1)).collect();
+            ReplicaSet::new(replicas(0..voters), replicas(voters..voters + learners))
+        };
+        let (mut state, group) = (state(2), ShardId(1).group());
+        let mut routing = Routing::new(&state);
+        for (now, next, copies) in [
+            (set(3, 0), None, 2),
+            (set(1, 1), None, 1),
+            (set(3, 1), Some(set(3, 0)), 2),
+            (set(1, 1), Some(set(3, 0)), 1),
+            (set(5, 0), Some(set(3, 0)), 2),
+            (set(5, 0), None, 3),
+        ] {
+            state.membership.groups.insert(group, Placement { now, next, ..Placement::default() });
+            routing.update(&state);
+            assert_eq!(routing.committed_copies(group), copies);
+            assert_eq!(routing.fewest_committed_copies(), copies.min(2));
+        }
     }
 
     #[test]

@@ -158,6 +158,7 @@ stories! {
         the_next_leader_may_commit_an_entry_that_only_a_minority_acknowledged
     }
     members {
+        a_dead_learner_is_not_counted_as_a_copy
         a_drain_of_one_of_three_nodes_keeps_two_voters
         a_full_node_is_replaced_by_one_of_the_same_size
         a_stalled_peer_does_not_make_a_joiner_ready

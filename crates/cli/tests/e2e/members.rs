@@ -3,6 +3,7 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{expect_exit, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
+use crate::support::socket::Socket;
 use crate::support::web::request;
 use crate::support::workload::Load;
 use std::time::{Duration, Instant};
@@ -23,6 +24,9 @@ fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_lo
     });
     drop(second);
     load.wait_for_ops(100);
+    let mut admin = Socket::connect(&cluster.address(0, 0));
+    admin.ok("ACL SETUSER alone");
+    admin.ok("CONFIG SET maxmemory-policy noeviction");
     let mut second = cluster.spawn(1, &[]);
     let _third = cluster.join(2, 0);
     cluster.until(2, "three voters", |status| has_voters(status, 3));

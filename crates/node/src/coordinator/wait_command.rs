@@ -1,7 +1,7 @@
 //! WAIT: counts the nodes that hold all writes of a connection, not counting the node that accepted
 //! each write.
 //!
-//! A committed write is on the disks of a quorum of its shard's replicas, so up to that count no
+//! A committed write is on the disks of a quorum of its shard's voters, so up to that count no
 //! query is needed. The coordinator queries the replicas if the client requests more, or if a write
 //! is not committed. Each replica of the affected shards gets an empty causal read, in a session
 //! that contains only this connection's writes to that shard. It replies once all of them are on
@@ -16,6 +16,8 @@
 //! writes only a quorum is guaranteed once they are resolved, and nothing before that. Writes with
 //! an unknown outcome are ignored, because no node can identify them.
 //!
+//! A connection that has written nothing counts the replicas of the first shard that respond.
+//!
 //! Invariant: the reply never exceeds the guaranteed count.
 
 use crate::coordinator::write_channel::PartId;
@@ -23,7 +25,7 @@ use crate::coordinator::{ClientReply, Coordinator, plain};
 use crate::tentative::watermarks::Watermarks;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
+use proto::ids::{ConnectionId, GroupId, NodeId, RequestId, ShardId};
 use proto::limits::MAX_WRITTEN_SHARDS;
 use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
@@ -80,6 +82,8 @@ struct ShardQuery {
     group: GroupId,
     session: Session,
     replicas: Vec<ReplicaQuery>,
+    /// The number of nodes that hold the writes once they are committed.
+    quorum: usize,
 }
 
 #[derive(Debug)]
@@ -93,13 +97,9 @@ struct ReplicaQuery {
 impl ShardQuery {
     /// The number of replicas guaranteed to hold all these writes.
     fn guaranteed(&self, watermarks: &Watermarks) -> usize {
-        let known = if watermarks.cover(&self.session.dots) { majority(self.replicas.len()) } else { 1 };
+        let known = if watermarks.cover(&self.session.dots) { self.quorum } else { 1 };
         self.replicas.iter().filter(|asking| asking.holds).count().max(known)
     }
-}
-
-fn majority(replicas: usize) -> usize {
-    replicas / 2 + 1
 }
 
 /// One WAIT.
@@ -111,8 +111,8 @@ pub(crate) struct Wait {
     until: Mono,
     shards: Vec<ShardQuery>,
     unplaced: Option<Dots>,
-    /// The quorum size of the shard with the fewest replicas.
-    majority: usize,
+    /// The smallest quorum of all shards.
+    quorum: usize,
 }
 
 impl Wait {
@@ -120,8 +120,8 @@ impl Wait {
     fn guaranteed(&self, watermarks: &Watermarks) -> usize {
         let of_shards = self.shards.iter().map(|asked| asked.guaranteed(watermarks)).min();
         let of_others =
-            self.unplaced.as_ref().map(|dots| if watermarks.cover(dots) { self.majority } else { 1 });
-        of_shards.into_iter().chain(of_others).min().unwrap_or(self.majority).saturating_sub(1)
+            self.unplaced.as_ref().map(|dots| if watermarks.cover(dots) { self.quorum } else { 1 });
+        of_shards.into_iter().chain(of_others).min().unwrap_or(1).saturating_sub(1)
     }
 }
 
@@ -160,12 +160,13 @@ impl Coordinator {
         routing: &Routing,
     ) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let shards = connection.written.shards.iter().map(|(group, session)| {
+        let no_writes = connection.written.is_empty().then(|| (ShardId(0).group(), Session::default()));
+        let written = connection.written.shards.iter().map(|(group, session)| (*group, session.clone()));
+        let shards = written.chain(no_writes).map(|(group, session)| {
             let asking = |node: &NodeId| ReplicaQuery { node: *node, read: 0, holds: false };
-            let replicas = routing.replicas(*group).iter().map(asking).collect();
-            ShardQuery { group: *group, session: session.clone(), replicas }
+            let replicas = routing.replicas(group).iter().map(asking).collect();
+            ShardQuery { group, session, replicas, quorum: routing.committed_copies(group) }
         });
-        let fewest = routing.map().shards.iter().map(|placement| placement.replicas.len()).min();
         let mut wait = Wait {
             connection: id,
             request,
@@ -173,7 +174,7 @@ impl Coordinator {
             until,
             shards: shards.collect(),
             unplaced: connection.written.unplaced.clone(),
-            majority: majority(fewest.unwrap_or(1)),
+            quorum: routing.fewest_committed_copies(),
         };
         let guaranteed = wait.guaranteed(&self.watermarks);
         if guaranteed >= wanted {
@@ -213,7 +214,14 @@ impl Coordinator {
     }
 
     /// Recounts all WAITs after a new watermark, which may have resolved some writes.
-    pub(crate) fn recount_waits(&mut self) {
+    pub(crate) fn recount_waits(&mut self, routing: &Routing) {
+        // Fewer voters than at the start of a WAIT may have resolved them.
+        for wait in self.waits.waits.values_mut() {
+            wait.quorum = wait.quorum.min(routing.fewest_committed_copies());
+            for asked in &mut wait.shards {
+                asked.quorum = asked.quorum.min(routing.committed_copies(asked.group));
+            }
+        }
         let all: Vec<u64> = self.waits.waits.keys().copied().collect();
         all.into_iter().for_each(|id| self.recount_wait(id));
     }

@@ -108,7 +108,7 @@ impl Coordinator {
         }
         self.reads.folded(&watermark);
         self.check_waiting_parts(now, routing);
-        self.recount_waits();
+        self.recount_waits(routing);
         for flight in std::mem::take(&mut self.too_wide) {
             self.finish(flight);
         }

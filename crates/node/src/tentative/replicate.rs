@@ -109,22 +109,23 @@ impl Tentative {
             return;
         }
         pending_replies.retain_mut(|waiting| {
+            // A shard that has moved away is forgotten only once its writes are resolved.
+            let holdings = shards.get(&waiting.group).map(|shard| &shard.holdings);
+            let dot = Dot { origin: *origin, number: waiting.number };
+            let is_resolved = || holdings.is_none_or(|holdings| holdings.get(dot).is_none());
+            let required = waiting.required_replicas;
             let is_ready = waiting.at <= journal.durable()
-                && (waiting.required_replicas <= 1
-                    || shards.get(&waiting.group).is_none_or(|shard| {
-                        let dot = Dot { origin: *origin, number: waiting.number };
-                        let majority = ctx.routing.replicas(waiting.group).len() / 2 + 1;
-                        let is_resolved = shard.holdings.get(dot).is_none();
-                        (is_resolved && waiting.required_replicas <= majority)
-                            || shard.holdings.replica_count(waiting.number) >= waiting.required_replicas
-                    }));
+                && (required <= 1
+                    || required <= ctx.routing.committed_copies(waiting.group) && is_resolved()
+                    || holdings.is_some_and(|holdings| holdings.replica_count(dot.number) >= required));
             if !is_ready && waiting.required_replicas > 1 {
                 reached(Mark::AnswerAwaitsCopies);
             }
             if is_ready {
                 ctx.outbox.answer(waiting.coordinator, waiting.answer.clone());
             }
-            !is_ready
+            // No acknowledgement can follow for a forgotten shard, so the request times out.
+            !is_ready && (holdings.is_some() || waiting.at > journal.durable())
         });
     }
 

@@ -26,17 +26,24 @@ impl Core {
         replica.is_some_and(|replica| replica.view().leader.0 != 0 && replica.is_named())
     }
 
-    /// Whether a majority is reachable, and every reachable node has metadata at least as new as
+    /// Whether enough nodes are reachable to change the metadata: a quorum of the group's voters,
+    /// and half of the members. Every majority that [`Core::is_metadata_current`] counts then
+    /// includes one of them.
+    pub fn can_change_metadata(&self) -> bool {
+        let members = self.metadata.members.keys().filter(|node| self.answers(**node)).count();
+        let has_quorum = self.metadata.membership.groups.get(&GroupId::METADATA).is_some_and(|group| {
+            group.now.voters.iter().filter(|voter| self.answers(voter.node())).count() >= group.now.quorum()
+        });
+        has_quorum && 2 * members >= self.metadata.active_members()
+    }
+
+    /// Whether the metadata can be changed, and every reachable node has a copy at least as new as
     /// this node's.
     pub fn is_metadata_everywhere(&self) -> bool {
         let members = &self.metadata.members;
         let heard = members.keys().filter_map(|node| self.peers.get(*node, self.now.mono));
         let mut heard = heard.filter(|(_, is_silent, _)| !is_silent);
-        let mut count = usize::from(members.contains_key(&self.me));
-        heard.all(|(_, _, announce)| {
-            count += 1;
-            announce.metadata >= self.metadata_index
-        }) && count > self.metadata.active_members() / 2
+        heard.all(|(_, _, announce)| announce.metadata >= self.metadata_index) && self.can_change_metadata()
     }
 
     /// Whether the copy is known to be the newest: the replica here serves as the leader, or a

@@ -177,7 +177,7 @@ impl RespFrontend {
 impl PendingUserChange {
     /// Returns the reply once there is one.
     fn advance(&mut self, core: &mut Core, now: Now) -> Option<Reply> {
-        if self.proposed_at.is_none() && !reaches_majority(core) {
+        if self.proposed_at.is_none() && !core.can_change_metadata() {
             return None;
         }
         let progress =
@@ -197,10 +197,4 @@ impl PendingUserChange {
         }
         None
     }
-}
-
-fn reaches_majority(core: &Core) -> bool {
-    let members = core.metadata().members.keys();
-    members.filter(|node| **node == core.node() || core.answers(**node)).count()
-        > core.metadata().active_members() / 2
 }
