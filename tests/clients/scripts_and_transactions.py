@@ -1,6 +1,7 @@
 """Commands that need special handling inside a script or a transaction."""
 
 import hashlib
+import re
 from contextlib import ExitStack
 
 from cluster import Cluster
@@ -52,6 +53,62 @@ def test_subscribe_in_a_transaction(cluster: Cluster) -> None:
         same(wire.reply(), [b"subscribe", b"second", 2])
         same(other.do("PUBLISH", "second", "m"), 1)
         same(wire.reply(), [b"message", b"second", b"m"])
+
+
+def test_an_aborted_transaction_leaves_its_connection_unchanged(cluster: Cluster) -> None:
+    changes = [
+        "SELECT 3",
+        "AUTH undone sesame",
+        "HELLO 3 SETNAME undone",
+        "CLIENT SETINFO LIB-NAME undone",
+        "CLIENT SETINFO LIB-VER 1",
+        "CLIENT NO-TOUCH ON",
+        "CLIENT TRACKING ON",
+        "CONSISTENCY sequential",
+    ]
+
+    def state(wire: Wire) -> object:
+        fields = [each for each in wire.do("CLIENT", "INFO").split() if re.match(b"(db|user|name|lib-.*|resp|flags)=", each)]
+        return fields, wire.do("CLIENT", "GETREDIR"), wire.do("CONSISTENCY")
+
+    with Wire(cluster.resp(0)) as other:
+        same(other.do("ACL", "SETUSER", "undone", "on", ">sesame", "allkeys", "+@all"), OK)
+        for change in [*changes, "SELECT 99", "CLIENT REPLY OFF"]:
+            with Wire(cluster.resp(0)) as wire:
+                before = state(wire)
+                wire.do("WATCH", "undone")
+                other.do("SET", "undone", 1)
+                lines = ["MULTI", change, "SET undone 2", "EXEC", "INCR undone"]
+                wire.raw("".join(f"{line}\r\n" for line in lines).encode())
+                same([wire.stream.readline() for _ in lines][-2:], [b"*-1\r\n", b":2\r\n"])
+                same(state(wire), before)
+                if change in changes:
+                    transaction(wire, tuple(change.split()), ("DEL", "undone"))
+                    holds(state(wire) != before, f"a committed {change} has no effect")
+        same(other.do("ACL", "DELUSER", "undone"), 1)
+
+
+def test_an_aborted_transaction_keeps_tracking_on(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as other:
+        for line in ("HELLO 3", "CLIENT TRACKING ON", "WATCH tracked:guard"):
+            wire.do(*line.split())
+        other.do("SET", "tracked:guard", 1)
+        reply = transaction(wire, ("CLIENT", "TRACKING", "OFF"))
+        same([reply, wire.reply()], [None, [b"invalidate", None]])
+        wire.do("GET", "tracked:key")
+        other.do("SET", "tracked:key", 1)
+        same(wire.reply(), [b"invalidate", [b"tracked:key"]])
+
+
+def test_a_failed_transaction_neither_subscribes_nor_changes_the_node(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as other:
+        for line in ("HELLO 3", "SUBSCRIBE kept", "CONSISTENCY eventual"):
+            wire.do(*line.split())
+        changes = [("UNSUBSCRIBE",), ("SUBSCRIBE", "undone", "undone too")]
+        for last in (("PING",), ("CLIENT", "KILL", "ID", other.do("CLIENT", "ID"))):
+            is_error(transaction(wire, *changes, last, ("SET", "undone", 1)), "LEVEL")
+            same([other.do("PUBLISH", channel, "m") for channel in ("undone", "kept")], [0, 1])
+            same(wire.reply(), [b"message", b"kept", b"m"])
 
 
 def test_restore_in_a_script_and_a_transaction(cluster: Cluster) -> None:

@@ -165,6 +165,8 @@ pub(crate) struct RespFrontend {
     /// The indexes of connections whose messages are held behind a blocking command, and until
     /// when.
     held_messages: BTreeMap<usize, Mono>,
+    /// The connections that were rolled back since the last flush.
+    rolled_back: Vec<commands::rollback::RolledBack>,
     /// MONITOR clients.
     monitors: Vec<ConnectionId>,
     /// Rate-limits log lines about rejected clients.
@@ -219,6 +221,7 @@ impl RespFrontend {
             delayed_logins: BTreeSet::new(),
             audited: BTreeMap::new(),
             held_messages: BTreeMap::new(),
+            rolled_back: Vec::new(),
             monitors: Vec::new(),
             throttle: Throttle::default(),
             fault_commands: Vec::new(),
@@ -298,15 +301,25 @@ impl RespFrontend {
         if !self.shared.client_caches.is_empty() {
             self.shared.client_caches.completed(connection, request, &outcome, &achieved);
         }
+        let aborted = found.aborted_exec(request, &outcome);
         let outcome = found.arrived(request, outcome, &mut self.shared.scripts);
         if found.pipeline.complete(request, outcome, achieved, now) && !found.is_dirty {
             found.is_dirty = true;
             self.dirty.push(at);
         }
+        if let Some(exec) = aborted
+            && let Some(mut found) = self.connections[at].take()
+        {
+            self.abort_exec(&mut found, request, *exec);
+            self.connections[at] = Some(found);
+        }
     }
 
     /// Writes every reply that is ready, with one call for each connection.
     pub(crate) fn flush(&mut self, core: &mut Core, now: Now) {
+        if !self.rolled_back.is_empty() {
+            self.finish_rollbacks(core, now);
+        }
         self.flush_invalidations(core, now);
         self.release_messages(now.mono);
         self.uncork_due(now.mono);

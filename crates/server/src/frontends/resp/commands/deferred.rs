@@ -1,5 +1,6 @@
 //! The commands of a transaction that run after its commit: changes of users and of cluster-wide
-//! settings, which are in another Raft log, and changes of the node that depend on watched keys.
+//! settings, which are in another Raft log, and changes of the node, which cannot be undone.
+//! `rollback` handles changes of the connection.
 //!
 //! EXEC stays at the head of its connection meanwhile. The requests that it makes have no replies
 //! of their own; their results become elements of its reply.
@@ -37,14 +38,28 @@ pub(crate) struct DeferredExec {
     pub(super) confirmations: Vec<Reply>,
 }
 
+/// Why a transaction may not commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Risk {
+    /// It needs no shard.
+    None,
+    /// A shard may be unavailable or full.
+    Failure,
+    /// A watched key may have changed too.
+    Conflict,
+}
+
 /// Whether a queued command of the frontend runs after the commit. Once one does, later commands
 /// that could observe it do too.
-pub(super) fn is_deferred(row: &Row, argv: &[Bytes], has_watches: bool, follows_deferred: bool) -> bool {
+pub(super) fn is_deferred(row: &Row, argv: &[Bytes], risk: Risk, follows_deferred: bool) -> bool {
     match row.family {
         Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply) => true,
         Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => true,
         Family::Acl(_) | Family::Server(_) if follows_deferred => true,
-        _ => (has_watches || follows_deferred) && changes_the_node(row, argv),
+        // A subscription that begins first misses no message after the transaction's reads. But
+        // undoing an UNSUBSCRIBE loses messages, and conflicts are routine.
+        Family::Subscription(_) => risk == Risk::Conflict || follows_deferred,
+        _ => (risk != Risk::None || follows_deferred) && changes_the_node(row, argv),
     }
 }
 
@@ -52,8 +67,7 @@ fn changes_the_node(row: &Row, argv: &[Bytes]) -> bool {
     use ConnectionCommand::{ClientKill, ClientPause, ClientUnblock, ClientUnpause};
     use ServerCommand::{ConfigResetStat, ConfigSet, LatencyReset, SlowlogReset};
     match row.family {
-        Family::Subscription(_)
-        | Family::Server(ConfigSet | ConfigResetStat | LatencyReset | SlowlogReset)
+        Family::Server(ConfigSet | ConfigResetStat | LatencyReset | SlowlogReset)
         | Family::Connection(ClientKill | ClientPause | ClientUnblock | ClientUnpause) => true,
         Family::Acl(AclCommand::Log) => argv[2..].iter().any(|word| word.eq_ignore_ascii_case(b"reset")),
         _ => false,
@@ -69,7 +83,12 @@ impl DeferredExec {
         };
         match position {
             Some(at) => self.set(at, reply),
-            None => self.reply = std::mem::take(&mut self.transform).apply(reply),
+            None => {
+                self.reply = std::mem::take(&mut self.transform).apply(reply);
+                if !matches!(self.reply, Reply::Array(_)) {
+                    self.confirmations.clear();
+                }
+            }
         }
     }
 

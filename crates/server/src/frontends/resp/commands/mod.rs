@@ -3,7 +3,8 @@
 //!
 //! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`.
-//! * Data: `transactions` with `deferred`, `scripts`, `functions`, `pubsub`, `dump_restore`.
+//! * Data: `transactions` with `deferred` and `rollback`, `scripts`, `functions`, `pubsub`,
+//!   `dump_restore`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
 
@@ -25,6 +26,7 @@ pub(super) mod pause;
 pub(super) mod pubsub;
 pub(super) mod recovery;
 mod replica;
+pub(super) mod rollback;
 pub(super) mod scripts;
 pub(crate) mod sentinel;
 pub(super) mod server_commands;

@@ -177,7 +177,7 @@ pub(crate) fn unsubscribe_all(connection: &mut Connection, core: &mut Core, now:
 }
 
 /// The subscription that a published message has matched.
-fn subscription_of(message: &Reply) -> Option<Subscription> {
+pub(super) fn subscription_of(message: &Reply) -> Option<Subscription> {
     let Reply::Push(words) = message else { return None };
     let [Reply::Bulk(kind), Reply::Bulk(name), ..] = &words[..] else { return None };
     Some(match &kind[..] {

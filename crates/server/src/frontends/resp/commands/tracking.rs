@@ -165,11 +165,16 @@ impl RespFrontend {
             let known = known.and_then(|known| known.prefixes.clone()).unwrap_or_default();
             mode.prefixes = Some(with_prefixes(known, prefixes)?);
         }
+        self.start_tracking(connection.id, mode);
+        Ok(Reply::OK)
+    }
+
+    /// Enables tracking for a client, or changes its options.
+    pub(super) fn start_tracking(&mut self, id: ConnectionId, mode: Mode) {
         if self.shared.client_caches.is_empty() {
             self.shared.core_inputs.push(Input::FollowChanges { is_on: true });
         }
-        self.shared.client_caches.track(connection.id, mode);
-        Ok(Reply::OK)
+        self.shared.client_caches.track(id, mode);
     }
 
     /// Disables tracking for a client.

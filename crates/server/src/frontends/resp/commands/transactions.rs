@@ -4,8 +4,9 @@
 //! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
 //! command with invalid options is queued, and its error is one of the replies.
 
-use super::deferred::{DeferredCommand, DeferredExec, is_deferred};
+use super::deferred::{DeferredCommand, DeferredExec, Risk, is_deferred};
 use super::functions;
+use super::rollback::Uncommitted;
 use crate::frontends::resp::access::exec_aborted;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::{HiddenKeys, ReplyTransform};
@@ -66,6 +67,8 @@ pub(crate) struct Transaction {
     is_watch_lost: bool,
     /// The EXEC in progress, if it has deferred commands.
     pub(crate) deferred: Option<Box<DeferredExec>>,
+    /// How to undo the EXEC in progress, if it has changed the connection.
+    pub(super) uncommitted: Option<Box<Uncommitted>>,
 }
 
 #[derive(Debug, Default)]
@@ -78,8 +81,26 @@ struct Queue {
     /// The number of lines before the last SCRIPT FLUSH.
     script_flush: Option<usize>,
     has_deferred: bool,
+    /// Whether a command for the core is queued.
+    has_data: bool,
     /// The database for the next queued command; a queued SELECT changes it.
     database: Database,
+}
+
+impl Queue {
+    /// Marks the commands from this position on that must run after the commit.
+    fn defer_from(&mut self, position: usize, risk: Risk) {
+        let mut follows_deferred = self.has_deferred && position > 0;
+        for queued in &mut self.commands[position..] {
+            if let Queued::Own(row, argv) = queued
+                && is_deferred(row, argv, risk, follows_deferred)
+            {
+                *queued = Queued::Deferred(row, std::mem::take(argv));
+            }
+            follows_deferred |= matches!(queued, Queued::Deferred(..));
+        }
+        self.has_deferred = follows_deferred;
+    }
 }
 
 impl Transaction {
@@ -234,15 +255,17 @@ impl Transaction {
         {
             queue.library_changes.push(script.arguments.clone());
         }
-        queue.commands.push(match queued {
-            Queued::Own(row, argv)
-                if is_deferred(row, &argv, !self.watches.is_empty(), queue.has_deferred) =>
-            {
-                queue.has_deferred = true;
-                Queued::Deferred(row, argv)
-            }
-            queued => queued,
-        });
+        let is_data = matches!(queued, Queued::Data(_) | Queued::Translated(..) | Queued::ScriptFlush(_));
+        // The first such command puts the earlier ones at risk too.
+        let first_affected = if is_data && !queue.has_data { 0 } else { queue.commands.len() };
+        queue.has_data |= is_data;
+        queue.commands.push(queued);
+        let risk = match (self.watches.is_empty(), queue.has_data) {
+            (false, _) => Risk::Conflict,
+            (true, true) => Risk::Failure,
+            (true, false) => Risk::None,
+        };
+        queue.defer_from(first_affected, risk);
         Reply::Simple("QUEUED")
     }
 
@@ -362,6 +385,11 @@ impl RespFrontend {
         // A queued AUTH takes effect below. The other commands were checked for this user.
         let (account, restrictions) =
             (connection.session.account.clone(), connection.restrictions().cloned());
+        let own = queue.commands.iter().filter_map(|queued| match queued {
+            Queued::Own(row, _) => Some(*row),
+            _ => None,
+        });
+        let checkpoint = self.checkpoint(connection, own);
         let Prepared { commands, known, transforms, confirmations, deferred } =
             self.prepare(connection, queue.commands, core, others, now);
         let mut exec = DeferredExec {
@@ -394,12 +422,25 @@ impl RespFrontend {
         let next_account = std::mem::replace(&mut connection.session.account, account);
         let submitted = self.submit(connection, parsed, meta, transform, core, now);
         connection.session.account = next_account;
-        match submitted {
-            Ok(request) if is_deferred => connection.awaited = Some((request, Awaited::Exec(None))),
-            Ok(_) => return connection.reply_all(exec.confirmations, now),
-            Err(rejection) => (exec.reply, exec.commands) = (rejection, VecDeque::new()),
+        let checkpoint = checkpoint.filter(|checkpoint| checkpoint.is_needed(&connection.session));
+        let request = match submitted {
+            Ok(request) => request,
+            Err(rejection) => {
+                checkpoint.into_iter().for_each(|checkpoint| self.roll_back(connection, checkpoint));
+                return Dispatch::Reply(rejection);
+            }
+        };
+        if is_deferred || checkpoint.is_some() {
+            connection.awaited = Some((request, Awaited::Exec(None)));
         }
-        connection.finish_exec(exec, now)
+        let confirmations = if is_deferred { 0 } else { exec.confirmations.len() };
+        connection.session.transaction.uncommitted =
+            checkpoint.map(|checkpoint| Box::new(Uncommitted { checkpoint, confirmations }));
+        if is_deferred {
+            connection.finish_exec(exec, now)
+        } else {
+            connection.reply_all(exec.confirmations, now)
+        }
     }
 
     /// Runs the queued commands of the frontend, and collects those of the core.

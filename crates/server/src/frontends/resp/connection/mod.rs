@@ -119,7 +119,8 @@ pub(crate) enum Awaited {
     Attempt,
     /// A change of users.
     UserChange,
-    /// A transaction with deferred commands, or the one at this position.
+    /// A transaction that changes its connection or has deferred commands, or the deferred command
+    /// at this position.
     Exec(Option<usize>),
     /// The read of the script for the next command, an EVALSHA.
     Script {

@@ -310,6 +310,24 @@ impl Pipeline {
         Some(messages)
     }
 
+    /// Changes the protocol version of the reply to `request`, the last command, and of the
+    /// messages queued behind it. Keeps only the messages that match the predicate.
+    pub(crate) fn revise_from(
+        &mut self,
+        request: RequestId,
+        version: Version,
+        mut keeps: impl FnMut(&Reply) -> bool,
+    ) {
+        for pending in self.waiting.split_off((request.0 - self.first) as usize) {
+            match &pending.answer {
+                Some(Answer::Reply(message)) if !keeps(message) => {
+                    self.held_reply_bytes -= message.weight_bytes();
+                }
+                _ => self.waiting.push_back(Pending { version, ..pending }),
+            }
+        }
+    }
+
     /// Stores an outcome. Returns false if no command waits for it.
     pub(crate) fn complete(
         &mut self,

@@ -63,6 +63,11 @@ impl Rejections {
         self.database = is_rejected;
     }
 
+    /// Whether the last SELECT was rejected.
+    pub(crate) fn rejects_database(&self) -> bool {
+        self.database
+    }
+
     /// The error for a command that was meant for another database, level or session. `end` is the
     /// offset in the client's stream at which the command ends.
     pub(crate) fn command(&self, row: &Row, end: u64) -> Option<Reply> {

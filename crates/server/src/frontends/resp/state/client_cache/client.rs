@@ -289,7 +289,7 @@ impl Client {
     }
 
     /// Invalidates the whole cache.
-    fn flush(&mut self, readers: &mut Readers) {
+    pub(super) fn flush(&mut self, readers: &mut Readers) {
         (self.is_all_invalid, self.is_empty) = (true, true);
         self.entries.values_mut().for_each(|entry| entry.cached = None);
         self.release_all(readers);

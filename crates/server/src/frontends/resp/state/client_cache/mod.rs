@@ -148,6 +148,13 @@ impl ClientCaches {
         }
     }
 
+    /// Invalidates a client's whole cache.
+    pub(crate) fn invalidate_all(&mut self, id: ConnectionId) {
+        if let Some(client) = self.clients.get_mut(&id) {
+            client.flush(&mut self.readers);
+        }
+    }
+
     /// CLIENT CACHING.
     pub(crate) fn set_caching(&mut self, id: ConnectionId, is_on: bool) {
         if let Some(client) = self.clients.get_mut(&id) {
