@@ -70,6 +70,18 @@ def test_set_with_options(cluster):
         refused("invalid expire time in 'set' command", r.set, key, "v", ex=0)
 
 
+def test_counts_of_subscribers(cluster):
+    for prefix, r in each_protocol(cluster):
+        channel, absent = prefix + "counted", prefix + "absent"
+        with r.pubsub() as subscriber:
+            subscriber.subscribe(channel)
+            same(subscriber.get_message(timeout=30)["type"], "subscribe")
+            same(r.pubsub_numsub(channel, absent, channel), [(channel, 1), (absent, 0), (channel, 1)])
+        same(r.pubsub_shardnumsub(absent), [(absent, 0)])
+        same(r.pipeline().pubsub_numsub(absent).execute(), [[(absent, 0)]])
+        same(r.eval("redis.setresp(3) return redis.call('PUBSUB', 'NUMSUB', ARGV[1])", 0, absent), [absent, 0])
+
+
 def test_numbers(cluster):
     for prefix, r in each_protocol(cluster):
         key = prefix + "n"

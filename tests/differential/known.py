@@ -321,16 +321,6 @@ def stored_distance_rounding(case: Case) -> PartPredicate | None:
     return None
 
 
-# Pub/Sub.
-
-@part
-def numsub_is_a_map(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
-    """PUBSUB NUMSUB returns a map in RESP3, where Redis returns a flat array."""
-    if case.named("PUBSUB (SHARD)?NUMSUB") and (redis.kind, quartet.kind) == ("*", "%"):
-        return Reply("%", b"", tuple(item for pair in sorted(redis.pairs()) for item in pair))
-    return None
-
-
 # Bugs in Redis.
 
 

@@ -7,7 +7,7 @@
 //! heartbeats while it has subscribers. A receiver that finds a gap asks for all counts again, and
 //! drops those of a node that stops reporting. A cluster without subscribers sends nothing.
 
-use crate::subscriptions::{matches, of_channel};
+use crate::subscriptions::{counts_reply, matches, of_channel};
 use bytes::Bytes;
 use proto::ids::{Incarnation, NodeId};
 use proto::reply::Reply;
@@ -55,9 +55,7 @@ impl SubscriberCounts {
                 Reply::Int(self.count(&message.channel, false) + matching.map(|(_, n)| n).sum::<i64>())
             }
             ToSubscribers::Count { channels, is_sharded } => {
-                let pair =
-                    |name: &Bytes| (Reply::Bulk(name.clone()), Reply::Int(self.count(name, *is_sharded)));
-                Reply::Map(channels.iter().map(pair).collect())
+                counts_reply(channels, channels.iter().map(|name| Reply::Int(self.count(name, *is_sharded))))
             }
             ToSubscribers::Channels { pattern, is_sharded } => {
                 let names: BTreeSet<&Bytes> = (self.0.values().flat_map(Counts::keys))

@@ -287,12 +287,16 @@ fn merge_replies(replies: Vec<Reply>) -> Reply {
     })
 }
 
+/// The reply of PUBSUB NUMSUB. It is a flat array in RESP3 too, and may repeat a channel.
+pub(crate) fn counts_reply(channels: &[Bytes], counts: impl IntoIterator<Item = Reply>) -> Reply {
+    let pairs = channels.iter().zip(counts).map(|(channel, count)| [Reply::Bulk(channel.clone()), count]);
+    Reply::Array(pairs.flatten().collect())
+}
+
 /// Converts the merged reply to the form that the client expects.
 fn client_reply(order: &ToSubscribers, all: Reply) -> Reply {
     match (order, all) {
-        (ToSubscribers::Count { channels, .. }, Reply::Array(counts)) => {
-            Reply::Map(channels.iter().map(|channel| Reply::Bulk(channel.clone())).zip(counts).collect())
-        }
+        (ToSubscribers::Count { channels, .. }, Reply::Array(counts)) => counts_reply(channels, counts),
         (ToSubscribers::Patterns, Reply::Array(patterns)) => Reply::Int(patterns.len() as i64),
         (_, all) => all,
     }

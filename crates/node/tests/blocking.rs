@@ -279,7 +279,7 @@ fn a_published_message_reaches_the_subscribers_of_all_connected_nodes() {
         cluster.inputs.push_back((at, Input::Subscribe { connection, subscription, is_on }));
     }
     assert_eq!(cluster.call(1, "PUBLISH news hello"), Reply::Int(3));
-    let counts = Reply::Map(vec![(text("news"), Reply::Int(2)), (text("none"), Reply::Int(0))]);
+    let counts = Reply::Array(vec![text("news"), Reply::Int(2), text("none"), Reply::Int(0)]);
     assert_eq!(cluster.call(1, "PUBSUB NUMSUB news none"), counts);
     assert_eq!(cluster.call(1, "PUBSUB NUMPAT"), Reply::Int(1));
     assert_eq!(cluster.call(2, "PUBSUB CHANNELS"), Reply::Array(vec![text("news")]));
