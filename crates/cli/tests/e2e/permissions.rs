@@ -9,6 +9,7 @@ use crate::support::web;
 use proto::commands::{Family, Row, table};
 use proto::reply::Reply;
 use quartet_client::Bytes;
+use serde_json::Value;
 
 /// As in Redis, these need no permission. WITH needs that of the command it wraps.
 const ALWAYS_ALLOWED: [&str; 5] = ["auth", "hello", "quit", "reset", "with"];
@@ -137,6 +138,55 @@ fn every_route_needs_a_login_and_a_permission() {
     let bob = |method, key: &str| status(method, &format!("/kvs/{key}"), Some("bob:sesame"));
     assert_eq!([bob("GET", "read:1"), bob("PUT", "read:1"), bob("GET", "write:1")], [404, 403, 403]);
     assert!((200..300).contains(&bob("PUT", "write:1")));
+}
+
+/// The body of a response, without the fields that differ between two requests.
+fn comparable(response: &web::Response) -> Value {
+    fn without_times(value: Value) -> Value {
+        match value {
+            Value::Array(items) => items.into_iter().map(without_times).collect(),
+            Value::Object(fields) => {
+                let is_kept =
+                    |name: &str| !["token", "session", "as_of", "age_ms", "applied"].contains(&name);
+                let kept = fields.into_iter().filter(|(name, _)| is_kept(name));
+                kept.map(|(name, value)| (name, without_times(value))).collect()
+            }
+            other => other,
+        }
+    }
+    serde_json::from_slice(&response.body).map_or_else(|_| response.text().into(), without_times)
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn key_patterns_do_not_change_the_responses_about_allowed_keys() {
+    let cluster = TestCluster::start(1);
+    let mut admin = Socket::connect(&cluster.node(1).resp);
+    admin.ok("ACL SETUSER ann on >sesame ~cart:* +@all");
+    admin.ok("ACL SETUSER bob on >sesame allkeys allchannels +@all");
+    let send = |user: &str, method: &str, path: &str, body: &str| {
+        let login = web::basic(&format!("{user}:sesame"));
+        let headers = [("Authorization", login.as_str())];
+        let response = web::request(&cluster.node(1).http, method, path, &headers, body.as_bytes());
+        (response.status, comparable(&response))
+    };
+    let document = web::get(&cluster.node(1).http, "/openapi.json").json();
+    let paths = document["paths"].as_object().expect("paths").keys();
+    let mut paths: Vec<String> =
+        paths.filter(|path| path.contains("{key}")).map(|path| path.replace("{key}", "cart:1")).collect();
+    assert!(paths.len() >= 3, "{paths:?}");
+    let listing = "/kvs/?prefix=cart:&values=true";
+    paths.extend([listing.to_owned(), format!("{listing}&db=3"), "/admin/replicas/cart:1?db=3".to_owned()]);
+    admin.ok("SELECT 3");
+    admin.ok("SET cart:1 book");
+    assert_eq!(send("ann", "PUT", "/kvs/cart:1", "book").0, 201);
+    for path in &paths {
+        let (status, body) = send("bob", "GET", path, "");
+        let has_value = body.to_string().contains("book");
+        assert!(status == 200 && (has_value || path.contains("conflicts")), "{path}: {body}");
+        assert_eq!(send("ann", "GET", path, ""), (status, body), "{path}");
+    }
+    assert_eq!(send("ann", "DELETE", "/kvs/cart:1", "").0, 200);
 }
 
 #[test]

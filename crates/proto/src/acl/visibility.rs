@@ -23,8 +23,12 @@ impl Rights {
     }
 
     /// Removes the keys that the user may not read from the reply of a command that
-    /// [lists keys](Row::lists_keys). RANDOMKEY returns nil instead of such a key.
+    /// [lists keys](Row::lists_keys). RANDOMKEY returns nil instead of such a key. The replies of
+    /// other commands are not changed.
     pub fn hide_keys(&self, row: &Row, database: Database, reply: &mut Reply) {
+        if !row.lists_keys() {
+            return;
+        }
         let database = if row.container().is_some() { Database::MAIN } else { database };
         let is_visible = |key: &Reply| !matches!(key, Reply::Bulk(key) if !self.may_read(database, key));
         match reply {
