@@ -82,6 +82,12 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step {
+            name: "endurance",
+            tools: &[PYTHON, Tool::Root, Tool::Program("ip")],
+            commands: &["python3 tests/endurance/run.py"],
+            ..RELEASE
+        },
+        Step {
             name: "kubernetes",
             tools: &[
                 PYTHON,

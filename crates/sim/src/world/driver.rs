@@ -79,8 +79,10 @@ impl World {
         config.lease = self.params.lease;
         config.speaks = self.supported_protocol();
         // A short timeout makes rounds restart often, while replies to earlier ones are still in
-        // flight.
-        config.read_round_timeout = 3 * config.tick;
+        // flight. On a wide-area network, no round would complete within it.
+        if !self.params.network.is_wide() {
+            config.read_round_timeout = 3 * config.tick;
+        }
         config.moves_replicas = self.params.moves.is_on;
         config.reports_usage = false;
         config.replace_after = Duration::from_nanos(self.params.moves.replace_after_ns);

@@ -1,0 +1,47 @@
+"""The clusters and faults that the test runs."""
+
+from dataclasses import dataclass
+from enum import Enum
+
+MIB = 1 << 20
+
+
+class Fault(Enum):
+    KILLED = "killed"
+    FROZEN = "frozen"
+    CUT_OFF = "cut off"
+
+
+@dataclass(frozen=True)
+class Case:
+    """The last five fields are numbers of writes during the outage, in addition to the mix (`bursts.py`)."""
+
+    name: str
+    fault: Fault
+    nodes: int
+    workers: int
+    is_far: bool = False
+    memory_limit_bytes: int = 32 * MIB
+    deletions: int = 0
+    cache_entries: int = 0
+    backlog: int = 0
+    hot_increments: int = 0
+    late_attempts: int = 0
+
+    def __str__(self) -> str:
+        links = "far" if self.is_far else "near"
+        limit = self.memory_limit_bytes // MIB
+        return f"{self.nodes} nodes, {self.workers} worker(s), {links} links, {limit} MiB, one node {self.fault.value}"
+
+
+CASES = [
+    Case("killed", Fault.KILLED, nodes=3, workers=1),
+    Case("killed-five-far", Fault.KILLED, nodes=5, workers=2, is_far=True),
+    Case("frozen-far", Fault.FROZEN, nodes=3, workers=2, is_far=True),
+    Case("frozen-five", Fault.FROZEN, nodes=5, workers=1),
+    Case("cut-off", Fault.CUT_OFF, nodes=3, workers=2, hot_increments=1_200, late_attempts=200),
+    Case("cut-off-five-far", Fault.CUT_OFF, nodes=5, workers=1, is_far=True),
+    Case("backlog-far", Fault.CUT_OFF, nodes=3, workers=1, is_far=True, memory_limit_bytes=64 * MIB, backlog=20_000),
+    Case("deletions", Fault.KILLED, nodes=3, workers=1, memory_limit_bytes=8 * MIB, deletions=40_000),
+    Case("cache", Fault.CUT_OFF, nodes=3, workers=1, memory_limit_bytes=8 * MIB, cache_entries=20_000),
+]

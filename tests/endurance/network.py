@@ -1,0 +1,97 @@
+"""Hosts in network namespaces of their own, and the links between them. This needs root.
+
+The namespaces have no names, so the kernel removes them with the test. Their only routes lead to
+each other, through `relay.py`.
+"""
+
+import ctypes
+import fcntl
+import itertools
+import json
+import os
+import struct
+import subprocess
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import asdict
+from typing import TypeVar
+
+import relay
+
+T = TypeVar("T")
+
+CLONE_NEWNET = 0x40000000
+TUNSETIFF = 0x400454CA
+IFF_TUN_WITHOUT_HEADER = 0x1001
+# Far links join three regions. The hosts take turns, so the third region always has only one.
+ROUND_TRIPS_MS = {(0, 1): 70, (0, 2): 150, (1, 2): 230}
+FAR_BITS_PER_S = 20e6
+FARTHEST_HOST = 3
+
+
+class Host:
+    """Has a thread in its namespace. Sockets and processes that this thread creates stay there."""
+
+    def __init__(self, stack: ExitStack, number: int) -> None:
+        self.number = number
+        self.address = f"10.54.0.{number}"
+        self.region = (number - 1) % 3
+        self.thread = stack.enter_context(ThreadPoolExecutor(1))
+        self.device = self.inside(self.create)
+        stack.callback(os.close, self.device)
+
+    def inside(self, action: Callable[[], T]) -> T:
+        return self.thread.submit(action).result()
+
+    def create(self) -> int:
+        if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
+            raise OSError(ctypes.get_errno(), "cannot create a network namespace; run the test as root")
+        device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
+        fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"peers", IFF_TUN_WITHOUT_HEADER))
+        commands = [
+            "link set lo up",
+            f"link set peers mtu {relay.MTU} txqueuelen 5000 up",
+            f"address add {self.address}/24 dev peers",
+            # The result should not depend on the machine's default.
+            "route replace 10.54.0.0/24 dev peers congctl cubic",
+        ]
+        subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
+        return device
+
+
+def route(source: Host, target: Host, is_far: bool) -> relay.Route:
+    regions = (min(source.region, target.region), max(source.region, target.region))
+    round_trip_ms = ROUND_TRIPS_MS.get(regions, 0) if is_far else 0
+    rate = FAR_BITS_PER_S if round_trip_ms else None
+    return relay.Route(source.number, target.number, source.device, target.device, round_trip_ms / 2000, rate)
+
+
+class Network:
+    """Hosts are numbered from 1."""
+
+    def __init__(self, stack: ExitStack, hosts: int, is_far: bool) -> None:
+        self.hosts = [Host(stack, number) for number in range(1, hosts + 1)]
+        self.cut_off: list[int] = []
+        routes = [asdict(route(source, target, is_far)) for source, target in itertools.permutations(self.hosts, 2)]
+        self.relay = stack.enter_context(
+            subprocess.Popen(
+                [sys.executable, relay.__file__, json.dumps(routes)],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                text=True,
+                pass_fds=[host.device for host in self.hosts],
+            )
+        )
+
+    def isolate(self, *hosts: Host) -> None:
+        """Silently drops all packets of these hosts, and of no others."""
+        self.cut_off = [host.number for host in hosts]
+        self.carried_bytes()
+
+    def carried_bytes(self) -> int:
+        """Includes the headers of TCP and IP."""
+        assert self.relay.stdin and self.relay.stdout
+        print(json.dumps(self.cut_off), file=self.relay.stdin, flush=True)
+        return int(self.relay.stdout.readline())
