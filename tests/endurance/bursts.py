@@ -128,6 +128,28 @@ class LateAttempts(Burst):
         return self.counters.verify(reader)
 
 
+class Renewals(Burst):
+    """Keys that the isolated node creates with an expiry within the outage, and renews at once."""
+
+    name = "renewals"
+    level = "eventual"
+    sides = (Side.VICTIM,)
+
+    def __init__(self, setting: Setting, writes: int) -> None:
+        super().__init__(setting, writes)
+        self.renewed: list[str] = []
+
+    def step(self, client: Client, number: int) -> None:
+        for key in self.keys(number):
+            created, renewed = client.pipeline([words("SET", key, 1, "EX", 2), words("EXPIRE", key, 24 * 3600)])
+            if created and renewed and renewed.data == b"1":
+                self.renewed.append(key)
+
+    def verify(self, reader: Connection) -> Iterable[Defect]:
+        replies = read_all(reader, [words("GET", key) for key in self.renewed])
+        return [Defect(self.clients[0], "lost", key) for key, it in zip(self.renewed, replies, strict=True) if it.is_nil]
+
+
 def bursts(setting: Setting) -> list[Workload]:
     case = setting.case
     kinds = (
@@ -136,5 +158,6 @@ def bursts(setting: Setting) -> list[Workload]:
         (Backlog, case.backlog),
         (HotCounter, case.hot_increments),
         (LateAttempts, case.late_attempts),
+        (Renewals, case.renewals),
     )
     return [kind(setting, writes) for kind, writes in kinds if writes]

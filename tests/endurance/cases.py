@@ -14,7 +14,7 @@ class Fault(Enum):
 
 @dataclass(frozen=True)
 class Case:
-    """The last five fields are numbers of writes during the outage, in addition to the mix (`bursts.py`)."""
+    """The last six fields are numbers of writes during the outage, in addition to the mix (`bursts.py`)."""
 
     name: str
     fault: Fault
@@ -27,6 +27,7 @@ class Case:
     backlog: int = 0
     hot_increments: int = 0
     late_attempts: int = 0
+    renewals: int = 0
 
     def __str__(self) -> str:
         links = "far" if self.is_far else "near"
@@ -39,7 +40,7 @@ CASES = [
     Case("killed-five-far", Fault.KILLED, nodes=5, workers=2, is_far=True),
     Case("frozen-far", Fault.FROZEN, nodes=3, workers=2, is_far=True),
     Case("frozen-five", Fault.FROZEN, nodes=5, workers=1),
-    Case("cut-off", Fault.CUT_OFF, nodes=3, workers=2, hot_increments=1_200, late_attempts=200),
+    Case("cut-off", Fault.CUT_OFF, nodes=3, workers=2, hot_increments=1_200, late_attempts=200, renewals=200),
     Case("cut-off-five-far", Fault.CUT_OFF, nodes=5, workers=1, is_far=True),
     Case("backlog-far", Fault.CUT_OFF, nodes=3, workers=1, is_far=True, memory_limit_bytes=64 * MIB, backlog=20_000),
     Case("deletions", Fault.KILLED, nodes=3, workers=1, memory_limit_bytes=8 * MIB, deletions=40_000),

@@ -58,12 +58,13 @@ def is_served_in_outage(setting: Setting, client: Client) -> bool:
 
 def errors(setting: Setting, timeline: Timeline) -> Iterator[Finding]:
     """A request may fail only during the failover, or if it needs the victim before that has recovered."""
+    phases = [("after the return", timeline.returned), ("during the outage", timeline.failed), ("before the fault", timeline.loaded)]
     for error in setting.journal.errors:
         served_again = timeline.failed_over if is_served_in_outage(setting, error.client) else timeline.recovered
         if error.received < timeline.failed.time or error.sent > served_again.time:
-            phase = next((name for name, it in vars(timeline).items() if error.sent < it.time), "ended")
-            detail = f"{error.client.node.name}, before '{phase}', after {error.received - error.sent:.1f} s: {error.text}"
-            yield Finding(f"{place(setting, error.client)}: {error.code}", detail)
+            phase, start = next((it for it in phases if error.sent >= it[1].time), phases[-1])
+            times = f"from {error.sent - start.time:.1f} to {error.received - start.time:.1f} s"
+            yield Finding(f"{place(setting, error.client)}: {error.code} {phase}", f"{error.client.node.name}, {times}: {error.text}")
 
 
 def progress(setting: Setting, timeline: Timeline) -> Iterator[Finding]:

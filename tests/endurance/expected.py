@@ -38,7 +38,7 @@ def is_cut_off(case: Case) -> bool:
 EXPECTED_FAILURES: list[ExpectedFailure] = [
     ExpectedFailure(
         "deleted keys fill the memory of the other nodes while one node is down",
-        r"\S+ at the (majority|victim): OOM",
+        r"\S+ at the (majority|victim): OOM (during the outage|after the return)",
         always=lambda case: case.deletions > 0,
     ),
     ExpectedFailure(
@@ -48,13 +48,13 @@ EXPECTED_FAILURES: list[ExpectedFailure] = [
     ),
     ExpectedFailure(
         "a key expires in the log although an isolated node keeps renewing it",
-        r"weak-sessions at the victim: lost",
-        always=lambda case: is_cut_off(case) and not case.cache_entries,
+        r"(renewals|weak-sessions) at the victim: lost",
+        always=lambda case: case.renewals > 0,
         sometimes=is_cut_off,
     ),
     ExpectedFailure(
         "an isolated node accepts only 1,024 writes of one key",
-        r"hot-counter at the victim: TRYAGAIN",
+        r"hot-counter at the victim: TRYAGAIN during the outage",
         always=lambda case: case.hot_increments > 0,
     ),
     ExpectedFailure(
@@ -65,12 +65,12 @@ EXPECTED_FAILURES: list[ExpectedFailure] = [
     ),
     ExpectedFailure(
         "the shards of an isolated node stop at different times, so causal sessions get ahead of some",
-        r"carts at the victim: (BEHIND|UNKNOWN)",
+        r"carts at the victim: (BEHIND|UNKNOWN) (during the outage|after the return)",
         sometimes=is_cut_off,
     ),
     ExpectedFailure(
         "a causal session at a node without a replica depends on a write that only the failed node has",
-        r"carts at the majority: (BEHIND|UNKNOWN)",
+        r"carts at the majority: (BEHIND|UNKNOWN) during the outage",
         sometimes=lambda case: case.nodes > 3,
     ),
 ]
