@@ -18,6 +18,7 @@ mod arbitration;
 mod batches;
 mod blocking;
 mod busy;
+mod catch_up;
 mod changed_keys;
 mod clocks;
 mod collections;

@@ -161,6 +161,11 @@ pub const MAX_RESTORED_LIBRARIES: usize = 256;
 /// Client connections of one node. HTTP gets an additional tenth, so that it stays available when
 /// Redis clients have used up the rest.
 pub const MAX_CONNECTIONS: usize = 10_000;
+/// HTTP connections beyond that tenth. Each gets one request, which must be a probe or a scrape.
+pub const MAX_OVERFLOW_CONNECTIONS: usize = 64;
+/// How long a starting node waits for a group to elect a leader. It then becomes ready without
+/// catching up in that group.
+pub const MAX_LEADER_WAIT_MS: u64 = 20_000;
 /// Listening ports of one node that have their own default level.
 pub const MAX_LEVEL_PORTS: usize = 16;
 /// Commands in flight on one node, beyond one per connection. Further commands are queued, and

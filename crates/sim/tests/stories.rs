@@ -58,6 +58,7 @@ stories! {
     }
     cores {
         a_core_skips_the_numbers_that_another_core_has_passed
+        a_restarted_node_is_ready_only_when_every_core_has_caught_up
         a_watermark_waits_for_the_writes_of_every_core
         a_write_is_not_acknowledged_before_the_first_core_has_synced_it
     }

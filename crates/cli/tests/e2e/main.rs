@@ -51,6 +51,7 @@ mod partitioned_store;
 mod peer_security;
 mod permissions;
 mod power_failure;
+mod probes;
 mod quorum_loss;
 mod rebuild;
 mod reference;

@@ -75,7 +75,7 @@ fn server_sent_events_list_resume_and_reset() {
         resumed
     };
     let mut resumed: Vec<Events> = (0..20).map(resume).collect();
-    assert_eq!(web::get(&http, "/healthz").status, 200);
+    assert_eq!(web::get(&http, "/admin/status").status, 200);
 
     socket.ok("FLUSHDB");
     assert_eq!(events.expect("reset").0.as_deref(), Some(""));

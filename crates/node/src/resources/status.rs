@@ -39,6 +39,8 @@ pub struct Status {
     /// How many groups this node must vote in before it is ready, because it replaces another node
     /// or has joined a cluster that lacks voters.
     pub taking_over: usize,
+    /// In how many groups this node has yet to catch up since its start.
+    pub catching_up: usize,
     /// Bytes of data, as the node counts them.
     pub data_bytes: u64,
     /// The limit above which the node rejects writes that grow the data.

@@ -165,6 +165,10 @@ pub(crate) struct Report {
     pub(crate) shard_bytes: Vec<(GroupId, u64)>,
     /// How many of its groups wait for the node's vote (`core/members/takeover.rs`).
     pub(crate) taking_over: usize,
+    /// In how many of its groups it has yet to catch up (`core/members/catch_up.rs`).
+    pub(crate) catching_up: usize,
+    /// Whether it has caught up since the node started.
+    pub(crate) has_caught_up: bool,
     /// Whether none of its replicas is being rebuilt and all have leaders.
     pub(crate) is_ready: bool,
     /// Whether it has neither a replica nor a tentative write.

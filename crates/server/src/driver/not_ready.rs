@@ -72,8 +72,22 @@ pub(crate) fn log_reasons(status: &Status) {
 }
 
 /// Why a node that is not yet a voter in this many groups is not ready.
-pub(crate) fn taking_over(groups: usize) -> String {
+fn taking_over(groups: usize) -> String {
     format!("it is not yet a voter in {groups} of the groups that it is taking over (see `quartet plan`)")
+}
+
+/// Why a node that is behind in this many groups is not ready.
+fn catching_up(groups: usize) -> String {
+    format!("it has not caught up in {groups} of its groups since its start")
+}
+
+/// Why a node fails a readiness probe.
+pub(crate) fn reason(core: &Core) -> String {
+    match (core.taking_over(), core.catching_up()) {
+        (0, 0) => "a shard has no known leader, or this node has not caught up".to_owned(),
+        (0, groups) => format!("this node is not ready: {}", catching_up(groups)),
+        (groups, _) => format!("this node is not ready: {}", taking_over(groups)),
+    }
 }
 
 /// Why a node is not ready, as far as its status shows it.
@@ -100,6 +114,8 @@ fn waits_for(status: &Status) -> String {
     }
     if status.taking_over > 0 {
         reasons.push(taking_over(status.taking_over));
+    } else if status.catching_up > 0 {
+        reasons.push(catching_up(status.catching_up));
     }
     if reasons.is_empty() {
         reasons.push("a failover is in progress".to_owned());

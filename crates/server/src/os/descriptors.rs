@@ -6,18 +6,19 @@
 
 use crate::disk::MAX_OPEN_FILES;
 use crate::links::Links;
-use proto::limits::MAX_CONNECTIONS;
+use proto::limits::{MAX_CONNECTIONS, MAX_OVERFLOW_CONNECTIONS};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Connections beyond the limit that a frontend accepts briefly, to send them an error.
+/// Connections beyond the limit that the Redis frontend accepts briefly, to send them an error.
 pub(crate) const MAX_REJECTING: usize = 64;
 /// Ports, clocks, pipes, name lookups, `/proc`.
 const MISC_DESCRIPTORS: usize = 64;
 /// Descriptors of each additional worker: a poll, its duplicate and a waker.
 const PER_EXTRA_WORKER: usize = 3;
-/// Descriptors that the node reserves: links, the files of both disk threads, and clients that are
-/// being rejected.
-const RESERVED: usize = Links::TOKENS + 2 * MAX_OPEN_FILES + 2 * MAX_REJECTING + MISC_DESCRIPTORS;
+/// Descriptors that the node reserves: links, the files of both disk threads, and clients beyond
+/// the limits.
+const RESERVED: usize =
+    Links::TOKENS + 2 * MAX_OPEN_FILES + MAX_REJECTING + MAX_OVERFLOW_CONNECTIONS + MISC_DESCRIPTORS;
 
 /// Raises the limit as far as this process may, and returns how many clients may be connected at
 /// once.

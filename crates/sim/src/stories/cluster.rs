@@ -198,7 +198,7 @@ impl Cluster {
         let until = self.schedule.now().after(STARTUP_TIMEOUT_NS);
         while !self.machines[..initial_members]
             .iter()
-            .all(|machine| machine.core().is_some_and(Node::is_ready))
+            .all(|machine| machine.core().is_some_and(Node::serves_every_shard))
         {
             if self.schedule.now() > until {
                 return Err("the cluster did not become ready in time".to_owned());

@@ -18,6 +18,7 @@ use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::ops::Read;
+use proto::peer::Announce;
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::time::Now;
@@ -101,27 +102,35 @@ impl Core {
         self.me
     }
 
-    /// Whether this node is ready: no local replica is being rebuilt, the node votes in the groups
-    /// that it takes over (`takeover`), and every group has a known, reachable leader. A local
-    /// leader must also be serving.
+    /// Whether this node is ready: it has caught up since its start, and serves every shard.
     pub fn is_ready(&self) -> bool {
+        self.has_caught_up() && self.serves_every_shard()
+    }
+
+    /// Whether no local replica is being rebuilt, the node votes in the groups that it takes over
+    /// (`takeover`), and every group has a known, reachable leader. A local leader must also be
+    /// serving.
+    pub(in crate::core) fn serves_every_shard(&self) -> bool {
         let led = |group: GroupId| {
-            self.routing.group_leader(group).is_some_and(|(_, leader)| {
-                leader == self.me
-                    || self.peers.get(leader, self.now.mono).is_some_and(|(_, silent, announce)| {
-                        !silent && announce.leads.iter().any(|(led, _)| *led == group)
-                    })
-            })
+            self.routing.group_leader(group).is_some_and(|(_, leader)| leader == self.me)
+                || self.announced_leader(group).is_some()
         };
         self.are_replicas_ready()
             && self.cores[1..].iter().all(|core| core.report.is_ready)
             && self.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
     }
 
+    /// The reachable peer that leads a group, with the announcement in which it reports that.
+    pub(in crate::core) fn announced_leader(&self, group: GroupId) -> Option<(NodeId, &Announce)> {
+        let (_, leader) = self.routing.group_leader(group)?;
+        let (_, is_silent, announce) = self.peers.get(leader, self.now.mono)?;
+        (!is_silent && announce.leads.iter().any(|(led, _)| *led == group)).then_some((leader, announce))
+    }
+
     pub(in crate::core) fn are_replicas_ready(&self) -> bool {
         let mut views = self.groups.values().map(Group::view);
         self.rebuilding.is_empty()
-            && self.replica_changes.takeover.missing_votes == 0
+            && self.replica_changes.takeover.missing_votes() == 0
             && views.all(|view| view.leader.0 != 0 && (!view.leads || view.serves))
     }
 
@@ -211,6 +220,7 @@ impl Core {
             metadata_placement: self.metadata_placement(),
             rebuilding: self.rebuilding.len(),
             taking_over: self.taking_over(),
+            catching_up: self.catching_up(),
             data_bytes: self.data_bytes(),
             memory_limit_bytes: self.memory.limit_bytes(),
             can_evict: self.memory.can_evict(),

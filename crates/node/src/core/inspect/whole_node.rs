@@ -36,7 +36,12 @@ impl<C: Borrow<Core>> WholeNode<C> {
 
     /// Whether the node is ready.
     pub fn is_ready(&self) -> bool {
-        self.first().is_ready() && self.cores().all(Core::are_replicas_ready)
+        self.first().has_caught_up() && self.serves_every_shard()
+    }
+
+    /// The same, whether or not it has caught up.
+    pub fn serves_every_shard(&self) -> bool {
+        self.first().serves_every_shard() && self.cores().all(Core::are_replicas_ready)
     }
 
     /// How many unresolved tentative writes it holds.
@@ -83,7 +88,8 @@ impl<C: Borrow<Core>> WholeNode<C> {
     /// Everything that `quartet status` shows.
     pub fn status(&self, now: Now) -> Status {
         let mut all = self.first().status(now);
-        all.taking_over = self.cores().map(|core| core.replica_changes.takeover.missing_votes).sum();
+        all.taking_over = self.cores().map(|core| core.replica_changes.takeover.missing_votes()).sum();
+        all.catching_up = self.cores().map(|core| core.replica_changes.catch_up.awaited()).sum();
         for core in self.cores().skip(1) {
             all.ready &= core.are_replicas_ready();
             all.rebuilding += core.rebuilding.len();

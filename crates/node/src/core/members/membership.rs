@@ -15,6 +15,7 @@
 //! never deletes a replica, and never recreates a deleted one.
 
 use crate::core::disk::recovery::empty_machine;
+use crate::core::members::catch_up::CatchUp;
 use crate::core::members::forced_recovery;
 use crate::core::members::takeover::Takeover;
 use crate::core::{Core, Purpose};
@@ -60,6 +61,7 @@ pub(in crate::core) struct ReplicaChanges {
     /// Since when a forced recovery has been pending on this node.
     forced_recovery_since: Option<Mono>,
     pub(in crate::core) takeover: Takeover,
+    pub(in crate::core) catch_up: CatchUp,
     /// The last reports of the nodes (`usage`).
     pub(in crate::core) capacities: Capacities,
 }
@@ -80,6 +82,7 @@ impl Core {
         self.request_removals();
         self.change_members();
         self.count_missing_votes();
+        self.check_catch_up();
     }
 
     /// Runs the node-wide and cluster-wide membership tasks, on the first worker.

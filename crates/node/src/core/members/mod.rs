@@ -5,8 +5,10 @@
 //! * `replicas`: rebuilding replicas that have lost or diverged state.
 //! * `forced_recovery`: restarting a group after permanent quorum loss.
 //! * `self_removal`, `takeover`: removal of a drained node, and readiness of a replacement node.
+//! * `catch_up`: readiness after a start.
 //! * `usage`: reports of memory, disk space and shard sizes.
 
+pub(super) mod catch_up;
 pub(super) mod forced_recovery;
 pub(super) mod local_metadata;
 pub(super) mod membership;

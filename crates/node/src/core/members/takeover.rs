@@ -25,10 +25,20 @@ const TOLERANT_VOTERS: usize = 3;
 pub(in crate::core) struct Takeover {
     /// The time of the first count.
     started: Option<Mono>,
-    /// The result of the last count.
-    pub(in crate::core) missing_votes: usize,
+    /// The groups in which the last count found a vote missing.
+    missing: Vec<GroupId>,
     /// Whether the last count found nothing to wait for, even if every silent member returned.
     is_complete: bool,
+}
+
+impl Takeover {
+    pub(in crate::core) fn missing_votes(&self) -> usize {
+        self.missing.len()
+    }
+
+    pub(in crate::core) fn lacks_vote(&self, group: GroupId) -> bool {
+        self.missing.contains(&group)
+    }
 }
 
 impl Core {
@@ -36,7 +46,7 @@ impl Core {
     /// knows the number for the whole node.
     pub fn taking_over(&self) -> usize {
         let siblings: usize = self.cores[1..].iter().map(|core| core.report.taking_over).sum();
-        self.replica_changes.takeover.missing_votes + siblings
+        self.replica_changes.takeover.missing_votes() + siblings
     }
 
     /// The reachable member that has the same peer address as this silent one.
@@ -56,7 +66,7 @@ impl Core {
         let is_joining =
             is_in_progress && metadata.membership.newcomers.contains_key(&self.me) && !is_paused(metadata);
         if predecessors.is_empty() && !is_joining || !metadata.takes_replicas(self.me) {
-            self.replica_changes.takeover.missing_votes = 0;
+            self.replica_changes.takeover.missing.clear();
             self.replica_changes.takeover.is_complete = true;
             return;
         }
@@ -79,13 +89,13 @@ impl Core {
             voters().any(|node| predecessors.contains(&node))
                 || is_joining && staying < wanted && hosts >= wanted
         };
-        let count = |hosts: usize| {
+        let missing_with = |hosts: usize| -> Vec<GroupId> {
             let own = metadata.membership.groups.iter().filter(|(id, _)| self.layout.has(**id));
-            own.filter(|(id, placement)| is_missing(id, placement, hosts)).count()
+            own.filter(|(id, placement)| is_missing(id, placement, hosts)).map(|(id, _)| *id).collect()
         };
         // A peer that is silent for a moment must not end the wait for the votes that follow.
-        let (missing_votes, is_complete) = (count(running), count(possible) == 0);
-        self.replica_changes.takeover.missing_votes = missing_votes;
+        let (missing, is_complete) = (missing_with(running), missing_with(possible).is_empty());
+        self.replica_changes.takeover.missing = missing;
         self.replica_changes.takeover.is_complete = is_complete;
     }
 

@@ -7,6 +7,7 @@
 
 use crate::coordinator::reads::ReadReply;
 use crate::core::Core;
+use crate::core::members::catch_up::FIRST_READ_ID;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::PendingRead;
@@ -135,6 +136,7 @@ impl Core {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
                 self.read_arrived(group, read, demand);
             }
+            reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => self.target_received(sender, reply),
             Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
                 let joins = !self.config.planted.is(Planted::ReadDoesNotJoinDots);
                 let observed = Session { hlc: seen, dots: if joins { dots } else { Dots::NONE } };

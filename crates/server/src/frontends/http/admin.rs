@@ -28,9 +28,9 @@ pub(super) async fn healthz(State(app): State<AppState>) -> Response {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stuck", why).into_response()
 }
 
-/// Readiness probe: every shard on this node has a known leader.
+/// Readiness probe: this node has caught up, and every shard has a known leader.
 #[utoipa::path(get, path = "/readyz", tag = "health", security(()), params(
-    ("scope" = Option<String>, Query, pattern = "^(cluster|node)$", description = "`cluster` (default): every shard has a leader now. `node`: the node has been ready since it started and is not stopping"),
+    ("scope" = Option<String>, Query, pattern = "^(cluster|node)$", description = "`node`: the node has caught up since it started and is not stopping. `cluster` (default): every shard also has a leader now"),
 ), responses(
     (status = 400, description = "The scope is invalid; code `bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 200, description = "The node is ready. If its clock is wrong, a second line has a warning", body = String),

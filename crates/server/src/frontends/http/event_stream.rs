@@ -1,7 +1,7 @@
 //! Responses of server-sent events, and their limit.
 //!
 //! A stream is open for hours, so it takes the place of a Redis client instead of one of the few
-//! HTTP connections that probes depend on.
+//! HTTP connections.
 
 use super::problem::Problem;
 use axum::body::Body;

@@ -8,7 +8,7 @@ use crate::faults::{
 use crate::frontends::cluster_changes::{self, Accepted, Rejected};
 use crate::frontends::resp::{class_of, foreign_connection, members};
 use crate::security::Security;
-use crate::security::users::UsersPhase;
+use crate::security::users::{LOCKED, UsersPhase};
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;
@@ -71,7 +71,7 @@ pub(super) enum Route {
 pub(crate) enum Scope {
     /// Whether the node can serve every shard now.
     Cluster,
-    /// Whether it could at some time since its start. Failures elsewhere do not change this.
+    /// Whether it has caught up since its start. Failures elsewhere do not change this.
     Node,
 }
 
@@ -105,7 +105,6 @@ pub(crate) struct Calls {
     admin_requests: Vec<(admin::Client, admin::Request)>,
     playground_requests: Vec<(NodeId, Vec<Bytes>, oneshot::Sender<Reply>)>,
     faults: Arc<FaultView>,
-    has_been_ready: bool,
     is_stopping: bool,
 }
 
@@ -131,7 +130,6 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Se
         fault_commands: Vec::new(),
         admin_requests: Vec::new(),
         faults: Arc::default(),
-        has_been_ready: false,
         is_stopping: false,
     };
     (Handoff { calls: sender, waker, metrics, is_provisional: false }, calls)
@@ -221,7 +219,6 @@ impl Handoff {
 impl Calls {
     /// Handles all pending calls, and submits the data requests to the core.
     pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
-        self.has_been_ready = self.has_been_ready || core.is_ready();
         while let Ok((call, is_provisional)) = self.calls.try_recv() {
             let users = &self.security.users;
             if is_provisional && (users.phase() != UsersPhase::Loaded || users.table().stores_any()) {
@@ -244,19 +241,17 @@ impl Calls {
                 Call::Ready { responder, .. } if self.is_stopping => {
                     drop(responder.send(Err(STOPPING.to_owned())))
                 }
-                Call::Ready { scope: Scope::Node, responder } if self.has_been_ready => {
+                Call::Ready { responder, .. } if users.is_locked() => {
+                    drop(responder.send(Err(LOCKED.trim_start_matches("LOADING ").to_owned())))
+                }
+                Call::Ready { scope: Scope::Node, responder } if core.has_caught_up() => {
                     drop(responder.send(Ok("")))
                 }
                 // A closed receiver means that the client has disconnected.
                 Call::Ready { responder, .. } => drop(responder.send(if core.is_ready() {
                     Ok(if core.clock_ahead_ms().is_some() { CLOCK_IS_WRONG } else { "" })
-                } else if core.taking_over() > 0 {
-                    Err(format!(
-                        "this node is not ready: {}",
-                        crate::driver::not_ready::taking_over(core.taking_over())
-                    ))
                 } else {
-                    Err("a shard has no known leader, or this node has not caught up".to_owned())
+                    Err(crate::driver::not_ready::reason(core))
                 })),
                 Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
                 Call::Settings { responder } => drop(responder.send(members::settings(core).to_string())),

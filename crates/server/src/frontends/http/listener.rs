@@ -1,40 +1,36 @@
-//! Accepts HTTP connections and enforces their limit and idle timeout.
+//! Accepts HTTP connections and enforces their limit and idle timeout. `overflow` takes the
+//! connections beyond the limit.
 //!
 //! A connection may be idle for 75 seconds. Load balancers use less (60 seconds), so they close it
 //! first, and the node never closes it while a request is in transit. The same timeout applies to a
 //! request's headers; `kvs` has a separate one for bodies. A client may half-close after its
 //! request and still receives the response.
 
-use super::access::Client;
 use super::event_stream::EventStreams;
 use super::handoff::Handoff;
+use super::opening::{Incoming, Opened};
+use super::overflow::Overflow;
 use super::pause::{PauseControl, PauseGuard};
-use super::problem::Problem;
 use super::{Settings, router};
-use crate::config::TlsMode;
-use crate::os::descriptors::MAX_REJECTING;
-use crate::security::tls::handshakes::{Handshakes, Negotiated};
-use axum::http::StatusCode;
+use crate::security::tls::handshakes::Handshakes;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use observe::metrics::Metrics;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 /// From the end of one request to the end of the next request's headers.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 /// HTTP may use a tenth of the connection limit, even when Redis clients have reached that limit,
-/// so that monitoring keeps working.
+/// so that administration keeps working.
 const LIMIT_DIVISOR: usize = 10;
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -135,59 +131,6 @@ impl Drop for Counted {
     }
 }
 
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
-
-/// A connection that is ready for HTTP, and whether it is without TLS.
-type Opened = (Box<dyn Stream>, Client, bool);
-
-/// Lets the handshake thread find out whether the client uses TLS.
-async fn negotiate(
-    handshakes: Option<Arc<Handshakes>>,
-    stream: TcpStream,
-    remote: SocketAddr,
-) -> Option<Opened> {
-    let is_required = handshakes.as_ref().is_some_and(|handshakes| handshakes.mode == TlsMode::Required);
-    let negotiated = match handshakes {
-        Some(handshakes) => {
-            handshakes.runtime.spawn(handshakes.clone().negotiate(stream, remote)).await.ok()??
-        }
-        None => Negotiated::Plain(stream),
-    };
-    let client = |certificate_names, lacks_tls| Client {
-        remote,
-        certificate_names,
-        lacks_tls,
-        user: Default::default(),
-    };
-    Some(match negotiated {
-        Negotiated::Plain(stream) => (Box::new(stream), client(Vec::new(), is_required), true),
-        Negotiated::Tls(stream, names) => (stream, client(names, false), false),
-    })
-}
-
-/// Sends a 503 response, and waits briefly for the client to read it.
-async fn reject_connection(negotiating: impl Future<Output = Option<Opened>>) {
-    let problem = Problem::new(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "too_many_connections",
-        "this node's limit of HTTP connections is reached; retry later or use another node",
-    );
-    let body = serde_json::to_string(&problem).expect("texts and numbers are valid JSON");
-    let response = format!(
-        "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    let respond = async {
-        let (mut stream, ..) = negotiating.await?;
-        stream.write_all(response.as_bytes()).await.ok()?;
-        stream.shutdown().await.ok()?;
-        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.ok()
-    };
-    let _ = tokio::time::timeout(GRACE, respond).await; // a client that does not read is not waited for
-}
-
 async fn serve(
     (listener, handshakes): (TcpListener, Option<Arc<Handshakes>>),
     app: axum::Router,
@@ -197,6 +140,7 @@ async fn serve(
     mut stopping: watch::Receiver<bool>,
 ) {
     let mut connections = tokio::task::JoinSet::new();
+    let mut overflow = Overflow::new(app.clone(), metrics.clone());
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -211,28 +155,21 @@ async fn serve(
                 continue;
             }
         };
-        let limit = limit + streams.count();
-        if connections.len() >= limit {
-            metrics.connections_refused.inc();
-            if connections.len() < limit + MAX_REJECTING {
-                connections.spawn(reject_connection(negotiate(handshakes.clone(), stream, remote)));
-            }
+        let incoming = Incoming { stream, remote, handshakes: handshakes.clone() };
+        if connections.len() >= limit + streams.count() {
+            overflow.admit(incoming).await;
             continue;
         }
         let mut counted = Counted::new(&streams.clients, &metrics);
-        let _ = stream.set_nodelay(true);
         let service = TowerToHyperService::new(app.clone());
-        let (mut stopping, negotiating) = (stopping.clone(), negotiate(handshakes.clone(), stream, remote));
+        let mut stopping = stopping.clone();
         connections.spawn(async move {
-            let (stream, client, is_plain) = tokio::select! {
-                negotiated = negotiating => match negotiated {
-                    Some(negotiated) => negotiated,
-                    None => return,
-                },
-                _ = stopping.changed() => return,
+            let opened = tokio::select! {
+                opened = incoming.open(|| ()) => opened,
+                _ = stopping.changed() => None,
             };
+            let Some(Opened { stream, client, is_plain }) = opened else { return };
             counted.set_plain(is_plain);
-            let client = Arc::new(client);
             let service = service_fn(move |mut request: hyper::Request<_>| {
                 request.extensions_mut().insert(client.clone());
                 service.call(request)

@@ -4,8 +4,9 @@
 //! It runs on `tokio` in its own thread, because it is not performance-critical, and passes
 //! requests to the core over a channel (`handoff`).
 //!
-//! * `listener`: connections and their limits. `pause`: stops serving while the node is paused.
-//!   `access`: logins and permissions. `cross_site`: rejects cross-site browser requests.
+//! * `listener`: connections and their limits. `overflow`: probes beyond those limits. `opening`:
+//!   TLS or plaintext. `pause`: stops serving while the node is paused.
+//! * `access`: logins and permissions. `cross_site`: rejects cross-site browser requests.
 //! * `options`, `query`: request headers and query parameters. `preconditions`: If-Match and
 //!   If-None-Match. `response_headers`: the metadata of a response.
 //! * Handlers: `kvs`, `listing`, `conflicts`, `members`, `settings`, `faults`, `playground`,
@@ -30,7 +31,9 @@ mod listener;
 mod listing;
 mod members;
 mod openapi;
+mod opening;
 mod options;
+mod overflow;
 mod parameters;
 mod pause;
 mod playground;

@@ -126,11 +126,18 @@ fn errors_are_problem_documents_with_codes() {
 
 #[test]
 fn a_client_over_the_connection_limit_gets_503() {
-    let response = send_with_limit(0, "GET /healthz HTTP/1.1\r\nHost: h\r\n\r\n", None);
+    let response = send_with_limit(0, "GET /kvs/k HTTP/1.1\r\nHost: h\r\n\r\n", None);
     assert!(
         response.starts_with("HTTP/1.1 503 ") && response.contains("\"code\":\"too_many_connections\""),
         "{response}"
     );
+}
+
+#[test]
+fn a_scrape_over_the_connection_limit_still_needs_its_login() {
+    let scrape = |password| send_with_limit(0, "GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n", password);
+    assert!(scrape(None).starts_with("HTTP/1.1 200 "));
+    assert!(scrape(Some("secret")).starts_with("HTTP/1.1 401 "));
 }
 
 #[test]

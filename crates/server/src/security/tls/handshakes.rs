@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
@@ -33,6 +33,18 @@ pub(crate) enum Negotiated {
     Plain(TcpStream),
     /// With the user names in its verified certificate, if it sent one.
     Tls(Box<TlsStream<TcpStream>>, Vec<String>),
+}
+
+/// Waits for the client's first byte, and returns whether it begins a TLS handshake. `None` if the
+/// client disconnects.
+pub(crate) async fn begins_handshake(stream: &TcpStream) -> Option<bool> {
+    let mut first = [0];
+    match timeout(Duration::from_millis(MAX_TLS_HANDSHAKE_MS), stream.peek(&mut first)).await {
+        Ok(Ok(0) | Err(_)) => None,
+        Ok(Ok(_)) => Some(first == [HANDSHAKE_RECORD]),
+        // A connection pool may connect long before its first command. A TLS client does not.
+        Err(_) => Some(false),
+    }
 }
 
 /// A handle to the thread.
@@ -72,12 +84,8 @@ impl Handshakes {
     ) -> Option<Negotiated> {
         let _ = stream.set_nodelay(true);
         let deadline = Instant::now() + Duration::from_millis(MAX_TLS_HANDSHAKE_MS);
-        let mut first = [0];
-        match timeout_at(deadline, stream.peek(&mut first)).await {
-            Ok(Ok(0) | Err(_)) => return None,
-            Ok(Ok(_)) if first == [HANDSHAKE_RECORD] => {}
-            // A connection pool may connect long before its first command. A TLS client does not.
-            _ => return Some(Negotiated::Plain(stream)),
+        if !begins_handshake(&stream).await? {
+            return Some(Negotiated::Plain(stream));
         }
         // After a burst, many clients have given up. Their handshakes would delay their next
         // attempts.

@@ -1,0 +1,109 @@
+//! A node is ready once it has caught up since its start, whatever the state of other shards.
+
+use crate::cluster::{Cluster, text};
+use node::core::Core;
+use proto::limits::MAX_LEADER_WAIT_MS;
+use proto::peer::{ConsensusKind, Message};
+
+const RESTARTED: usize = 2;
+
+fn restarted(cluster: &Cluster) -> &Core {
+    cluster.cores[RESTARTED].as_ref().expect("it runs")
+}
+
+fn until_caught_up(cluster: &mut Cluster) {
+    cluster.until("the node has caught up", |cluster| restarted(cluster).has_caught_up());
+}
+
+/// Three nodes, of which one is down and has missed a write.
+fn with_missed_write() -> Cluster {
+    let mut cluster = Cluster::new(3, 2).upgraded();
+    cluster.kill(RESTARTED);
+    cluster.pass(1_500);
+    cluster.call(0, "SET k missed");
+    cluster
+}
+
+fn is_append(message: &Message) -> bool {
+    matches!(message, Message::Consensus { group, message, .. }
+        if group.shard().is_some() && message.kind == ConsensusKind::Append)
+}
+
+#[test]
+fn heartbeats_do_not_make_a_node_ready_however_long_it_waits() {
+    let mut cluster = with_missed_write();
+    cluster.lost = Some(Box::new(is_append));
+    cluster.start(RESTARTED);
+    cluster.pass(MAX_LEADER_WAIT_MS + 1_000);
+    let node = restarted(&cluster);
+    assert!(node.status(cluster.now).shards.iter().all(|shard| shard.leader.is_some()));
+    assert!(!node.has_caught_up() && !node.is_ready() && node.catching_up() > 0);
+    cluster.lost = None;
+    until_caught_up(&mut cluster);
+    assert_eq!((restarted(&cluster).keys(), restarted(&cluster).catching_up()), (1, 0));
+    assert_eq!(cluster.call(RESTARTED, "GET@eventual k"), text("missed"));
+}
+
+#[test]
+fn an_emptied_node_waits_for_its_snapshots() {
+    let mut cluster = with_missed_write();
+    cluster.empty_data_dir(RESTARTED);
+    cluster.lost = Some(Box::new(
+        |message| matches!(message, Message::Snapshot { group, .. } if group.shard().is_some()),
+    ));
+    cluster.start(RESTARTED);
+    cluster.pass(3_000);
+    assert_eq!((restarted(&cluster).has_caught_up(), restarted(&cluster).catching_up()), (false, 2));
+    cluster.lost = None;
+    until_caught_up(&mut cluster);
+    assert_eq!((restarted(&cluster).keys(), restarted(&cluster).rebuilding().count()), (1, 0));
+}
+
+#[test]
+fn a_distant_node_catches_up_under_continuous_writes() {
+    let mut cluster = with_missed_write();
+    cluster.delay_ms = 100;
+    cluster.start(RESTARTED);
+    for written in 0.. {
+        assert!(written < 2_000, "it never catches up");
+        if restarted(&cluster).has_caught_up() {
+            break;
+        }
+        cluster.send(0, &format!("SET k{written} v"));
+        cluster.pass(5);
+    }
+    assert_eq!(cluster.call(RESTARTED, "GET@eventual k"), text("missed"));
+}
+
+#[test]
+fn writes_during_a_long_catch_up_need_another_round() {
+    let mut cluster = with_missed_write();
+    cluster.start(RESTARTED);
+    cluster.hanging = Some(RESTARTED);
+    cluster.pass(3_000);
+    // The node gets the entries up to its first target, and none of the later ones.
+    cluster.cut = Some(RESTARTED);
+    cluster.call(0, "SET k later");
+    cluster.resume_disk();
+    cluster.pass(500);
+    assert!(!restarted(&cluster).has_caught_up());
+    cluster.cut = None;
+    until_caught_up(&mut cluster);
+    assert_eq!(cluster.call(RESTARTED, "GET@eventual k"), text("later"));
+}
+
+#[test]
+fn shards_without_a_quorum_delay_readiness_only_by_the_wait_for_a_leader() {
+    let mut cluster = Cluster::new(5, 5).upgraded();
+    (RESTARTED..5).for_each(|node| cluster.kill(node));
+    cluster.start(RESTARTED);
+    cluster.pass(MAX_LEADER_WAIT_MS - 1_000);
+    let status = restarted(&cluster).status(cluster.now);
+    let own = |is_led| {
+        status.shards.iter().filter(|shard| shard.local.is_some() && shard.leader.is_some() == is_led).count()
+    };
+    assert!(own(true) > 0 && own(false) > 0);
+    assert_eq!((restarted(&cluster).has_caught_up(), status.catching_up), (false, own(false)));
+    cluster.pass(2_000);
+    assert!(restarted(&cluster).has_caught_up() && !restarted(&cluster).is_ready());
+}
