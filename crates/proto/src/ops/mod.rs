@@ -13,6 +13,7 @@ mod effects;
 mod hashes;
 mod keys;
 mod lists;
+mod reply_size;
 mod revisions;
 mod seed;
 mod selections;

@@ -459,6 +459,7 @@ impl RespFrontend {
         let version = connection.session.version;
         let mut pending = Pending::new(version, shape, meta.row, meta.bytes, meta.arrived);
         (pending.begun, pending.is_silent, pending.transform) = (now.mono, meta.is_silent, transform);
+        pending.has_small_reply = parsed.request.command.has_small_reply();
         pending.level = parsed.request.ladder.strongest();
         let request = connection.pipeline.push(pending);
         if !self.shared.client_caches.is_empty() {

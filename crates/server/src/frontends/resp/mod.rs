@@ -415,7 +415,7 @@ impl RespFrontend {
     fn buffer_reply(&mut self, connection: &mut Connection, now: Now) -> bool {
         let Some(left) = connection.pipeline.pop(&mut connection.out) else { return false };
         match left {
-            Popped::Answered { row, words, started, begun, answered, class, level, failure } => {
+            Popped::Answered { row, words, started, begun, answered, class, level, served_by, failure } => {
                 let took = now.mono - started;
                 let counted = match table()[row].family {
                     Family::Wrapper => {
@@ -436,7 +436,7 @@ impl RespFrontend {
                 if let Some(level) = level {
                     // Excludes queueing time, which reflects the offered load and not the command's
                     // cost.
-                    self.admission.record(row, level, now.mono - begun);
+                    self.admission.record(row, level, served_by, now.mono - begun);
                 }
                 self.count_level(row, level);
             }

@@ -34,7 +34,8 @@
 //!
 //! **Unloaded latency.** The minimum observed latency is used, and decays slowly. While commands
 //! are queued, the frontend periodically lowers the limit for one window (a *probe*) to measure it
-//! again.
+//! again. A kind is a command, a level and the node that served it: a local read says nothing about
+//! the latency of a read in another region.
 //!
 //! Each node counts for itself, including the commands that it forwards: all wait for the same
 //! leaders.
@@ -46,10 +47,11 @@ pub(super) mod negotiation;
 pub(super) mod scheduling;
 
 use proto::error::{ErrorKind, Failure};
+use proto::ids::NodeId;
 use proto::level::Level;
 use proto::limits::{
     DEFAULT_DEADLINE_MS, MAX_BATCH_REQUESTS, MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES,
-    MAX_DEADLINE_MS, MAX_READ_AHEAD_BYTES,
+    MAX_DEADLINE_MS, MAX_NODES, MAX_READ_AHEAD_BYTES,
 };
 use proto::time::Mono;
 use std::time::Duration;
@@ -77,21 +79,30 @@ const DECAY_DIVISOR: u32 = 256;
 /// The latency of one kind of command.
 #[derive(Clone, Copy, Debug)]
 struct KindLatency {
+    /// The node that serves it.
+    node: NodeId,
     /// The estimated unloaded latency.
     unloaded: Duration,
     /// The minimum latency in this window.
     shortest: Duration,
 }
 
-const UNKNOWN: KindLatency = KindLatency { unloaded: Duration::MAX, shortest: Duration::MAX };
+/// Adds the first measurement for a node. Former members eventually make room.
+#[cold]
+fn add_kind(kinds: &mut Vec<KindLatency>, node: NodeId, took: Duration) {
+    if kinds.len() > MAX_NODES {
+        kinds.remove(0);
+    }
+    kinds.push(KindLatency { node, unloaded: Duration::MAX, shortest: took });
+}
 
 /// How many commands are in flight, and how many may be.
 #[derive(Debug)]
 pub(crate) struct Admission {
     limit: usize,
     in_flight: usize,
-    /// By row and level.
-    kinds: Vec<[KindLatency; Level::ALL.len()]>,
+    /// By row and level, one for each node that has served such a command.
+    kinds: Vec<[Vec<KindLatency>; Level::ALL.len()]>,
     window_began: Mono,
     /// The total unloaded latency of the commands completed in this window.
     volume: Duration,
@@ -109,7 +120,7 @@ impl Admission {
         Admission {
             limit: MIN_LIMIT,
             in_flight: 0,
-            kinds: vec![[UNKNOWN; Level::ALL.len()]; rows],
+            kinds: vec![Default::default(); rows],
             window_began: Mono::default(),
             volume: Duration::ZERO,
             batched: 0,
@@ -134,12 +145,20 @@ impl Admission {
         self.in_flight = self.in_flight + own - counted;
     }
 
-    /// Records the latency of a command that was served from the state.
-    pub(crate) fn record(&mut self, row: usize, level: Level, took: Duration) {
-        let kind = &mut self.kinds[row][level as usize];
-        kind.shortest = kind.shortest.min(took);
+    /// Records the latency of a command that `node` has served from its state.
+    pub(crate) fn record(&mut self, row: usize, level: Level, node: NodeId, took: Duration) {
+        let kinds = &mut self.kinds[row][level as usize];
         // A kind that was never measured is assumed not to have queued.
-        self.volume += kind.unloaded.min(took);
+        self.volume += match kinds.iter_mut().find(|kind| kind.node == node) {
+            Some(kind) => {
+                kind.shortest = kind.shortest.min(took);
+                kind.unloaded.min(took)
+            }
+            None => {
+                add_kind(kinds, node, took);
+                took
+            }
+        };
     }
 
     /// Records that the sequencer has executed a command.
@@ -154,7 +173,7 @@ impl Admission {
             return;
         }
         self.window_began = now;
-        for kind in self.kinds.iter_mut().flatten().filter(|kind| kind.shortest < Duration::MAX) {
+        for kind in self.kinds.iter_mut().flatten().flatten().filter(|kind| kind.shortest < Duration::MAX) {
             let higher = kind.unloaded.saturating_add(kind.unloaded / DECAY_DIVISOR);
             kind.unloaded = std::mem::replace(&mut kind.shortest, Duration::MAX).min(higher);
         }
@@ -220,7 +239,7 @@ mod tests {
     ) {
         for _ in 0..windows * 100 {
             *now = *now + MS;
-            (0..per_ms).for_each(|_| admission.record(0, STRONG, took));
+            (0..per_ms).for_each(|_| admission.record(0, STRONG, NodeId(1), took));
             admission.tick(has_queue, *now);
         }
     }
@@ -238,6 +257,24 @@ mod tests {
         );
         windows(&mut admission, &mut now, 50, 1, 90 * MS, true);
         assert_eq!(admission.limit, MIN_LIMIT);
+    }
+
+    #[test]
+    fn each_destination_has_its_own_unloaded_latency() {
+        let (mut admission, mut now) = (Admission::new(1), Mono(0));
+        for queued in [0, 0, 200, 200, 200] {
+            for _ in 0..100 {
+                now = now + MS;
+                for (node, unloaded) in [(1, 0), (2, 70), (3, 150)] {
+                    admission.record(0, STRONG, NodeId(node), (unloaded + queued) * MS);
+                }
+                admission.tick(queued > 0, now);
+            }
+            let expected = GAIN * (70 + 150);
+            assert!((expected..expected + expected / 20).contains(&admission.limit), "{}", admission.limit);
+        }
+        (0..1_000).for_each(|node| admission.record(0, STRONG, NodeId(node), MS));
+        assert_eq!(admission.kinds[0][STRONG as usize].len(), MAX_NODES + 1);
     }
 
     #[test]

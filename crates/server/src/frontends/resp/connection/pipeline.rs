@@ -4,7 +4,8 @@
 //! Commands are numbered from 1; the number is the request ID. The window of commands in flight
 //! grows as replies arrive and shrinks when replies are large. The expected replies therefore total
 //! about `MAX_CONNECTION_EXPECTED_BYTES` at most, in addition to those that the client has not
-//! read.
+//! read. Replies that are known to be small do not count toward the window, so a new connection's
+//! writes need not wait for it to grow.
 
 use super::replies::{ReplyShape, reply_to};
 use super::reply_buffer::ReplyBuffer;
@@ -16,7 +17,7 @@ use proto::acl::Rights;
 use proto::commands::Row;
 use proto::database::Database;
 use proto::error::ErrorKind;
-use proto::ids::RequestId;
+use proto::ids::{NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
 use proto::outcome::{Achieved, Outcome};
@@ -38,6 +39,8 @@ pub(crate) struct Pending {
     pub shape: ReplyShape,
     /// The reply is suppressed (CLIENT REPLY OFF or SKIP).
     pub is_silent: bool,
+    /// The size of the reply does not depend on stored data.
+    pub has_small_reply: bool,
     /// The command's length on the wire.
     pub request_bytes: usize,
     /// When it arrived.
@@ -163,6 +166,7 @@ impl Pending {
             version,
             shape,
             is_silent: false,
+            has_small_reply: false,
             request_bytes,
             started,
             begun: started,
@@ -195,6 +199,8 @@ pub(crate) enum Popped {
         class: OutcomeClass,
         /// The level achieved, if it was served from the state.
         level: Option<Level>,
+        /// The node that served it then.
+        served_by: NodeId,
         /// Otherwise the level that it asked for, and why it failed.
         failure: Option<(Level, ErrorKind)>,
     },
@@ -217,6 +223,8 @@ pub(crate) struct Pipeline {
     pub is_served: bool,
     /// The arrival time of the command whose reply was written last.
     last_started: Option<Mono>,
+    /// The commands in `waiting` whose replies may be large, and their limit.
+    in_window: usize,
     window: usize,
     usual_reply_bytes: usize,
 }
@@ -231,6 +239,7 @@ impl Default for Pipeline {
             held_reply_bytes: 0,
             is_served: false,
             last_started: None,
+            in_window: 0,
             window: FIRST_WINDOW,
             usual_reply_bytes: 0,
         }
@@ -257,13 +266,16 @@ impl Pipeline {
     pub(crate) fn has_room(&self) -> bool {
         let expected = self.held_reply_bytes + self.waiting.len() * self.usual_reply_bytes;
         self.waiting.is_empty()
-            || self.waiting.len() < self.window && expected < MAX_CONNECTION_EXPECTED_BYTES
+            || self.in_window < self.window
+                && self.waiting.len() < MAX_PIPELINE_DEPTH
+                && expected < MAX_CONNECTION_EXPECTED_BYTES
     }
 
     /// Appends a command that awaits the core's reply, and returns its request ID.
     pub(crate) fn push(&mut self, pending: Pending) -> RequestId {
         self.request_bytes += pending.request_bytes;
         self.in_flight += 1;
+        self.in_window += usize::from(!pending.has_small_reply);
         self.waiting.push_back(pending);
         RequestId(self.first + self.waiting.len() as u64 - 1)
     }
@@ -293,6 +305,7 @@ impl Pipeline {
         self.held_reply_bytes += reply.weight_bytes();
         let mut pending = Pending::new(version, ReplyShape::default(), 0, 0, started);
         pending.answer = Some(Answer::Reply(reply));
+        pending.has_small_reply = true; // `held_reply_bytes` has its size
         self.waiting.push_back(pending);
     }
 
@@ -302,6 +315,7 @@ impl Pipeline {
         self.waiting.front().filter(|pending| self.first == request.0 && pending.answer.is_none())?;
         let mut messages = Vec::new();
         for pending in self.waiting.drain(1..) {
+            self.in_window -= usize::from(!pending.has_small_reply);
             if let Some(Answer::Reply(message)) = pending.answer {
                 self.held_reply_bytes -= message.weight_bytes();
                 messages.push(message);
@@ -377,10 +391,9 @@ impl Pipeline {
                 Popped::Local
             }
             Answer::Outcome { outcome, achieved } => {
-                let level = matches!(outcome, Outcome::Done { .. }).then_some(achieved.level);
-                let failure = match &outcome {
-                    Outcome::Failed(failure) => Some((front.level, failure.kind)),
-                    Outcome::Done { .. } => None,
+                let (level, served_by, failure) = match &outcome {
+                    Outcome::Done { certificate, .. } => (Some(achieved.level), certificate.served_by, None),
+                    Outcome::Failed(failure) => (None, NodeId::default(), Some((front.level, failure.kind))),
                 };
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
                 if !front.is_silent {
@@ -395,11 +408,13 @@ impl Pipeline {
                     answered: front.answered,
                     class,
                     level,
+                    served_by,
                     failure,
                 }
             }
         };
         self.request_bytes -= front.request_bytes;
+        self.in_window -= usize::from(!front.has_small_reply);
         self.last_started = Some(front.started);
         self.first += 1;
         self.waiting.pop_front();
@@ -466,6 +481,27 @@ mod tests {
         pipeline.pop(&mut out);
         assert!(out.len_bytes() < 1_000 && text(&mut out).contains("reply is larger"));
         assert_eq!(pipeline.held_reply_bytes, 0);
+    }
+
+    #[test]
+    fn only_replies_that_may_be_large_count_toward_the_first_window() {
+        let fill = |is_small: fn(usize) -> bool| {
+            let mut pipeline = Pipeline::default();
+            while pipeline.has_room() {
+                let pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(0));
+                pipeline.push(Pending { has_small_reply: is_small(pipeline.in_flight), ..pending });
+            }
+            pipeline
+        };
+        assert_eq!(fill(|_| true).in_flight, MAX_PIPELINE_DEPTH);
+        assert_eq!(fill(|_| false).in_flight, FIRST_WINDOW);
+        let mut mixed = fill(|position| position % 10 != 9);
+        assert_eq!(mixed.in_flight, 10 * FIRST_WINDOW);
+        for request in 1..=mixed.in_flight as u64 {
+            mixed.complete(RequestId(request), done(Reply::OK), Achieved::default(), Mono(9));
+            mixed.pop(&mut ReplyBuffer::default());
+        }
+        assert_eq!(mixed.in_window, 0);
     }
 
     #[test]
