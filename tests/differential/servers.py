@@ -6,7 +6,7 @@ import random
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -107,10 +107,11 @@ def addresses(description: str, field: str) -> list[Address]:
 
 
 @contextmanager
-def start(redis_server: str, quartet: str, node_count: int, ports: range) -> Iterator[Servers]:
+def start(redis_server: str, quartet: str, node_count: int, ports: range, redis_options: Sequence[str] = ()) -> Iterator[Servers]:
     def redis_command(port: int, directory: str) -> list[str]:
         # A high `hz` makes Redis notice the short timeouts of blocking commands at once.
-        return [redis_server, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", "", "--hz", "500"]
+        options = ["--save", "", "--hz", "500", *redis_options]
+        return [redis_server, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, *options]
 
     def quartet_command(port: int, directory: str) -> list[str]:
         return [quartet, "dev", "--json", "--nodes", str(node_count), "--data", f"{directory}/data", "--port", str(port)]

@@ -129,7 +129,10 @@ fn release_binary() -> Vec<Step> {
         Step {
             name: "differential",
             tools: DIFFERENTIAL,
-            commands: &["python3 tests/differential/run.py --commands 200000"],
+            commands: &[
+                "python3 tests/differential/run.py --commands 200000",
+                "python3 tests/differential/aof.py --seed 1 --seeds 200",
+            ],
             ..RELEASE
         },
     ]

@@ -1,13 +1,17 @@
 //! Reads the files of an append-only file (AOF): an optional RDB preamble, and then commands.
 //!
 //! `replay` applies them to an in-memory copy of the data, and only the result is imported.
+//! `rewrite`, `numbers`, `streams` and `combine` handle the forms that a node does not accept.
 //! `manifest` lists the files of a multi-part AOF.
 //!
 //! As in Redis, a truncated last command or transaction is not applied. It is reported.
 
+mod combine;
 pub(super) mod manifest;
+mod numbers;
 mod replay;
 mod rewrite;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -78,6 +82,7 @@ pub(super) fn read(
             Some(_) => transaction.take().map(|(_, queued)| queued).unwrap_or_default(),
         };
         for (at, words) in due {
+            let words = numbers::plain(words);
             if words[0].eq_ignore_ascii_case(b"select") {
                 let number = words.get(1).and_then(|number| proto::commands::number::parse_u64(number));
                 database = number.ok_or_else(|| damaged(at, "SELECT has no valid database"))?;

@@ -4,6 +4,7 @@
 //! INCR would count twice in a second import, and a key whose expiry a later command extends would
 //! already be gone. Here time is frozen, so nothing expires, as when Redis loads an AOF.
 
+use super::streams::{self, Trimming};
 use super::{rewrite, values};
 use crate::import::collector::KeyInfo;
 use crate::import::item::{ImportItem, Sink, Subject};
@@ -16,13 +17,14 @@ use proto::commands::number::parse_u64;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{MAX_IMPORT_DATABASES, SLOT_COUNT};
-use proto::ops::{Delivered, Step, StreamWrite, Write};
+use proto::ops::{Delivered, NewId, References, Step, StreamWrite, Write};
+use proto::versions::Versions;
 use quartet_client::{Bytes, Reply};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Collection, Group, ShardState, Stream};
 
 /// The time of every command: in the first millisecond of 1970.
-const FROZEN: Timestamp = Timestamp(1);
+pub(super) const FROZEN: Timestamp = Timestamp(1);
 
 /// The data of an AOF, as far as it has been read.
 #[derive(Default)]
@@ -31,9 +33,15 @@ pub(in crate::import) struct Replay {
     databases: BTreeMap<u64, ShardState>,
     /// The source code of each function library, by name.
     libraries: BTreeMap<Vec<u8>, Bytes>,
+    /// The names of the streams that had records of idempotent producers, in any database.
+    with_producers: BTreeSet<Vec<u8>>,
 }
 
-fn number(word: &[u8]) -> Result<u64, String> {
+pub(super) fn is(word: &Bytes, name: &str) -> bool {
+    word.eq_ignore_ascii_case(name.as_bytes())
+}
+
+pub(super) fn number(word: &[u8]) -> Result<u64, String> {
     parse_u64(word).ok_or_else(|| "an argument is not a number".to_owned())
 }
 
@@ -79,9 +87,13 @@ impl Replay {
         command: &[Bytes],
         sink: &mut Sink<'_>,
     ) -> Result<(), String> {
-        let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
         match (&command[0].to_ascii_lowercase()[..], &command[1..]) {
             (b"ping" | b"publish" | b"spublish" | b"script", _) => {}
+            // These change only the encoding of a HyperLogLog, and the limits of XADD IDMP.
+            (b"pfdebug" | b"xcfgset", _) => {}
+            (b"xidmprecord", [key, ..]) => drop(self.with_producers.insert(key.to_vec())),
+            (b"xadd" | b"xtrim", [key, ..]) => self.add_or_trim(database, key, Trimming::of(command))?,
+            (b"xnack", arguments) => streams::release(self.state(database)?, arguments)?,
             (b"flushall", _) => self.databases.clear(),
             (b"flushdb", _) => drop(self.databases.remove(&database)),
             (b"swapdb", [one, other]) => {
@@ -111,9 +123,20 @@ impl Replay {
             }
             (b"function", [verb, name]) if is(verb, "delete") => drop(self.libraries.remove(&name[..])),
             (b"function", [verb, ..]) if is(verb, "flush") => self.libraries.clear(),
+            (b"function", [verb, payload, policy @ ..]) if is(verb, "restore") => {
+                if policy.iter().any(|word| is(word, "flush")) {
+                    self.libraries.clear();
+                }
+                let loaded = self.load(sink, |load| rdb::read_libraries(payload, load));
+                loaded.map_err(|failure| failure.message.unwrap_or_default())?;
+            }
             _ => match rewrite::newer_command(command, self.state(database)?) {
                 Some(commands) => commands.iter().try_for_each(|command| self.write(database, command))?,
-                None => self.write(database, command)?,
+                None => {
+                    let Some(mut write) = parse(command)? else { return Ok(()) };
+                    self.apply(database, &mut write)?;
+                    streams::cap_entries_read(self.state(database)?, &write);
+                }
             },
         }
         Ok(())
@@ -134,25 +157,42 @@ impl Replay {
         Ok(())
     }
 
+    fn add_or_trim(&mut self, database: u64, key: &[u8], logged: Trimming) -> Result<(), String> {
+        let Some(mut write) = parse(&logged.command)? else { return Ok(()) };
+        if logged.has_producer {
+            self.with_producers.insert(key.to_vec());
+        }
+        let trim = match &mut write {
+            Write::Stream(StreamWrite::Add { id: NewId::Next, .. }) if logged.has_producer => return Ok(()),
+            _ if logged.references == References::Keep => None,
+            Write::Stream(StreamWrite::Add { trim, .. }) => trim.take(),
+            Write::Stream(StreamWrite::Trim { trim, .. }) => {
+                streams::trim(self.state(database)?, key, trim.kept, logged.references);
+                return Ok(());
+            }
+            _ => unreachable!("the command is XADD or XTRIM"),
+        };
+        self.apply(database, &mut write)?;
+        if let Some(trim) = trim {
+            streams::trim(self.state(database)?, key, trim.kept, logged.references);
+        }
+        Ok(())
+    }
+
     /// Applies a command that Quartet supports.
     fn write(&mut self, database: u64, command: &[Bytes]) -> Result<(), String> {
-        let text = |reply| match reply {
-            Reply::Error(text) => quartet_client::core::without_arguments(&text).to_owned(),
-            other => format!("{other:?}"),
-        };
-        let mut write = match proto::commands::parse(command).map_err(text)?.into_step() {
-            Some(Step::Write(write)) => write,
-            Some(Step::Read(_) | Step::Publish(_)) => return Ok(()),
-            None => return Err("only commands on keys are replayed, and no scripts".to_owned()),
-        };
-        rewrite::count_from(now_ms(), &mut write);
+        parse(command)?.map_or(Ok(()), |mut write| self.apply(database, &mut write))
+    }
+
+    fn apply(&mut self, database: u64, write: &mut Write) -> Result<(), String> {
+        rewrite::count_from(now_ms(), write);
         let state = self.state(database)?;
-        let reply = apply(state, FROZEN, &write).reply;
+        let reply = apply(state, FROZEN, write).reply;
         state.lazy_free().free(usize::MAX);
         if reply.is_error() {
             return Err(text(reply));
         }
-        if let Write::Stream(claim) = &write {
+        if let Write::Stream(claim) = write {
             correct_delivery_time(state, claim);
         }
         Ok(())
@@ -163,10 +203,33 @@ impl Replay {
         self.libraries.into_values().try_for_each(|source| sink(ImportItem::Library(source)))?;
         for (database, state) in self.databases {
             for (_, slot) in state.freeze() {
-                slot.iter().try_for_each(|(key, item)| values::emit(database, key, item, sink))?;
+                for (key, item) in slot.iter() {
+                    values::emit(database, key, item, sink)?;
+                    if Stream::of(&item.value).is_some() && self.with_producers.contains(key) {
+                        sink(Subject::new(database, &Bytes::copy_from_slice(key)).has_producers())?;
+                    }
+                }
             }
         }
         Ok(())
+    }
+}
+
+fn text(reply: Reply) -> String {
+    match reply {
+        Reply::Error(text) => quartet_client::core::without_arguments(&text).to_owned(),
+        other => format!("{other:?}"),
+    }
+}
+
+/// The write of a command, in the form that behaves like Redis 8. `None` if it changes nothing.
+fn parse(command: &[Bytes]) -> Result<Option<Write>, String> {
+    let mut command = proto::commands::parse(command).map_err(text)?;
+    command.revise(Versions::REDIS_8);
+    match command.into_step() {
+        Some(Step::Write(write)) => Ok(Some(write)),
+        Some(Step::Read(_) | Step::Publish(_)) => Ok(None),
+        None => Err("only commands on keys are replayed, and no scripts".to_owned()),
     }
 }
 

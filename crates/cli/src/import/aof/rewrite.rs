@@ -2,15 +2,13 @@
 //!
 //! An AOF has only commands that took effect, so their conditions (NX, FXX) are dropped.
 
+use super::combine;
+use super::replay::is;
 use crate::transfer::words;
 use proto::commands::number::parse_u64;
 use proto::ops::{HashWrite, KeyWrite, NewId, SetExpiry, StreamWrite, StringWrite, Write};
 use quartet_client::Bytes;
 use storage::state::{Collection, Hash, ShardState};
-
-fn is(word: &Bytes, name: &str) -> bool {
-    word.eq_ignore_ascii_case(name.as_bytes())
-}
 
 /// The equivalent of a command of Redis 8 or Valkey 9 in older commands. These servers
 /// also log HINCRBYFLOAT as HSETEX. `None` for every other command, and for a malformed one.
@@ -28,6 +26,9 @@ pub(super) fn newer_command(command: &[Bytes], state: &ShardState) -> Option<Vec
             let set = |pair: &[Bytes]| [&words(&[b"SET"])[..], pair, &options[..]].concat();
             Some(pairs.chunks_exact(2).map(set).collect())
         }
+        [name, rest @ ..] if is(name, "bitop") => combine::bits(rest, state),
+        [name, rest @ ..] if is(name, "zunionstore") => combine::counts(rest, false, state),
+        [name, rest @ ..] if is(name, "zinterstore") => combine::counts(rest, true, state),
         _ => None,
     }
 }

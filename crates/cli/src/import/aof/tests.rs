@@ -51,11 +51,14 @@ fn piped(bytes: &[u8]) -> Result<Outcome, Failure> {
     read(Input::of_pipe(Cursor::new(bytes.to_vec()))?)
 }
 
-/// Commands as an AOF has them. They are separated by semicolons.
+/// Commands as an AOF has them. They are separated by semicolons, and `""` is an empty word.
 fn aof(commands: &str) -> Vec<u8> {
     let encoded = |command: &str| {
-        let words: Vec<_> =
-            command.split_whitespace().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+        let words: Vec<_> = command
+            .split_whitespace()
+            .map(|word| if word == "\"\"" { "" } else { word })
+            .map(|word| format!("${}\r\n{word}\r\n", word.len()))
+            .collect();
         format!("*{}\r\n{}", words.len(), words.concat())
     };
     commands.split(';').map(encoded).collect::<String>().into_bytes()
@@ -93,6 +96,31 @@ fn nothing_expires_during_the_replay() {
         let line: serde_json::Value = serde_json::from_str(&line).unwrap();
         assert!(line["expires_at_ms"].as_u64().unwrap() >= before_ms + 100_000, "{line}");
     }
+}
+
+#[test]
+fn the_forms_that_only_redis_accepts_have_the_effect_of_their_equivalents() {
+    let stream = "XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XGROUP CREATE s g 2; \
+        XCLAIM s g c 0 1 TIME 5 RETRYCOUNT 2 FORCE";
+    for (logged, equivalent) in [
+        ("XADD s MAXLEN = 2 LIMIT 100 4 LIMIT 1", "XADD s MAXLEN 2 4 LIMIT 1"),
+        ("XTRIM s MINID = 03-+0 LIMIT 100; XDEL s 003", "XTRIM s MINID 3; XDEL s 3"),
+        ("XTRIM s DELREF MAXLEN 2", "XTRIM s MAXLEN 2; XACK s g 1"),
+        ("XACK s g 1; XADD s ACKED MAXLEN 0 4 f v", "XACK s g 1; XADD s MINID 3 4 f v"),
+        ("XGROUP SETID s g 3 ENTRIESREAD 9; XCFGSET s IDMP-MAXSIZE 5", "XGROUP SETID s g 3 ENTRIESREAD 3"),
+        ("XNACK s g SILENT IDS 1 1", "XCLAIM s g \"\" 0 1 TIME 0 RETRYCOUNT 1"),
+        ("SET a c; SET b A; BITOP DIFF a a b", "SET a \"; SET b A"),
+        ("SADD a x y; ZADD b 7 x; ZUNIONSTORE b 2 a b AGGREGATE COUNT", "SADD a x y; ZADD b 2 x 1 y"),
+        ("ZADD z -1 x 1 y; ZREMRANGEBYSCORE z ( 5", "ZADD z -1 x"),
+    ] {
+        let [logged, equivalent] =
+            [logged, equivalent].map(|last| piped(&aof(&format!("{stream}; {last}"))).unwrap());
+        assert_eq!(logged, (equivalent.0, vec![]));
+    }
+    let (lines, issues) =
+        piped(&aof("XADD s IDMP producer 1 1-0 f v; XADD s IDMP producer 1 * f v")).unwrap();
+    assert_eq!(lines, piped(&aof("XADD s 1-0 f v")).unwrap().0);
+    assert!(issues.len() == 1 && issues[0].1.contains("XADD IDMP"), "{issues:?}");
 }
 
 #[test]

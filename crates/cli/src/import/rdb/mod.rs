@@ -82,6 +82,15 @@ pub(super) fn read_payload(payload: &[u8], owner: KeyInfo, sink: &mut Sink<'_>) 
     reader.value(kind, Some(owner))
 }
 
+/// Reads a `FUNCTION DUMP` payload, and emits its libraries.
+pub(super) fn read_libraries(payload: &[u8], sink: &mut Sink<'_>) -> Result<(), Failure> {
+    let (dialect, entries) = rdb::open_payload(payload)
+        .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
+    // They are the entries of a file, without its end marker.
+    let input = Input::new(std::io::Read::chain(entries, &[0xff][..]));
+    Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false }.entries()
+}
+
 struct Reader<'a, 'b, R> {
     input: Input<R>,
     dialect: Dialect,

@@ -1,0 +1,75 @@
+//! Replays the operations of Redis 8 that combine keys and that a node does not have. Redis logs
+//! the command, not its result, so the result is computed here.
+
+use super::replay::{is, number};
+use crate::transfer::words;
+use proto::score::Score;
+use quartet_client::Bytes;
+use std::collections::BTreeMap;
+use storage::state::{Element, ShardState, Value};
+
+/// `BITOP DIFF|DIFF1|ANDOR|ONE target key…` as a command that stores the result. `None` for the
+/// other operations.
+pub(super) fn bits(arguments: &[Bytes], state: &ShardState) -> Option<Vec<Vec<Bytes>>> {
+    let [operation, target, keys @ ..] = arguments else { return None };
+    // The bits of the first key, those in any other key, and those in several other keys.
+    let combine: fn(u8, u8, u8) -> u8 = match &operation.to_ascii_lowercase()[..] {
+        b"diff" => |first, any, _| first & !any,
+        b"diff1" => |first, any, _| !first & any,
+        b"andor" => |first, any, _| first & any,
+        b"one" => |first, any, several| (first ^ any) & !several,
+        _ => return None,
+    };
+    let content = |key: &Bytes| match state.get(key).map(|item| &item.value) {
+        Some(Value::String(content)) => Some(content.as_slice()),
+        Some(_) => None,
+        None => Some(&[][..]),
+    };
+    let sources: Vec<&[u8]> = keys.iter().map(content).collect::<Option<_>>()?;
+    let byte = |at: usize| {
+        let mut bytes = sources.iter().map(|source| source.get(at).copied().unwrap_or(0));
+        let first = bytes.next().unwrap_or(0);
+        let (any, several) = bytes.fold((0, 0), |(any, several), byte| (any | byte, several | any & byte));
+        combine(first, any, several)
+    };
+    let result: Vec<u8> = (0..sources.iter().map(|source| source.len()).max()?).map(byte).collect();
+    Some(vec![if result.is_empty() { words(&[b"DEL", target]) } else { words(&[b"SET", target, &result]) }])
+}
+
+/// ZUNIONSTORE or ZINTERSTORE with `AGGREGATE COUNT` as commands that store the result: a member's
+/// score is the sum of the weights of the keys that have it. `None` for the other aggregates.
+pub(super) fn counts(arguments: &[Bytes], needs_all: bool, state: &ShardState) -> Option<Vec<Vec<Bytes>>> {
+    let [target, count, rest @ ..] = arguments else { return None };
+    let (keys, mut rest) = rest.split_at_checked(usize::try_from(number(count).ok()?).ok()?)?;
+    let (mut weights, mut is_count) = (vec![1.0; keys.len()], false);
+    while let Some(option) = rest.split_off_first() {
+        if is(option, "weights") {
+            let parse = |weight: &Bytes| Score::parse(weight).map(Score::get);
+            weights = rest.split_off(..keys.len())?.iter().map(parse).collect::<Option<_>>()?;
+        } else if is(option, "aggregate") {
+            is_count = is(rest.split_off_first()?, "count");
+        } else {
+            return None;
+        }
+    }
+    if !is_count {
+        return None;
+    }
+    let mut members: BTreeMap<&[u8], (usize, f64)> = BTreeMap::new();
+    for (key, weight) in keys.iter().zip(weights) {
+        let names: Vec<&[u8]> = match state.get(key).map(|item| &item.value) {
+            Some(Value::Set(set)) => set.iter().map(|member| member.name().as_slice()).collect(),
+            Some(Value::SortedSet(sorted)) => sorted.iter().map(|ranked| ranked.name.as_slice()).collect(),
+            Some(_) => return None,
+            None => Vec::new(),
+        };
+        for name in names {
+            let (times, sum) = members.entry(name).or_default();
+            *times += 1;
+            *sum = Some(*sum + weight).filter(|sum| !sum.is_nan()).unwrap_or(0.0);
+        }
+    }
+    let kept = members.into_iter().filter(|(_, (times, _))| !needs_all || *times == keys.len());
+    let adds = kept.map(|(name, (_, sum))| words(&[b"ZADD", target, format!("{sum:e}").as_bytes(), name]));
+    Some([words(&[b"DEL", target])].into_iter().chain(adds).collect())
+}
