@@ -109,7 +109,10 @@ impl Worker {
             let outputs = self.core.flush(now);
             let now = self.clock.mono();
             outputs.into_iter().for_each(|output| self.deliver(output, now));
-            if !self.core.needs_lease_recheck() {
+            // The first worker must get restored subscriptions before the client gets its reply.
+            if self.resp.has_rollbacks() {
+                self.resp.finish_rollbacks(&mut self.core, self.clock.now());
+            } else if !self.core.needs_lease_recheck() {
                 return;
             }
         }

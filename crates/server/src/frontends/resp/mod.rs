@@ -317,7 +317,7 @@ impl RespFrontend {
 
     /// Writes every reply that is ready, with one call for each connection.
     pub(crate) fn flush(&mut self, core: &mut Core, now: Now) {
-        if !self.rolled_back.is_empty() {
+        if self.has_rollbacks() {
             self.finish_rollbacks(core, now);
         }
         self.flush_invalidations(core, now);

@@ -198,6 +198,12 @@ impl RespFrontend {
         self.rolled_back.push(RolledBack { connection: connection.id, subscriptions: changed });
     }
 
+    /// Whether [`RespFrontend::finish_rollbacks`] has work.
+    #[inline]
+    pub(crate) fn has_rollbacks(&self) -> bool {
+        !self.rolled_back.is_empty()
+    }
+
     /// Gives the core the restored subscriptions, and checks them against the restored user. Later
     /// commands may have run, so it reads the connection's current state.
     pub(crate) fn finish_rollbacks(&mut self, core: &mut Core, now: Now) {
