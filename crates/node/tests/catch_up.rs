@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, text};
 use node::core::Core;
+use proto::ids::ShardId;
 use proto::limits::MAX_LEADER_WAIT_MS;
 use proto::peer::{ConsensusKind, Message};
 
@@ -24,15 +25,21 @@ fn with_missed_write() -> Cluster {
     cluster
 }
 
-fn is_append(message: &Message) -> bool {
-    matches!(message, Message::Consensus { group, message, .. }
-        if group.shard().is_some() && message.kind == ConsensusKind::Append)
+/// Loses the appends to the restarted node in the shard of this key.
+fn lose_appends(cluster: &mut Cluster, key: &str) {
+    let shard = ShardId(cluster.cores[0].as_ref().expect("it runs").locate_key(key.as_bytes()).shard);
+    cluster.lost = Some(Box::new(move |message| {
+        matches!(message, Message::Consensus { group, to, message, .. }
+            if *group == shard.group()
+                && to.node().0 == RESTARTED as u64 + 1
+                && message.kind == ConsensusKind::Append)
+    }));
 }
 
 #[test]
 fn heartbeats_do_not_make_a_node_ready_however_long_it_waits() {
     let mut cluster = with_missed_write();
-    cluster.lost = Some(Box::new(is_append));
+    lose_appends(&mut cluster, "k");
     cluster.start(RESTARTED);
     cluster.pass(MAX_LEADER_WAIT_MS + 1_000);
     let node = restarted(&cluster);
@@ -78,18 +85,18 @@ fn a_distant_node_catches_up_under_continuous_writes() {
 #[test]
 fn writes_during_a_long_catch_up_need_another_round() {
     let mut cluster = with_missed_write();
+    lose_appends(&mut cluster, "k");
     cluster.start(RESTARTED);
-    cluster.hanging = Some(RESTARTED);
-    cluster.pass(3_000);
-    // The node gets the entries up to its first target, and none of the later ones.
-    cluster.cut = Some(RESTARTED);
-    cluster.call(0, "SET k later");
-    cluster.resume_disk();
-    cluster.pass(500);
-    assert!(!restarted(&cluster).has_caught_up());
-    cluster.cut = None;
+    cluster.pass(2_000);
+    assert_eq!(restarted(&cluster).catching_up(), 1);
+    // The other shard has reached its first target, and now falls behind.
+    lose_appends(&mut cluster, "x");
+    cluster.call(0, "SET x later");
+    cluster.pass(700);
+    assert_eq!((restarted(&cluster).keys(), restarted(&cluster).has_caught_up()), (1, false));
+    cluster.lost = None;
     until_caught_up(&mut cluster);
-    assert_eq!(cluster.call(RESTARTED, "GET@eventual k"), text("later"));
+    assert_eq!(restarted(&cluster).keys(), 2);
 }
 
 #[test]
