@@ -227,20 +227,32 @@ impl ClusterTime {
         self.echoes_since = now;
     }
 
-    /// Records the clock reading in a peer's announcement.
-    pub fn record_reading(&mut self, node: NodeId, announce: &Announce, now: Mono) {
+    /// Records the clock reading in a peer's announcement. Returns when this node sent the
+    /// announcement that it echoes, and the round trip.
+    pub fn record_reading(
+        &mut self,
+        node: NodeId,
+        announce: &Announce,
+        now: Mono,
+    ) -> Option<(Mono, Duration)> {
         let Announce { incarnation, reading, clock: newest, .. } = *announce;
-        let delay_us = reading
+        let echo = reading
             .echo
-            .filter(|echo| echo.incarnation == self.incarnation && echo.sent_ns >= self.echoes_since.0)
-            .and_then(|echo| now.0.checked_sub(echo.sent_ns)?.checked_sub(echo.kept_ns))
-            .map(|ns| i64::try_from(ns / 2_000).unwrap_or(i64::MAX / 4));
+            .filter(|echo| echo.incarnation == self.incarnation && echo.sent_ns >= self.echoes_since.0);
+        let round_trip_ns = echo.and_then(|echo| now.0.checked_sub(echo.sent_ns)?.checked_sub(echo.kept_ns));
+        let delay_us = round_trip_ns.map(|ns| i64::try_from(ns / 2_000).unwrap_or(i64::MAX / 4));
         let shown_us = delay_us
             .map(|delay_us| ((us(reading.wall_ms) - mono_us(now)).saturating_add(delay_us), delay_us));
         let before = self.peers.get(&node).filter(|peer| peer.incarnation == incarnation);
+        if before.is_some_and(|peer| peer.sent_ns > reading.sent_ns) {
+            return None; // a later announcement has overtaken it
+        }
         let shown_us = shown_us.or_else(|| before.and_then(|peer| peer.shown_us));
         self.peers
             .insert(node, Peer { incarnation, newest, sent_ns: reading.sent_ns, received_at: now, shown_us });
+        // A peer whose clock runs faster may report a longer wait than the whole round trip took.
+        let echo = echo.filter(|echo| echo.sent_ns <= now.0)?;
+        Some((Mono(echo.sent_ns), Duration::from_nanos(round_trip_ns.unwrap_or(0))))
     }
 
     /// The time that some log has reached according to at least two peers. A majority of a log's

@@ -94,7 +94,7 @@ pub enum Input {
     },
     /// A worker is in a long step or flush, usually because of a slow command. The driver repeats
     /// this at least every 100 ms while it lasts. The busy worker itself receives it before its
-    /// next flush.
+    /// next flush. The driver also reports a frame that takes long to arrive.
     Busy(Busy),
     /// Messages from another worker of this node.
     WorkerBatch(WorkerBatch),
@@ -179,6 +179,9 @@ pub enum Input {
 pub enum Busy {
     /// A peer. Only the first worker receives this from the driver.
     Peer(NodeId),
+    /// The link from a peer: bytes of an incomplete frame keep arriving, and its heartbeats wait
+    /// behind them. Only the first worker receives this from the driver, at least every 50 ms.
+    Receiving(NodeId),
     /// A worker of this node. Every worker receives this.
     Core(CoreId),
     /// The sequencer, which is transferring a large value. One worker forwards this to the others.

@@ -136,5 +136,7 @@ kinds! {
         Pulled "pulled" = Message::Pulled { .. },
         Accessed "accessed" = Message::Accessed { .. },
         SequencerReplies "sequencer-replies" = Message::SequencerReplies { .. },
+        Ping "ping" = Message::Ping { .. },
+        Pong "pong" = Message::Pong { .. },
     }
 }

@@ -21,7 +21,7 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A node that has not replied within this time is left out.
+/// A node that has not replied within this time, and the round trip to it, is left out.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A client and its worker. The first worker tracks the subscribers of all workers, the others only
@@ -182,8 +182,13 @@ impl Subscriptions {
             let step = SubscribersStep::Request(order.clone());
             outbox.send(*node, Message::Subscribers { incarnation, number: self.last, step });
         }
-        let sent =
-            Broadcast { order, requester, missing: others, replies: vec![reply], until: now + REPLY_TIMEOUT };
+        let sent = Broadcast {
+            order,
+            requester,
+            missing: others,
+            replies: vec![reply],
+            until: now + REPLY_TIMEOUT + outbox.round_trips().farthest(),
+        };
         self.broadcasts.insert(self.last, sent);
         None
     }
@@ -226,7 +231,7 @@ impl Subscriptions {
     /// complete.
     pub(crate) fn wait_for(&mut self, node: NodeId, now: Mono) {
         for sent in self.broadcasts.values_mut().filter(|sent| sent.missing.contains(&node)) {
-            sent.until = now + REPLY_TIMEOUT;
+            sent.until = sent.until.max(now + REPLY_TIMEOUT);
         }
     }
 

@@ -10,6 +10,7 @@ use metadata::bootstrap::{BootstrapNode, BootstrapSet};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use node::coordinator::reads::ReadReply;
+use node::coordinator::write_channel::Rejection;
 use node::coordinator::{ClientReply, Coordinator};
 use node::resources::outbox::Outbox;
 use proto::error::ErrorKind;
@@ -141,7 +142,8 @@ impl Alone {
 
     fn reject(&mut self, id: u64) {
         let (what, why) = (RejectedRequest::Tentative(id), RejectReason::Busy);
-        self.coordinator.not_taken(ME, true, ShardId(0).group(), START, what, why, self.now);
+        let rejection = Rejection { from: ME, why, now: self.now, outbox: &self.outbox };
+        self.coordinator.not_taken(ShardId(0).group(), START, what, &rejection);
         self.messages
             .retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
         self.settle();

@@ -168,14 +168,14 @@ fn a_hint_that_is_resent_counts_once() {
     // A copy of each message with hints also goes to every node, now and later. No response arrives
     // for a while.
     let mut copies: Vec<Bytes> = Vec::new();
-    for round in 0..600 {
+    for round in 0..1_600 {
         cluster.round();
         let frames = std::mem::take(&mut cluster.inputs);
         for (at, input) in frames {
             if let Input::Frame { bytes, .. } = &input {
                 let messages = Frame::decode(bytes).expect("a node encoded it").messages;
                 let is = |what: fn(&Message) -> bool| messages.iter().any(what);
-                if is(|message| matches!(message, Message::HintsTaken { .. })) && round < 400 {
+                if is(|message| matches!(message, Message::HintsTaken { .. })) && round < 1_400 {
                     continue;
                 }
                 if is(|message| matches!(message, Message::HandOffHints { .. })) {

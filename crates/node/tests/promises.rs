@@ -62,7 +62,7 @@ pub(crate) fn deliver(
 
 pub(crate) fn work_of(replica: &mut Replica) -> Option<node::consensus::Work> {
     let mut work = node::consensus::Work::default();
-    replica.take_work(&mut work).then_some(work)
+    replica.take_work(|_, _| true, &mut work).then_some(work)
 }
 
 pub(crate) type Messages = Vec<(ReplicaId, ConsensusMessage)>;

@@ -1,12 +1,13 @@
 //! The metrics that are read from the node's status and from the process at each scrape.
 
 use node::core::inspect::info_stats::InfoStats;
-use node::resources::status::{ShardStatus, Status};
+use node::resources::status::{RoundTripStatus, ShardStatus, Status};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use proto::ids::NodeId;
 use std::sync::atomic::AtomicU64;
 
 /// A name, its description, and how to read its value.
@@ -74,6 +75,33 @@ const COUNTERS: [Reading; 6] = [
     }),
 ];
 
+/// The same for each peer that is not silent.
+type PeerReading = (&'static str, &'static str, fn(&RoundTripStatus) -> f64);
+
+const PEER_GAUGES: [PeerReading; 5] = [
+    ("peer_round_trip_seconds", "Mean round trip to the node `peer`, including queues", |link| {
+        seconds(link.mean_us)
+    }),
+    ("peer_round_trip_min_seconds", "Shortest recent round trip to the node `peer`", |link| {
+        seconds(link.min_us)
+    }),
+    ("peer_round_trip_deviation_seconds", "Mean deviation of the round trip to the node `peer`", |link| {
+        seconds(link.deviation_us)
+    }),
+    (
+        "peer_window_bytes",
+        "Bytes in flight to the node `peer` above which backlogs and snapshots wait",
+        |link| link.window_bytes as f64,
+    ),
+    ("peer_in_flight_bytes", "Bytes sent to the node `peer` that are not known to have arrived", |link| {
+        link.in_flight_bytes as f64
+    }),
+];
+
+fn seconds(us: u64) -> f64 {
+    us as f64 / 1e6
+}
+
 fn count(status: &Status, is_counted: impl Fn(&ShardStatus) -> bool) -> u64 {
     status.shards.iter().filter(|shard| is_counted(shard)).count() as u64
 }
@@ -104,6 +132,11 @@ struct DiskLabels {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct PeerLabels {
+    peer: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct BuildLabels {
     version: &'static str,
 }
@@ -113,6 +146,7 @@ struct BuildLabels {
 pub struct NodeMetrics {
     gauges: [Gauge; GAUGES.len()],
     counters: [Counter; COUNTERS.len()],
+    peer_gauges: [Family<PeerLabels, Gauge<f64, AtomicU64>>; PEER_GAUGES.len()],
     disk_state: Family<DiskLabels, Gauge>,
     build: Family<BuildLabels, Gauge>,
     start_time_s: Gauge,
@@ -137,6 +171,9 @@ impl NodeMetrics {
             .iter()
             .zip(&self.counters)
             .for_each(|((name, help, _), counter)| r.register(*name, *help, counter.clone()));
+        for ((name, help, _), family) in PEER_GAUGES.iter().zip(&self.peer_gauges) {
+            r.register(*name, *help, family.clone());
+        }
         let help = "1 for the current `state` of the data directory's disk: ok, low, out or stalled";
         r.register("disk_state", help, self.disk_state.clone());
         self.set_disk_state("ok");
@@ -167,7 +204,18 @@ impl NodeMetrics {
         for ((_, _, read), counter) in COUNTERS.iter().zip(&self.counters) {
             counter.inc_by(read(status, stats).saturating_sub(counter.get()));
         }
+        self.peer_gauges.iter().for_each(Family::clear);
+        for (peer, link) in status.nodes.iter().filter_map(|node| Some((node.id, node.round_trip?))) {
+            self.update_peer(peer, &link);
+        }
         self.set_disk_state(status.disk);
+    }
+
+    /// Takes the values of the link to a peer.
+    pub fn update_peer(&self, peer: NodeId, link: &RoundTripStatus) {
+        for ((_, _, read), family) in PEER_GAUGES.iter().zip(&self.peer_gauges) {
+            family.get_or_create(&PeerLabels { peer: peer.0 }).set(read(link));
+        }
     }
 
     /// Takes the values of the process.

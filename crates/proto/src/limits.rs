@@ -211,6 +211,13 @@ pub const MAX_LINK_QUEUE_BYTES: usize = 128 * 1024 * 1024;
 /// Bytes that may wait for one peer link before the node drops frames of other nodes that it should
 /// relay there. So relaying never crowds out a node's own traffic.
 pub const MAX_RELAY_QUEUE_BYTES: usize = 16 * 1024 * 1024;
+/// The smallest send window of one worker towards one peer. Bulk data waits while more bytes than
+/// the window are in flight; nothing is rejected.
+pub const MIN_SEND_WINDOW_BYTES: usize = 128 * 1024;
+/// The largest send window.
+pub const MAX_SEND_WINDOW_BYTES: usize = 32 * 1024 * 1024;
+/// Pings of one send window without a pong. Later bytes share the next ping.
+pub const MAX_UNANSWERED_PINGS: usize = 1_024;
 /// Writes in flight in one coordinator's write channel to one shard. Further writes are rejected
 /// with TRYAGAIN.
 pub const MAX_WRITE_CHANNEL_WINDOW: usize = 16_384;

@@ -59,6 +59,8 @@ impl Versions {
     pub const ENCRYPTED_LINKS: u8 = 13;
     /// The first version in which the metadata has users, and scripts carry their rights.
     pub const USERS: u8 = 13;
+    /// The first version in which peers reply to pings, for flow control.
+    pub const PINGS: u8 = 14;
     /// The first version in which nodes report their numbers of subscribers.
     pub const SUBSCRIBER_COUNTS: u8 = 13;
     /// The first version with `maxmemory` and eviction.

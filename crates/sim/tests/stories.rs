@@ -82,6 +82,8 @@ stories! {
         a_leader_cut_off_from_its_followers_steps_down
         a_leader_steps_down_after_a_long_pause
         a_leader_transfers_leadership_before_it_stops
+        a_leader_is_elected_despite_long_round_trips
+        a_leader_is_elected_despite_slow_disks
         a_minority_elects_no_leader
         a_new_leader_reads_only_what_it_has_applied
         a_node_that_comes_back_from_isolation_disturbs_no_leader
@@ -106,6 +108,7 @@ stories! {
         the_dedup_table_survives_a_power_loss_of_all_nodes
     }
     lease {
+        a_lease_in_use_is_renewed_before_it_ends
         a_leader_that_began_a_transfer_has_no_lease_again_in_that_term
         a_leader_with_a_lease_reads_without_a_quorum_round
         a_lease_expires_before_another_node_leads
@@ -136,7 +139,10 @@ stories! {
         a_chain_of_five_elects_one_leader_when_its_middle_dies_and_comes_back
         a_chain_of_three_stays_available
         a_link_delays_a_write_by_its_round_trip_and_its_rate
+        a_follower_behind_a_slow_link_does_not_delay_the_quorum
+        a_large_write_on_a_slow_link_is_sent_once_and_causes_no_election
         a_one_way_cut_is_routed_around
+        a_returning_node_catches_up_on_a_slow_link_while_its_clients_write
         a_returning_node_resolves_its_backlog_while_the_others_write
         a_hub_that_lacks_the_newest_write_lets_the_others_elect_through_it
         a_leader_that_receives_nothing_steps_down

@@ -94,6 +94,13 @@ pub struct Cut {
     pub to: u64,
 }
 
+/// The round trip between two nodes.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub struct RoundTripView {
+    /// Its mean, in microseconds.
+    pub mean_us: u64,
+}
+
 /// A member.
 #[derive(Clone, Debug, Deserialize)]
 pub struct NodeView {
@@ -114,6 +121,9 @@ pub struct NodeView {
     /// The node that relays the frames for it, if no direct link works.
     #[serde(default)]
     pub via: Option<u64>,
+    /// The round trip to it from the responding node.
+    #[serde(default)]
+    pub round_trip: Option<RoundTripView>,
     /// How many shards it leads.
     pub leads: usize,
     /// How many groups have a replica on it or are to get one.

@@ -10,9 +10,9 @@
 //! election on, only its timeouts apply. So a replica that cannot reach a majority cannot delay one
 //! that can.
 //!
-//! `group::leadership` chooses the preferred replica.
+//! `group::leadership` chooses the preferred replica, and `timeouts` the length of the timeout.
 
-use super::{RaftTimeouts, Replica};
+use super::Replica;
 use crate::marks::{Mark, reached};
 use proto::ids::{GroupId, NodeId, ReplicaId, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
@@ -58,6 +58,7 @@ impl Replica {
     /// Ticks the library, with our own timeout (rule 4).
     pub(super) fn tick_election(&mut self) {
         self.vote_hold_ticks = self.vote_hold_ticks.saturating_sub(1);
+        self.defer_quorum_check();
         let initial = &self.initial;
         let timeout_ticks = election_timeout_ticks(
             initial.seed,
@@ -66,7 +67,7 @@ impl Replica {
             self.last_view.term,
             self.attempts,
             self.preferred,
-            initial.pace,
+            self.timeout_ticks(),
         );
         let ticked = self.guard(|raft| {
             raft.raft.set_randomized_election_timeout(timeout_ticks);
@@ -78,6 +79,7 @@ impl Replica {
             )
         });
         let (has_begun, has_just_asked) = ticked.unwrap_or_default();
+        self.count_failed_election(has_begun);
         if has_begun {
             reached(Mark::ElectionBegun);
             self.attempts += 1;
@@ -127,7 +129,7 @@ fn election_timeout_ticks(
     term: Term,
     attempt: u64,
     preferred: bool,
-    pace: RaftTimeouts,
+    span: usize,
 ) -> usize {
     let mut bytes = [0; 36];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
@@ -136,7 +138,6 @@ fn election_timeout_ticks(
     bytes[20..28].copy_from_slice(&term.0.to_le_bytes());
     bytes[28..].copy_from_slice(&attempt.to_le_bytes());
     let draw = xxhash_rust::xxh3::xxh3_64(&bytes);
-    let span = pace.election_timeout_ticks;
     let quarter = (span / 4).max(1);
     let (from, width) = if preferred { (span, quarter) } else { (span + quarter, span - quarter) };
     from + usize::try_from(draw % width.max(1) as u64).expect("smaller than a timeout")

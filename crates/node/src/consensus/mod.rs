@@ -18,6 +18,7 @@ mod election;
 mod forced_recovery;
 mod replication;
 mod tail;
+mod timeouts;
 mod translate;
 mod view;
 mod work;
@@ -32,6 +33,7 @@ use raft::{Config, INVALID_ID, RawNode, ReadOnlyOption, SnapshotStatus, StateRol
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::log::HardState;
 use tail::Tail;
+use timeouts::Stretch;
 use work::Backlog;
 
 pub use admit::Inadmissible;
@@ -46,8 +48,9 @@ const MAX_APPEND_BYTES: usize = 1024 * 1024;
 /// The timeouts of a replica, in ticks of the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimeouts {
-    /// A replica campaigns after this many ticks without a message from a leader. The actual
-    /// timeout is randomized between one and two times this.
+    /// A replica campaigns after this many ticks without a message from a leader, or after more if
+    /// links or disks are slow (`timeouts`). The actual timeout is randomized between one and two
+    /// times that.
     pub election_timeout_ticks: usize,
     /// Ticks between a leader's heartbeats.
     pub heartbeat_ticks: usize,
@@ -97,6 +100,7 @@ pub struct Replica {
     vote_hold_ticks: usize,
     /// Whether this replica is the group's preferred leader. If so, it draws short timeouts.
     preferred: bool,
+    stretch: Stretch,
     backlog: Backlog,
     transferring: Option<ReplicaId>,
     poisoned: Option<String>,
@@ -120,6 +124,7 @@ impl Replica {
             raft: None,
             attempts: 0,
             preferred: false,
+            stretch: Stretch::default(),
             backlog: Backlog::default(),
             transferring: None,
             poisoned: None,
@@ -135,6 +140,7 @@ impl Replica {
         let config = Config {
             id: self.initial.replica.0,
             election_tick: self.initial.pace.election_timeout_ticks,
+            max_election_tick: usize::MAX,
             heartbeat_tick: self.initial.pace.heartbeat_ticks,
             applied,
             max_size_per_msg: MAX_APPEND_BYTES as u64,
@@ -250,6 +256,13 @@ impl Replica {
             return self.campaign();
         }
         let is_forced = admit::forces_vote(&message);
+        let is_response =
+            matches!(message.kind, ConsensusKind::AppendResponse | ConsensusKind::HeartbeatResponse);
+        let accepted = Some(message.index).filter(|_| {
+            message.kind == ConsensusKind::AppendResponse
+                && !message.reject
+                && message.term == self.last_view.term
+        });
         let promised = |raft: &RawNode<Tail>| {
             let raft = &raft.raft;
             let follows = raft.state == StateRole::Follower && raft.leader_id != INVALID_ID;
@@ -270,6 +283,9 @@ impl Replica {
         if let Some(ticks) = forgotten.flatten() {
             reached(Mark::LeaderForgotten);
             self.vote_hold_ticks = self.vote_hold_ticks.max(ticks);
+        }
+        if is_response && self.last_view.leads {
+            self.continue_replication(from, accepted);
         }
         // The library rejects the request first, because the rejection carries the commit index.
         if contest == Some(Contest::NewerLog) {

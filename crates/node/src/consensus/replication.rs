@@ -6,14 +6,20 @@
 //! other message goes to the library, as do elections, heartbeats and membership changes. The
 //! commit index still comes from the library's quorum rule.
 //!
-//! Invariant: the library would have reached the same state, and sent the same messages.
+//! This module also sends all entries of the in-memory log. The library would send a lagging
+//! follower up to a megabyte for each heartbeat, whatever its link can carry. So its appends are
+//! empty: they only find the end of the follower's log. A follower *lags* if it was not sent
+//! entries that are already committed, or if its group holds them back. It then gets them by
+//! `catch_up`.
+//!
+//! Invariant: for a follower that does not lag, the library would have reached the same state.
 
 use super::tail::Tail;
 use super::work::Backlog;
 use super::{MAX_APPEND_BYTES, Replica};
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
-use proto::ids::{LogIndex, ReplicaId, Term};
+use proto::ids::{LogIndex, NodeId, ReplicaId, Term};
 use proto::limits::MAX_UNCOMMITTED_BYTES_PER_GROUP;
 use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
 use raft::{Progress, ProgressState, Raft, StateRole};
@@ -107,6 +113,53 @@ impl Replica {
         self.commit_unsent = false;
     }
 
+    /// Reports the nodes of the followers that were found lagging since the last call.
+    #[inline]
+    pub(crate) fn take_lagging(&mut self, report: impl FnMut(NodeId)) {
+        if !self.backlog.lagging.is_empty() {
+            self.backlog.lagging.drain(..).for_each(report);
+        }
+    }
+
+    /// Whether this leader has sent its whole log to the follower on `node`.
+    pub(crate) fn was_sent_all_entries(&self, node: NodeId) -> bool {
+        let raft = self.raft.as_ref().filter(|_| self.last_view.leads);
+        let progress = self.replica_on(node).and_then(|to| raft?.raft.prs().get(to.0));
+        progress.is_some_and(|progress| is_streaming(progress) && progress.next_idx > self.last_view.last.0)
+    }
+
+    /// Whether the follower on `node` lacks entries that it could be sent now.
+    pub(crate) fn is_lagging(&self, node: NodeId) -> bool {
+        let Some(raft) = self.raft.as_ref().filter(|_| self.last_view.leads) else { return false };
+        let progress = self.replica_on(node).and_then(|to| raft.raft.prs().get(to.0));
+        progress.is_some_and(|progress| {
+            let is_in_memory = raft.store().term_at(progress.next_idx - 1).is_some();
+            is_streaming(progress) && is_in_memory && progress.next_idx <= raft.store().last()
+        })
+    }
+
+    /// The next append for the follower on `node`, with entries `up_to` that index and about `room`
+    /// bytes, and its size.
+    pub(crate) fn catch_up(&mut self, node: NodeId, up_to: LogIndex, room: usize) -> Option<(Append, usize)> {
+        let to = self.replica_on(node).filter(|_| self.last_view.leads && !self.frozen())?;
+        self.guard(|node| next_append(&mut node.raft, to, up_to.0, room.min(MAX_APPEND_BYTES))).flatten()
+    }
+
+    /// Lets a follower get its next entries, after the library has handled its response. It has
+    /// `accepted` an append up to that index.
+    pub(super) fn continue_replication(&mut self, from: ReplicaId, accepted: Option<LogIndex>) {
+        self.guard_with_backlog(|backlog, node| {
+            let last = node.raft.raft_log.last_index();
+            let Some(progress) = node.raft.mut_prs().get_mut(from.0) else { return };
+            // The library ends a probe only if the response shows progress, and an empty one has
+            // none.
+            if progress.state == ProgressState::Probe && accepted == Some(LogIndex(progress.matched)) {
+                progress.become_replicate();
+            }
+            backlog.has_unsent |= is_streaming(progress) && progress.next_idx <= last;
+        });
+    }
+
     /// Handles a validated message if it belongs to steady replication. Returns whether it does.
     pub(super) fn step_steadily(&mut self, from: ReplicaId, message: &mut ConsensusMessage) -> bool {
         let stepped = match message.kind {
@@ -178,28 +231,62 @@ fn is_streaming(progress: &Progress) -> bool {
         && progress.pending_request_snapshot == 0
 }
 
-/// Sends each follower the entries that it has not been sent, and the commit index. The library
-/// does that for a follower that is far behind or does not respond.
-pub(super) fn replicate(raft: &mut Raft<Tail>, appends: &mut SmallVec<[Append; 2]>) {
-    let (tail, mut others) = (raft.store(), SmallVec::<[u64; 4]>::new());
-    let (term, commit, last) = (Term(raft.term), LogIndex(raft.raft_log.committed), tail.last());
-    let fits = |entries: Range<u64>| {
-        let add = |sum: usize, entry: &ConsensusEntry| {
-            Some(sum + entry.data.len()).filter(|sum| *sum <= MAX_APPEND_BYTES)
-        };
-        entries.start >= last || tail.range(entries).try_fold(0, add).is_some()
-    };
+/// The next entries for a follower that is streaming, up to the index `last` and to `max_bytes`,
+/// and their size. They count as sent.
+fn next_append(raft: &mut Raft<Tail>, to: ReplicaId, last: u64, max_bytes: usize) -> Option<(Append, usize)> {
+    let (tail, progress) = (raft.store(), raft.prs().get(to.0)?);
+    let last = last.min(tail.last());
+    let first = Some(progress.next_idx).filter(|next| is_streaming(progress) && *next <= last)?;
+    let log_term = Term(tail.term_at(first - 1)?);
+    let (end, bytes) = tail.fitting(first..last + 1, max_bytes);
+    raft.mut_prs().get_mut(to.0)?.update_state(end - 1);
+    let (term, commit) = (Term(raft.term), LogIndex(raft.raft_log.committed));
+    Some((Append { to, entries: first..end, term, log_term, commit }, bytes))
+}
+
+/// Sends each follower that does not lag the entries that it has not been sent. If `backlog` asks
+/// for it, the others get the commit index, or a probe.
+pub(super) fn replicate(
+    backlog: &mut Backlog,
+    raft: &mut Raft<Tail>,
+    may_stream: impl Fn(NodeId, bool) -> bool,
+    appends: &mut SmallVec<[Append; 2]>,
+) {
+    let (term, commit, last) = (Term(raft.term), LogIndex(raft.raft_log.committed), raft.store().last());
+    let (mut streaming, mut others) = (SmallVec::<[ReplicaId; 4]>::new(), SmallVec::<[u64; 4]>::new());
     for (&id, progress) in raft.prs().iter().filter(|(id, _)| **id != raft.id) {
-        let entries = progress.next_idx..last + 1;
-        match tail.term_at(entries.start - 1).filter(|_| is_streaming(progress) && fits(entries.clone())) {
+        let (to, next) = (ReplicaId(id), progress.next_idx);
+        match raft.store().term_at(next - 1).filter(|_| is_streaming(progress)) {
+            Some(_) if next <= last => {
+                if next > commit.0 && may_stream(to.node(), progress.matched >= commit.0) {
+                    streaming.push(to);
+                } else if !backlog.lagging.contains(&to.node()) {
+                    backlog.lagging.push(to.node());
+                }
+            }
+            _ if !backlog.must_replicate => {}
             Some(before) => {
-                appends.push(Append { to: ReplicaId(id), entries, term, log_term: Term(before), commit })
+                appends.push(Append { to, entries: next..next, term, log_term: Term(before), commit })
             }
             None => others.push(id),
         }
     }
-    for append in appends.iter().filter(|append| !append.entries.is_empty()) {
-        raft.mut_prs().get_mut(append.to.0).expect("just seen").update_state(last);
+    for to in streaming {
+        while let Some((append, _)) = next_append(raft, to, last, MAX_APPEND_BYTES) {
+            let is_last = append.entries.end > last;
+            appends.push(append);
+            if is_last {
+                break;
+            }
+        }
     }
-    others.into_iter().for_each(|id| raft.send_append(id));
+    for id in others {
+        raft.send_append(id);
+        // One probe is enough until the follower responds.
+        if let Some(progress) =
+            raft.mut_prs().get_mut(id).filter(|progress| progress.state == ProgressState::Probe)
+        {
+            progress.pause();
+        }
+    }
 }

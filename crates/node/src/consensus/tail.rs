@@ -101,6 +101,19 @@ impl Tail {
         self.entries.range(at(indexes.start)..at(indexes.end))
     }
 
+    /// The index after the first of these entries that fit into `max_bytes`, and their size. One
+    /// always fits. They must be here.
+    pub(super) fn fitting(&self, indexes: Range<u64>, max_bytes: usize) -> (u64, usize) {
+        let (mut end, mut bytes) = (indexes.start, 0);
+        for entry in self.range(indexes) {
+            if bytes > 0 && bytes + weight(entry) > max_bytes {
+                break;
+            }
+            (end, bytes) = (end + 1, bytes + weight(entry));
+        }
+        (end, bytes)
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -202,7 +215,7 @@ impl Storage for Tail {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _context: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
         if low <= self.compacted.0 {
             return Err(Error::Store(StorageError::Compacted));
@@ -212,6 +225,10 @@ impl Storage for Tail {
             "entries up to {high} were requested, but the log ends at {}",
             self.last()
         );
+        if context.can_async() {
+            // This is for an append. The library's are empty, because `replication` sends entries.
+            return Ok(Vec::new());
+        }
         let max_bytes = max_size.into().unwrap_or(u64::MAX);
         let skip = usize::try_from(low - self.compacted.0 - 1).expect("within memory");
         let take = usize::try_from(high.saturating_sub(low)).expect("within memory");

@@ -10,7 +10,7 @@ use super::replication::{Acknowledgement, Append};
 use super::tail::Tail;
 use super::{Replica, translate};
 use crate::marks::{Mark, reached};
-use proto::ids::{LogIndex, ReplicaId, Term};
+use proto::ids::{LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, SnapshotPoint};
 use raft::{INVALID_ID, Raft, RawNode, StateRole};
 use smallvec::SmallVec;
@@ -88,6 +88,10 @@ pub(super) struct Backlog {
     pub(super) restoring: Option<(u64, u64)>,
     /// Whether the followers lack new entries or the commit index.
     pub(super) must_replicate: bool,
+    /// Whether a response has let a follower get more entries.
+    pub(super) has_unsent: bool,
+    /// The nodes of the followers that were found lagging.
+    pub(super) lagging: SmallVec<[NodeId; 2]>,
     pub(super) acknowledgement: Option<Acknowledgement>,
     /// The size of the entries that this leader has proposed and not yet applied.
     pub(super) proposed_bytes: usize,
@@ -119,6 +123,7 @@ impl Backlog {
     fn is_empty(&self, raft: &Raft<Tail>) -> bool {
         let log = &raft.raft_log;
         !self.must_replicate
+            && !self.has_unsent
             && self.acknowledgement.is_none()
             && self.unlogged.is_none()
             && self.delivered >= log.committed.min(log.persisted)
@@ -128,7 +133,7 @@ impl Backlog {
     }
 
     /// Fills a work that is empty.
-    fn take(&mut self, node: &mut RawNode<Tail>, work: &mut Work) {
+    fn take(&mut self, node: &mut RawNode<Tail>, may_stream: impl Fn(NodeId, bool) -> bool, work: &mut Work) {
         let raft = &mut node.raft;
         self.number += 1;
         (work.number, work.acknowledgement) = (self.number, self.acknowledgement.take());
@@ -145,9 +150,10 @@ impl Backlog {
             self.restoring = Some((self.number, point.index.0));
         }
         self.adopt_entries(raft);
-        if std::mem::take(&mut self.must_replicate) && raft.state == StateRole::Leader {
-            super::replication::replicate(raft, &mut work.appends);
+        if (self.must_replicate || self.has_unsent) && raft.state == StateRole::Leader {
+            super::replication::replicate(self, raft, may_stream, &mut work.appends);
         }
+        (self.must_replicate, self.has_unsent) = (false, false);
         let tail = &raft.raft_log.store;
         if let Some(first) = self.unlogged.take() {
             work.entries = first..tail.last() + 1;
@@ -238,8 +244,13 @@ impl Replica {
 
     /// Puts the next work into an empty one. Returns whether there is any. The group must apply
     /// `committed` and call `applied` before the next tick (rule 3).
-    pub fn take_work(&mut self, work: &mut Work) -> bool {
-        if !self.has_work() || self.guard_with_backlog(|backlog, node| backlog.take(node, work)).is_none() {
+    ///
+    /// A leader sends new entries only to followers for which `may_stream` holds. It gets their
+    /// node, and whether they have acknowledged all committed entries.
+    pub fn take_work(&mut self, may_stream: impl Fn(NodeId, bool) -> bool, work: &mut Work) -> bool {
+        if !self.has_work()
+            || self.guard_with_backlog(|backlog, node| backlog.take(node, may_stream, work)).is_none()
+        {
             return false;
         }
         let messages = work.library.iter_mut().flat_map(|library| &mut library.now);

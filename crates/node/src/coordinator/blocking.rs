@@ -16,6 +16,7 @@ use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{ClientReply, Coordinator, plain, stop_waiting, stream_reads};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::{arbitration, query};
 use bytes::Bytes;
 use metadata::routing::Routing;
@@ -34,9 +35,6 @@ use proto::stream_id::StreamId;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
-
-/// How long to wait for a leader to confirm a registration before resending it.
-const REGISTRATION_RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// A blocked client.
 #[derive(Debug)]
@@ -97,7 +95,7 @@ pub(crate) struct BlockedClients {
     by_connection: BTreeMap<ConnectionId, u64>,
     deadlines: BTreeSet<(Mono, u64)>,
     /// Unconfirmed registrations, with the time of the next send.
-    unconfirmed: BTreeMap<(GroupId, u64), Mono>,
+    unconfirmed: BTreeMap<(GroupId, u64), ResendTimer>,
     /// Replies to completed attempts.
     tried: Vec<ClientReply>,
     /// Registrations to cancel, with the leader that holds each.
@@ -236,7 +234,7 @@ impl Coordinator {
             let unconfirmed = client
                 .groups()
                 .filter(|group| !client.registered.contains_key(group))
-                .map(|group| ((group, id), now));
+                .map(|group| ((group, id), ResendTimer::default()));
             self.blocked.unconfirmed.extend(unconfirmed.collect::<Vec<_>>());
             return;
         };
@@ -439,13 +437,13 @@ impl Coordinator {
                 let moved = client
                     .registered
                     .extract_if(.., |group, registered| routing.group_leader(*group) != Some(*registered));
-                blocked.unconfirmed.extend(moved.map(|(group, _)| ((group, *id), now)));
+                blocked.unconfirmed.extend(moved.map(|(group, _)| ((group, *id), ResendTimer::default())));
             }
         }
-        for ((group, wait), at) in blocked.unconfirmed.iter_mut().filter(|(_, at)| **at <= now) {
-            *at = now + REGISTRATION_RETRY_INTERVAL;
+        for ((group, wait), timer) in blocked.unconfirmed.iter_mut().filter(|(_, timer)| timer.is_due(now)) {
             let Some(client) = blocked.clients.get_mut(wait) else { continue };
             let Some((_, leader)) = routing.group_leader(*group) else { continue };
+            timer.start(now, outbox.round_trips().request_timeout(leader));
             client.sent.insert((*group, leader));
             let step = client.wanted(*group, *wait, incarnation, routing);
             outbox.send(leader, Message::Waiting { group: *group, step });

@@ -17,7 +17,20 @@ impl Coordinator {
     /// Delays retransmissions to a busy node, which would only execute them again.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         self.channels.values_mut().for_each(|channel| channel.target_is_busy(node, now));
-        self.reads.target_is_busy(node, now);
+        self.postpone_resends(node, now);
+    }
+
+    /// Delays retransmissions to a node whose replies are held up.
+    pub(crate) fn postpone_resends(&mut self, node: NodeId, now: Mono) {
+        self.channels.values_mut().for_each(|channel| channel.postpone_probe(node, now));
+        self.reads.postpone_resends(node, now);
+    }
+
+    /// Resends the requests that were in flight to a node, because their frames may be lost.
+    pub(crate) fn link_broke(&mut self, node: NodeId) {
+        self.channels.values_mut().for_each(|channel| channel.link_broke(node));
+        self.reads.link_broke(node);
+        self.leader_changed();
     }
 
     /// Records that the link to this node broke, for example because its process exited.

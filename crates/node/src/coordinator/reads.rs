@@ -9,6 +9,8 @@
 use crate::by_id::IdMap;
 use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
+use crate::resources::round_trips::MIN_REQUEST_TIMEOUT;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::ops::Read;
@@ -19,11 +21,6 @@ use proto::tentative::Watermark;
 use proto::time::Mono;
 use std::time::Duration;
 
-/// How long to wait for a reply before resending a read.
-const RESEND_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long to wait before trying the next replica, for a read that any replica can serve
-/// immediately.
-const NEXT_REPLICA_TIMEOUT: Duration = Duration::from_millis(50);
 /// The delay before resending a rejected read.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 
@@ -52,7 +49,7 @@ struct PendingRead {
     /// The only replica that may serve the read, if there is one.
     only: Option<NodeId>,
     target: Option<NodeId>,
-    send_at: Mono,
+    timer: ResendTimer,
 }
 
 /// The pending reads of this node's clients.
@@ -74,8 +71,8 @@ impl PendingReads {
         demand: ReadRequirement,
         deadline: Mono,
     ) -> u64 {
-        let (only, target, send_at) = (None, None, Mono(0));
-        self.insert(PendingRead { part, group, read, demand, deadline, only, target, send_at })
+        let (only, target, timer) = (None, None, ResendTimer::default());
+        self.insert(PendingRead { part, group, read, demand, deadline, only, target, timer })
     }
 
     /// Queues a read that only `node` may serve.
@@ -88,8 +85,8 @@ impl PendingReads {
         demand: ReadRequirement,
         deadline: Mono,
     ) -> u64 {
-        let (only, target, send_at) = (Some(node), None, Mono(0));
-        self.insert(PendingRead { part, group, read, demand, deadline, only, target, send_at })
+        let (only, target, timer) = (Some(node), None, ResendTimer::default());
+        self.insert(PendingRead { part, group, read, demand, deadline, only, target, timer })
     }
 
     fn insert(&mut self, read: PendingRead) -> u64 {
@@ -129,7 +126,7 @@ impl PendingReads {
                 if let ReadRequirement::UpTo { at, .. } = &mut read.demand {
                     *at = watermark.at.max(*at);
                 }
-                (read.target, read.send_at) = (None, Mono(0));
+                (read.target, read.timer) = (None, ResendTimer::default());
                 self.unsent.push(*id);
             }
         }
@@ -151,15 +148,26 @@ impl PendingReads {
                 }
                 (None, _) => next_replica(routing.replicas(read.group), read.target, outbox),
             };
-            let Some(target) = target.filter(|target| now >= read.send_at && outbox.reaches(*target)) else {
+            let Some(target) = target.filter(|target| read.timer.is_due(now) && outbox.reaches(*target))
+            else {
                 return true;
             };
-            read.target = Some(target);
-            let has_nothing_to_wait_for =
-                matches!(read.demand, ReadRequirement::Nothing { max_staleness_ms: None });
-            read.send_at = now + if has_nothing_to_wait_for { NEXT_REPLICA_TIMEOUT } else { RESEND_TIMEOUT };
+            let timeout = match read.demand {
+                ReadRequirement::Nothing { max_staleness_ms: None } => {
+                    outbox.round_trips().reply_timeout(target)
+                }
+                _ => outbox.round_trips().request_timeout(target),
+            };
+            // Only a leader has no alternative. Its silence is more likely overload than loss.
+            match read.target.replace(target) == Some(target)
+                && read.only.is_none()
+                && read.demand.is_linearizable()
+            {
+                true => read.timer.back_off(now, timeout),
+                false => read.timer.start(now, timeout),
+            }
             // The replica can drop the read after this time, because the coordinator resends it.
-            let until = if read.only.is_some() { read.deadline.min(read.send_at) } else { read.deadline };
+            let until = if read.only.is_some() { read.deadline.min(read.timer.due()) } else { read.deadline };
             let message = Message::ForwardRead {
                 group: read.group,
                 id,
@@ -175,20 +183,30 @@ impl PendingReads {
 
     /// Marks reads for resending if they have timed out or their leader has changed.
     pub fn mark_for_resend(&mut self, now: Mono, routing: &Routing) {
-        for (id, read) in &self.reads {
+        for (id, read) in &mut self.reads {
             let leader = routing.group_leader(read.group).map(|(_, leader)| leader);
             let follows_leader = read.demand.is_linearizable();
             let leader_changed = follows_leader && leader.is_some() && leader != read.target;
-            if read.target.is_some() && (now >= read.send_at || leader_changed) {
+            if read.target.is_some() && leader_changed && read.only.is_none() {
+                read.timer = ResendTimer::default();
+            }
+            if read.target.is_some() && read.timer.is_due(now) {
                 self.unsent.push(*id);
             }
         }
     }
 
-    /// Delays resending reads to a busy node. One of them may be the cause.
-    pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
+    /// Resends the reads that this node was sent, at the next tick.
+    pub(crate) fn link_broke(&mut self, node: NodeId) {
+        for read in self.reads.values_mut().filter(|read| read.target == Some(node)) {
+            read.timer = ResendTimer::default();
+        }
+    }
+
+    /// Delays resending reads to a node whose replies are held up. One of them may be the cause.
+    pub(crate) fn postpone_resends(&mut self, node: NodeId, now: Mono) {
         for read in self.reads.values_mut().filter(|read| read.target == Some(node) && read.only.is_none()) {
-            read.send_at = now + RESEND_TIMEOUT;
+            read.timer.postpone(now + MIN_REQUEST_TIMEOUT);
         }
     }
 
@@ -205,7 +223,7 @@ impl PendingReads {
             if read.demand.is_linearizable() {
                 read.target = None;
             }
-            read.send_at = now + RETRY_DELAY;
+            read.timer.start(now, RETRY_DELAY);
             self.unsent.push(id);
         }
     }

@@ -17,6 +17,7 @@ use crate::coordinator::placed_reads;
 use crate::coordinator::plan;
 use crate::coordinator::reads::ReadReply;
 use crate::coordinator::tentative::overtaken;
+use crate::coordinator::write_channel::Rejection;
 use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
@@ -27,7 +28,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::level::Level;
 use proto::outcome::{Achieved, Lookups, Outcome, State};
-use proto::peer::{RejectReason, RejectedRequest};
+use proto::peer::RejectedRequest;
 use proto::reply::Reply;
 use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::session::Session;
@@ -239,17 +240,14 @@ impl Coordinator {
     }
 
     /// Handles a node's rejection of a forwarded write or read.
-    #[allow(clippy::too_many_arguments)] // the fields of `Message::NotTaken`
     pub fn not_taken(
         &mut self,
-        from: NodeId,
-        own: bool,
         group: GroupId,
         incarnation: Incarnation,
         what: RejectedRequest,
-        why: RejectReason,
-        now: Mono,
+        rejection: &Rejection<'_>,
     ) {
+        let Rejection { from, now, .. } = *rejection;
         if incarnation != self.incarnation {
             return;
         }
@@ -262,7 +260,7 @@ impl Coordinator {
             }
             RejectedRequest::Write(number) => {
                 if let Some(channel) = self.channels.get_mut(&group) {
-                    channel.rejected(from, own, number, why, now);
+                    channel.rejected(number, rejection);
                     self.unsent.insert(group);
                 }
             }

@@ -2,9 +2,13 @@
 //! one numbered sequence. Together with the dedup table it applies each write exactly once.
 //!
 //! There is one channel per group rather than per connection, so the dedup table needs only one row
-//! per node (`docs/internals/decisions/0020`). Retransmission is go-back-N: after a failover, a gap
-//! or a timeout, the coordinator resends everything from that point. The dedup table replies to
-//! duplicates.
+//! per node (`docs/internals/decisions/0020`). Retransmission is go-back-N: after a failover, a
+//! broken link or a reported gap, the coordinator resends everything from that point. The dedup
+//! table replies to duplicates.
+//!
+//! A timeout sends only *probes*: numbers without their writes, each naming itself as its
+//! predecessor. No leader accepts one. It repeats the reply if it has applied that number, reports
+//! a gap if it lacks it, and otherwise ignores the probe.
 //!
 //! A write that is still unsent at its deadline is withdrawn. If it was sent, the client gets
 //! *unknown*, and the coordinator resends its sequence number without the write so that later
@@ -19,9 +23,10 @@
 
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, Incarnation, NodeId};
+use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::limits::{
     MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_WRITE_CHANNEL_BYTES, MAX_WRITE_CHANNEL_WINDOW,
 };
@@ -33,9 +38,7 @@ use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// How long to wait for a reply before resending the pending entries.
-const RESEND_TIMEOUT: Duration = Duration::from_millis(300);
-/// The delay before retrying after a rejection.
+/// The shortest delay before retrying after a rejection.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// A leader that is replaced after being busy this long without a reply counts as stuck.
 const STUCK_LEADER_TIMEOUT: Duration = Duration::from_millis(MAX_BUSY_MS / 2);
@@ -47,6 +50,19 @@ pub struct PartId {
     pub flight: u64,
     /// The index of the part.
     pub part: usize,
+}
+
+/// A node's rejection of a forwarded request.
+#[derive(Clone, Copy)]
+pub struct Rejection<'a> {
+    /// The node.
+    pub from: NodeId,
+    /// Its reason.
+    pub why: RejectReason,
+    /// When the rejection arrived.
+    pub now: Mono,
+    /// The outbox of the coordinator.
+    pub outbox: &'a Outbox,
 }
 
 #[derive(Debug)]
@@ -65,6 +81,12 @@ struct Pending {
 }
 
 impl Pending {
+    fn is_answered(&self) -> bool {
+        self.waiter.is_none()
+            && self.action == EntryAction::Nothing
+            && self.sent_to.first() == Some(&NodeId(0))
+    }
+
     fn is_script_at(&self, node: NodeId) -> bool {
         runs_program(&self.action) && self.sent_to.contains(&node)
     }
@@ -98,7 +120,9 @@ pub struct WriteChannel {
     sent: usize,
     target: Option<NodeId>,
     quiet_until: Mono,
-    last_reply: Mono,
+    /// When to probe, and how long after a reply.
+    probe: ResendTimer,
+    timeout: Duration,
     /// When the target was first and last reported as busy since its last reply.
     busy: Option<(Mono, Mono)>,
     /// For scripts, by number: the leaders that were lost while they held them.
@@ -122,7 +146,8 @@ impl WriteChannel {
             sent: 0,
             target: None,
             quiet_until: Mono(0),
-            last_reply: Mono(0),
+            probe: ResendTimer::default(),
+            timeout: Duration::ZERO,
             busy: None,
             lost_leaders: BTreeMap::new(),
             withdrawn: BTreeSet::new(),
@@ -188,24 +213,26 @@ impl WriteChannel {
             self.withdraw_scripts();
             self.target = leader;
             self.sent = 0;
-        } else if self.sent > 0 && now - self.last_reply > RESEND_TIMEOUT {
-            reached(Mark::WriteChannelResent);
-            self.sent = 0;
+            self.quiet_until = self.quiet_until.min(now + RETRY_DELAY);
         }
-        let Some(target) = leader.filter(|leader| now >= self.quiet_until && outbox.may_hand_to(*leader))
-        else {
+        let Some(target) = leader.filter(|leader| outbox.may_hand_to(*leader)) else {
+            // A silent leader is probed as soon as it returns.
+            self.probe = ResendTimer::default();
             return;
         };
-        if self.sent >= self.pending.len() {
+        if now < self.quiet_until {
             return;
         }
+        let (group, me) = (self.destination(), outbox.coordinator());
+        let coordinator = if self.group == SEQUENCER_CHANNEL { me.to_sequencer() } else { me };
         if self.sent == 0 {
-            self.last_reply = now;
+            self.timeout = outbox.round_trips().request_timeout(target);
+            self.probe.start(now, self.timeout);
+        } else if self.probe.is_due(now) {
+            self.send_probes(target, (coordinator, incarnation), now, outbox);
         }
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
-        let (group, me) = (self.destination(), outbox.coordinator());
-        let coordinator = if self.group == SEQUENCER_CHANNEL { me.to_sequencer() } else { me };
         for pending in self.pending.iter_mut().skip(self.sent) {
             let position = ChannelPosition {
                 coordinator,
@@ -227,6 +254,39 @@ impl WriteChannel {
             outbox.send(target, Message::ForwardWrite { group, forward });
         }
         self.sent = self.pending.len();
+    }
+
+    /// Asks the target about each entry that it was sent.
+    fn send_probes(
+        &mut self,
+        target: NodeId,
+        (coordinator, incarnation): (CoordinatorId, Incarnation),
+        now: Mono,
+        outbox: &mut Outbox,
+    ) {
+        reached(Mark::WriteChannelProbed);
+        self.timeout = outbox.round_trips().request_timeout(target);
+        self.probe.back_off(now, self.timeout);
+        let (group, acknowledged) = (self.destination(), self.acknowledged);
+        for pending in self.pending.iter_mut().take(self.sent).filter(|pending| !pending.is_answered()) {
+            // The probe's rejection must not pass for that of the write.
+            pending.sent_to.push(target);
+            let number = pending.number;
+            let forward = ForwardedWrite {
+                position: ChannelPosition {
+                    coordinator,
+                    incarnation,
+                    number,
+                    previous: number,
+                    acknowledged,
+                },
+                deadline_ms: 0,
+                session: Timestamp::ZERO,
+                client: None,
+                action: EntryAction::Nothing,
+            };
+            outbox.send(target, Message::ForwardWrite { group, forward });
+        }
     }
 
     /// Before the target changes, withdraws the scripts that may have taken down the old one.
@@ -270,11 +330,24 @@ impl WriteChannel {
         self.withdrawn.contains(&number)
     }
 
-    /// Postpones retransmission if the busy node is the target.
+    /// Records that a node is busy, in case it is the target and gets stuck.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         if self.target == Some(node) && self.sent > 0 {
-            self.last_reply = now;
             self.busy.get_or_insert((now, now)).1 = now;
+        }
+    }
+
+    /// Postpones the next probe if this node is the target.
+    pub(crate) fn postpone_probe(&mut self, node: NodeId, now: Mono) {
+        if self.target == Some(node) {
+            self.probe.postpone(now + self.timeout);
+        }
+    }
+
+    /// Sends everything again if this node is the target.
+    pub(crate) fn link_broke(&mut self, node: NodeId) {
+        if self.target == Some(node) {
+            self.sent = 0;
         }
     }
 
@@ -296,7 +369,8 @@ impl WriteChannel {
 
     /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
     pub fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
-        (self.last_reply, self.busy) = (now, None);
+        self.probe.start(now, self.timeout);
+        self.busy = None;
         let at = self.at(number)?;
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
@@ -306,13 +380,7 @@ impl WriteChannel {
         pending.sent_to.clear();
         pending.client = None;
         pending.sent_to.push(NodeId(0));
-        while let Some(first) = self.pending.front() {
-            let done = first.waiter.is_none()
-                && first.action == EntryAction::Nothing
-                && first.sent_to[..] == [NodeId(0)];
-            if !done {
-                break;
-            }
+        while let Some(first) = self.pending.front().filter(|first| first.is_answered()) {
             (self.acknowledged, self.before_pending) = (first.number, first.number);
             self.pending.pop_front();
             self.sent = self.sent.saturating_sub(1);
@@ -320,22 +388,21 @@ impl WriteChannel {
         waiter
     }
 
-    /// Handles a rejection by `from`. The entry is resent later, possibly to another node.
-    pub fn rejected(&mut self, from: NodeId, own: bool, number: u64, why: RejectReason, now: Mono) {
-        self.last_reply = now;
+    /// Handles the rejection of an entry. It is resent later, possibly to another node.
+    pub(crate) fn rejected(&mut self, number: u64, &Rejection { from, why, now, outbox }: &Rejection<'_>) {
+        self.probe.start(now, self.timeout);
         let Some(at) = self.at(number) else { return };
         let pending = &mut self.pending[at];
         // Only a rejection by the local node is final. A forward to another node may have been
         // duplicated in transit, and the duplicate may still be accepted.
         let once = pending.sent_to.iter().filter(|node| **node == from).count() == 1;
-        if own && once {
+        if from == outbox.me() && once {
             pending.sent_to.retain(|node| *node != from);
         }
         if self.target != Some(from) {
             return;
         }
-        self.quiet_until = now + RETRY_DELAY;
-        self.sent = match why {
+        let first_unsent = match why {
             RejectReason::NotLeader { .. } => 0,
             RejectReason::Busy => self.sent.min(at),
             RejectReason::Gap { after } => {
@@ -344,6 +411,13 @@ impl WriteChannel {
                 self.sent.min(from_here)
             }
         };
+        if std::mem::replace(&mut self.sent, first_unsent) > first_unsent {
+            // The entries in flight are rejected too. Each rejection would restart an earlier
+            // resend.
+            let round_trip =
+                outbox.round_trips().of(from).map_or(Duration::ZERO, |round_trip| round_trip.mean);
+            self.quiet_until = now + RETRY_DELAY.max(round_trip);
+        }
     }
 
     /// Expires an entry at its deadline. Withdraws it if no node has it; otherwise its number stays
@@ -487,8 +561,36 @@ mod tests {
             .expect("there is room");
         channel.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
         let why = RejectReason::NotLeader { leader: NodeId(0) };
-        channel.rejected(leader, leader == NodeId(1), number, why, Mono(2));
+        channel.rejected(number, &Rejection { from: leader, why, now: Mono(2), outbox: &outbox });
         channel.expire(number).expect("the write is pending").kind
+    }
+
+    #[test]
+    fn a_timeout_sends_a_probe_and_only_a_gap_the_write() {
+        let (mut outbox, me) = (Outbox::new(NodeId(1)), NodeId(1));
+        let mut channel = WriteChannel::new(GroupId(1));
+        let write = EntryAction::Apply(Write::String(StringWrite::IncrBy {
+            key: Bytes::from_static(b"k"),
+            delta: 1,
+        }));
+        let waiter = PartId { flight: 1, part: 0 };
+        let number =
+            channel.add(waiter, write.clone(), None, Timestamp::ZERO, Mono(u64::MAX)).expect("there is room");
+        let at = |ms| Mono(0) + Duration::from_millis(ms);
+        let sent_at = |channel: &mut WriteChannel, outbox: &mut Outbox, ms| {
+            channel.send(Some(me), Incarnation(1), at(ms), outbox);
+            match outbox.next_loopback()? {
+                Message::ForwardWrite { forward, .. } => Some((forward.position.previous, forward.action)),
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(sent_at(&mut channel, &mut outbox, 0), Some((0, write.clone())));
+        assert_eq!(sent_at(&mut channel, &mut outbox, 300), Some((number, EntryAction::Nothing)));
+        assert_eq!(sent_at(&mut channel, &mut outbox, 800), None, "the timeout has doubled");
+        let why = RejectReason::Gap { after: 0 };
+        channel.rejected(number, &Rejection { from: me, why, now: at(810), outbox: &outbox });
+        assert!(!channel.can_withdraw(number), "only the probe was rejected");
+        assert_eq!(sent_at(&mut channel, &mut outbox, 820), Some((0, write)));
     }
 
     /// A leader rejects a session that is too far ahead of its clock. It must not keep rejecting

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How often this node asks for the changes of a shard that it does not replicate.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A replica drops its change history after this long without a request for it.
 const HISTORY_TTL: Duration = Duration::from_secs(5);
 /// The longest time for which a part that waits for its outcome holds back the reports to peers.
@@ -158,7 +158,7 @@ impl Core {
         let shards = self.routing.map().shards.iter().map(|placement| placement.shard.group());
         for id in shards.filter(|id| self.layout.has(*id) && !self.groups.contains_key(id)) {
             let known = self.changed.elsewhere.entry(id).or_default();
-            if now - known.asked < RETRY_INTERVAL && known.up_to >= known.awaited {
+            if now - known.asked < POLL_INTERVAL && known.up_to >= known.awaited {
                 continue;
             }
             known.asked = now;

@@ -22,6 +22,7 @@
 //! 2. `timers`: request deadlines, ticks and announcements that are due.
 //! 3. `settle`: rounds until there is no more progress. In each, the coordinator sends request
 //!    parts, and the core handles loopback messages, pumps the dirty groups and collects replies.
+//!    Bulk data comes last (`network::bulk`).
 //! 4. `broadcast_commit`: leaders send the commit index to their followers, if nothing in flight
 //!    would carry it.
 //! 5. `seal`: the core closes one WAL batch for all groups, if none is in flight and the group
@@ -52,6 +53,7 @@ use crate::core::disk::point_in_time::PointInTimeLeases;
 use crate::core::disk::sealing::Handovers;
 use crate::core::members::membership::ReplicaChanges;
 use crate::core::network::batch_messages::DelayedOutcomes;
+use crate::core::network::bulk::BulkTurns;
 use crate::core::network::busy::BusyReports;
 use crate::core::network::worker_messages::{CoreState, HeldFrames};
 use crate::core::sibling_reads::SiblingReads;
@@ -155,6 +157,7 @@ pub struct Core {
     effort: usize,
     batching: Batching,
     busy: BusyReports,
+    bulk: BulkTurns,
     outbox: Outbox,
     /// Requests since the last flush, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
@@ -399,11 +402,14 @@ impl Core {
             if !moved && self.tentative.has_unannounced_progress() {
                 self.with_tentative(Tentative::announce_progress);
             } else if !moved {
-                break;
+                // A leader proposes its own tentative writes once they are sent.
+                self.send_bulk();
+                if self.dirty.is_empty() && !self.outbox.has_loopback() {
+                    break;
+                }
             }
         }
         self.lender.lend(&self.groups, &mut self.outbox);
-        self.transfers.send(&mut self.outbox);
         if self.layout.is_first()
             && let Some(ops) = self.log.owned_mut().maintenance()
         {
@@ -465,6 +471,7 @@ impl Core {
         let steps = std::mem::take(&mut group.steps);
         let wanted = std::mem::take(&mut group.snapshots_wanted);
         let hashed = std::mem::take(&mut group.hashed);
+        group.replica().take_lagging(|node| self.bulk.add_lagging(node, id));
         if group.replica_ref().commit_unsent() {
             self.commit_unsent.insert(id);
         }
@@ -546,6 +553,7 @@ impl Core {
         if self.layout.is_first() {
             self.update_links();
         }
+        self.outbox.follow_echoes();
         self.expire_broadcasts();
         self.poll_changes();
         self.watch_sources.retain(|id| self.groups.contains_key(id));
@@ -555,8 +563,7 @@ impl Core {
         }
         for (id, group) in self.groups.iter_mut() {
             group.replica().set_preferred(self.leadership.preferred(*id) == Some(self.me));
-            group.replica().tick();
-            group.leader_state.reads.retry(now, self.config.read_round_timeout);
+            group.tick(now, &self.config, self.lease, &self.outbox);
             group.safe_reads.drop_overdue(now);
             // Sessions never read the cluster metadata.
             if group.view().serves && *id != GroupId::METADATA {

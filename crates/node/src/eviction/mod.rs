@@ -15,6 +15,7 @@ use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::StateMachine;
 use crate::state_machine::access_table::AccessTable;
 use metadata::routing::Routing;
@@ -27,8 +28,8 @@ use sampling::Sampler;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Victims are sent again after this long, and no longer hold back those of other shards.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// After this long, victims no longer hold back those of other shards.
+const VICTIM_TIMEOUT: Duration = Duration::from_millis(100);
 /// The time between two samples while the search for victims goes on.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(2);
 /// Without progress for this long, writes at the limit are rejected. This outlasts a failover, but
@@ -51,7 +52,7 @@ struct Chosen {
     /// The memory that they needed when they were chosen.
     bytes: u64,
     since: Mono,
-    next_send: Mono,
+    resend: ResendTimer,
     /// The entry as of which the replica has them all.
     checked_at: LogIndex,
 }
@@ -138,12 +139,12 @@ impl Eviction {
             |age: Duration| self.chosen.values().filter(move |chosen| now - chosen.since < age);
         let wanted_bytes =
             ctx.memory.bytes_to_evict(younger_than(STALL_TIMEOUT).map(|chosen| chosen.bytes).sum());
-        let is_waiting = younger_than(RETRY_INTERVAL).next().is_some();
+        let is_waiting = younger_than(VICTIM_TIMEOUT).next().is_some();
         self.next_sample.take_if(|due| *due <= now);
         if wanted_bytes > 0 && !is_waiting && self.next_sample.is_none() {
             let found = self.sampler.choose(&self.settings, wanted_bytes, &self.chosen, ctx);
             let is_urgent = ctx.memory.is_short() && !is_stalled && !self.sampler.is_exhausted();
-            let pause = if is_urgent { SEARCH_INTERVAL } else { RETRY_INTERVAL };
+            let pause = if is_urgent { SEARCH_INTERVAL } else { VICTIM_TIMEOUT };
             self.next_sample = found.is_empty().then_some(now + pause);
             self.chosen.extend(found);
         }
@@ -180,10 +181,11 @@ impl Eviction {
 
     fn send(&mut self, ctx: &mut EvictionContext<'_>) -> bool {
         let (now, mut has_sent) = (ctx.now.mono, false);
-        for (&group, chosen) in self.chosen.iter_mut().filter(|(_, chosen)| chosen.next_send <= now) {
+        for (&group, chosen) in self.chosen.iter_mut().filter(|(_, chosen)| chosen.resend.is_due(now)) {
             if let Some((_, leader)) = ctx.routing.group_leader(group) {
                 ctx.outbox.send(leader, Message::Evict { group, victims: chosen.victims.clone() });
-                (chosen.next_send, has_sent) = (now + RETRY_INTERVAL, true);
+                chosen.resend.start(now, ctx.outbox.round_trips().commit_timeout(leader).max(VICTIM_TIMEOUT));
+                has_sent = true;
             }
         }
         has_sent

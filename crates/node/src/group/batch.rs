@@ -11,6 +11,7 @@ use super::proposal::Proposal;
 use super::{Group, GroupContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::batch::locks::KeyLocks;
 use crate::state_machine::batch::{BatchProgress, BatchStatus};
 use proto::batch::{BatchCommit, BatchId, BatchPart, PartRejection, Vote};
@@ -25,7 +26,7 @@ use std::time::Duration;
 
 /// The longest time for which a leader holds an outcome that no request waits for.
 const OUTCOME_DELAY: Duration = Duration::from_millis(4);
-/// After this long without an outcome, the leader asks for it at every tick.
+/// After this long without an outcome, the leader asks for it.
 const OUTCOME_TIMEOUT: Duration = Duration::from_millis(100);
 /// After this long without any message from the sequencer, writes of locked keys are rejected.
 const STUCK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,13 +49,19 @@ pub(super) struct HeldLocks {
     pub(super) keys: Arc<KeyLocks>,
     /// When the sequencer was last known to work on the batch.
     pub(super) confirmed: Mono,
-    /// From when on the leader asks for the outcome.
-    ask_at: Mono,
+    /// When the leader asks for the outcome.
+    query: ResendTimer,
 }
 
 impl HeldLocks {
     pub(super) fn new(id: BatchId, attempt: u32, keys: KeyLocks, now: Mono) -> HeldLocks {
-        HeldLocks { id, attempt, keys: Arc::new(keys), confirmed: now, ask_at: now + OUTCOME_TIMEOUT }
+        HeldLocks {
+            id,
+            attempt,
+            keys: Arc::new(keys),
+            confirmed: now,
+            query: ResendTimer::started(now, OUTCOME_TIMEOUT),
+        }
     }
 
     /// Whether the outcome is so late that waiting writes must make way for others.
@@ -83,7 +90,10 @@ impl Group {
         let held = shard.batches.prepared().map(|prepared| {
             let forgets = planted.is(Planted::NewLeaderForgetsLocks);
             let keys = if forgets { KeyLocks::default() } else { prepared.locks.clone() };
-            HeldLocks { ask_at: now, ..HeldLocks::new(prepared.part.id, prepared.part.attempt, keys, now) }
+            HeldLocks {
+                query: ResendTimer::default(),
+                ..HeldLocks::new(prepared.part.id, prepared.part.attempt, keys, now)
+            }
         });
         let locks = ProposedLocks { held, decided: shard.batches.decided(), blocked_script: None };
         self.batch_leader = BatchLeader { is_ready: true, locks, ..BatchLeader::default() };
@@ -215,8 +225,9 @@ impl Group {
     }
 
     /// The query for an overdue outcome. Called once per tick.
-    pub(crate) fn overdue_outcome(&self, now: Mono) -> Option<BatchMessage> {
-        let held = self.batch_leader.locks.held.as_ref().filter(|held| now >= held.ask_at)?;
+    pub(crate) fn overdue_outcome(&mut self, now: Mono, timeout: Duration) -> Option<BatchMessage> {
+        let held = self.batch_leader.locks.held.as_mut().filter(|held| held.query.is_due(now))?;
+        held.query.start(now, timeout);
         reached(Mark::BatchOutcomeWanted);
         Some(BatchMessage::OutcomeWanted { shard: self.id, id: held.id })
     }

@@ -8,7 +8,8 @@
 //! A proven round also grants the **lease**. No other replica can be elected before `sent +
 //! election timeout - margin`, so until then reads need no round. The lease counts from the moment
 //! at which the round was *sent*, and ends one tick early. It is void for the rest of a term in
-//! which a leadership transfer began. It depends on the monotonic clock.
+//! which a leadership transfer began. It depends on the monotonic clock. While a shard is read, its
+//! leader begins rounds without reads, early enough that the lease does not end.
 //!
 //! A reply read under the lease is held until the core has read the clock again (`release_held`).
 //! If the process was paused meanwhile and the lease has expired, the read waits for a round like
@@ -31,7 +32,11 @@ use proto::ops::Read;
 use proto::peer::Message;
 use proto::tentative::Dots;
 use proto::time::Mono;
+use std::cell::Cell;
 use std::time::Duration;
+
+/// A leader renews its lease for this long after a read.
+const RENEWAL_PERIOD: Duration = Duration::from_secs(10);
 
 /// A read that waits at the leader.
 #[derive(Clone, Debug)]
@@ -123,6 +128,11 @@ pub struct Reads {
     lease: Option<(Term, Mono)>,
     /// The term in which a leadership transfer began. No further lease is granted in it.
     no_lease_in: Option<Term>,
+    /// When a read last needed the lease. Direct reads have only a shared reference.
+    last_read: Cell<Option<Mono>>,
+    /// When the newest round began.
+    last_round: Mono,
+    must_renew: bool,
 }
 
 /// How long a proven round keeps other replicas from being elected.
@@ -152,7 +162,15 @@ impl LeaseTerms {
 impl Reads {
     /// Whether a lease of this term holds at this moment.
     pub(crate) fn has_lease(&self, now: Mono, term: Term) -> bool {
+        self.last_read.set(Some(now));
         self.lease.is_some_and(|(of, until)| of == term && now < until)
+    }
+
+    /// Asks for a round if the shard was read recently and none has begun for an `interval`.
+    pub(super) fn keep_lease(&mut self, now: Mono, interval: Duration) {
+        let is_in_use =
+            self.lease.is_some() && self.last_read.get().is_some_and(|at| now - at < RENEWAL_PERIOD);
+        self.must_renew = is_in_use && now - self.last_round >= interval;
     }
 
     /// Queues a read.
@@ -204,9 +222,9 @@ impl Reads {
             + self.rounds.iter().map(|round| round.reads.len()).sum::<usize>()
     }
 
-    /// Whether reads wait for a round.
+    /// Whether reads or the lease need a round.
     pub fn wants_round(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.waiting.is_empty() || self.must_renew
     }
 
     /// Proves the waiting reads by the lease, if it holds. They need only what is committed by now.
@@ -215,6 +233,7 @@ impl Reads {
         if self.waiting.is_empty() {
             return;
         }
+        self.last_read.set(Some(now));
         let Some((_, until)) = self.lease.filter(|(of, until)| terms.enabled && *of == term && now < *until)
         else {
             return;
@@ -226,7 +245,6 @@ impl Reads {
                 self.proven.push(ProvenRead { read, index: committed, valid_until: Some(until) });
             }
         }
-        self.rounds.retain(|round| !round.reads.is_empty());
     }
 
     /// Holds a reply that was read under a lease until `until`.
@@ -257,6 +275,7 @@ impl Reads {
     /// Begins a round for the waiting reads. Returns its number for `Replica::read_index`.
     pub fn begin_round(&mut self, now: Mono) -> u64 {
         self.next_round += 1;
+        (self.last_round, self.must_renew) = (now, false);
         self.rounds.push(Round {
             number: self.next_round,
             sent: now,

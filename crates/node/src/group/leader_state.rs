@@ -24,7 +24,7 @@ use proto::limits::{
     MAX_WRITE_CHANNEL_WINDOW,
 };
 use proto::peer::{ForwardedWrite, RejectedRequest};
-use proto::tentative::{Dots, Operation, Origin, Watermark};
+use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
 use proto::watch::Scope;
 use proto::wire::SharedOperation;
@@ -184,6 +184,11 @@ impl LeaderState {
     /// The newest write of an origin that is resolved, for a state with these `marks`, or proposed.
     pub fn newest_tentative(&self, origin: Origin, marks: &Dots) -> u64 {
         self.submitted.of(origin).max(marks.of(origin))
+    }
+
+    /// Whether this tentative write waits for proposal, or was proposed in this leadership.
+    pub(super) fn has_accepted(&self, dot: Dot) -> bool {
+        self.submitted.of(dot.origin) >= dot.number
     }
 
     /// Forgets which tentative writes were proposed, because one came too early. Holders send them

@@ -107,6 +107,11 @@ impl Leadership {
             if matched.is_none_or(|matched| matched.0 + CAUGHT_UP_ENTRIES < view.last.0) {
                 continue;
             }
+            // The group accepts no writes until the follower has all entries, and bulk data is
+            // slow.
+            if !at_once && !group.replica_ref().was_sent_all_entries(to) {
+                continue;
+            }
             if !at_once && !self.backoffs.entry(*id).or_insert(TransferBackoff::new(now)).admit(now) {
                 continue;
             }

@@ -11,6 +11,7 @@
 
 pub mod applied_entry;
 pub(crate) mod batch;
+mod catch_up;
 pub mod channel_order;
 pub mod leader_reads;
 pub mod leader_state;
@@ -42,6 +43,7 @@ mod work_limit;
 
 use crate::clock::Clock;
 use crate::cluster_time::Step;
+use crate::config::Config;
 use crate::consensus::{Inadmissible, Replica, View, Work};
 use crate::event::Event;
 use crate::group::applied_entry::AppliedEntry;
@@ -290,6 +292,23 @@ impl Group {
         }
     }
 
+    /// Advances the timers of the replica and of its linearizable reads by one tick.
+    pub(crate) fn tick(&mut self, now: Mono, config: &Config, lease: LeaseTerms, outbox: &Outbox) {
+        let replica = &mut self.replica.0;
+        replica.adapt_timeout(config.tick, outbox);
+        replica.tick();
+        let span = |ticks: usize| config.tick * u32::try_from(ticks).unwrap_or(u32::MAX);
+        let round_trip = outbox.round_trips().farthest();
+        let stretch = span(replica.timeout_ticks() - config.pace.election_timeout_ticks);
+        let reads = &mut self.leader_state.reads;
+        reads.retry(now, config.read_round_timeout.max(2 * round_trip) + stretch);
+        if lease.enabled && replica.view().serves {
+            // The round must be confirmed before the lease ends, with a margin.
+            let heartbeat = span(config.pace.heartbeat_ticks);
+            reads.keep_lease(now, lease.span.saturating_sub(round_trip + 2 * heartbeat).max(heartbeat));
+        }
+    }
+
     /// Does everything that can be done now. Returns the most urgent work that was queued for the
     /// WAL.
     pub fn pump(&mut self, ctx: &mut GroupContext<'_>) -> Logged {
@@ -307,7 +326,10 @@ impl Group {
             let mut worked = false;
             while self.replica.0.has_work() {
                 let mut work = Work::default();
-                worked = self.replica.0.take_work(&mut work);
+                let may_stream = |node, is_in_quorum| {
+                    catch_up::may_stream((self.id, &self.leader_state), node, is_in_quorum, ctx)
+                };
+                worked = self.replica.0.take_work(may_stream, &mut work);
                 if worked {
                     logged = logged.max(self.execute_work(&mut work, ctx));
                 }

@@ -23,6 +23,7 @@ use crate::group::snapshots::Snapshots;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
@@ -33,12 +34,8 @@ use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
 use proto::time::Mono;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use storage::data_dir::DataDirState;
 use storage::log::{HardState, Record};
-
-/// A replica repeats its request after this long.
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The parts of the node that rebuilding may use during one call.
 pub(crate) struct RebuildContext<'a> {
@@ -71,7 +68,7 @@ struct Rebuilding {
     /// The nonce of this rebuild.
     nonce: u64,
     /// When the replica last sent its request.
-    asked: Option<Mono>,
+    request: ResendTimer,
     /// The received state. The replica starts once this is durable in the WAL.
     received: Option<ReceivedState>,
 }
@@ -113,7 +110,10 @@ pub(crate) struct RebuildingReplicas {
 impl RebuildingReplicas {
     /// Starts rebuilding a replica under this nonce.
     pub(crate) fn add(&mut self, id: GroupId, replica: ReplicaId, machine: StateMachine, nonce: u64) {
-        self.replicas.insert(id, Rebuilding { replica, machine, nonce, asked: None, received: None });
+        self.replicas.insert(
+            id,
+            Rebuilding { replica, machine, nonce, request: ResendTimer::default(), received: None },
+        );
     }
 
     /// The replicas that have not yet received a snapshot.
@@ -158,11 +158,11 @@ impl RebuildingReplicas {
     pub(crate) fn ask(&mut self, ctx: &mut RebuildContext<'_>) {
         let me = ctx.outbox.me();
         for (id, rebuilding) in &mut self.replicas {
-            let is_due = rebuilding.asked.is_none_or(|asked| ctx.now - asked >= RETRY_INTERVAL);
+            let is_due = rebuilding.request.is_due(ctx.now);
             if !is_due || rebuilding.received.is_some() || ctx.transfers.receives(*id) {
                 continue;
             }
-            rebuilding.asked = Some(ctx.now);
+            rebuilding.request.start(ctx.now, ctx.outbox.round_trips().request_timeout(me));
             let (nonce, data_dir, base) =
                 (rebuilding.nonce, ctx.data_dir, ctx.tentative.base(*id, ctx.planted));
             let replica = rebuilding.replica;
@@ -226,7 +226,7 @@ impl RebuildingReplicas {
         let Rebuilding { replica, machine, received, .. } = self.replicas.remove(&id)?;
         let ReceivedState { from, transfer, point, hard_state, fetched_slots, kept_slots } = received?;
         // The other replicas send their requests at the next tick.
-        self.replicas.values_mut().for_each(|rebuilding| rebuilding.asked = None);
+        self.replicas.values_mut().for_each(|rebuilding| rebuilding.request = ResendTimer::default());
         let (index, term) = (point.index, point.term);
         let initial = InitialState {
             group: id,

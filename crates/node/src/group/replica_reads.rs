@@ -18,6 +18,7 @@
 //! Invariant: no read is served from a state older than it requires.
 
 use crate::group::leader_reads::PendingRead;
+use crate::resources::resend_timer::ResendTimer;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_WAITING_READS;
 use proto::ops::Read;
@@ -26,8 +27,6 @@ use std::time::Duration;
 
 /// After this long a read no longer waits for an entry that decides an expiry.
 const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
-/// After this long a replica asks the leader again for a time.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A read that waits for the safe time.
 #[derive(Clone, Debug)]
@@ -47,8 +46,8 @@ pub struct WaitingRead {
 #[derive(Debug, Default)]
 pub struct SafeReads {
     waiting: Vec<WaitingRead>,
-    /// The time for which the leader was asked last, and when.
-    asked: Option<(Timestamp, Mono)>,
+    /// The time for which the leader was asked last, and when to ask again.
+    asked: Option<(Timestamp, ResendTimer)>,
 }
 
 impl WaitingRead {
@@ -119,16 +118,16 @@ impl SafeReads {
     }
 
     /// The latest time for which a read waits, to ask the leader for it; `None` if the leader was
-    /// asked a moment ago.
-    pub fn to_ask_for(&mut self, now: Mono) -> Option<Timestamp> {
+    /// asked less than a `timeout` ago.
+    pub fn to_ask_for(&mut self, now: Mono, timeout: impl Fn() -> Duration) -> Option<Timestamp> {
         let wanted =
             |waiting: &WaitingRead| waiting.expiry.map_or(waiting.ask_for, |(at, _)| at.max(waiting.ask_for));
         let at = self.waiting.iter().map(wanted).max()?;
-        let asked = self.asked.is_some_and(|(asked, when)| at <= asked && now - when < RETRY_INTERVAL);
+        let asked = self.asked.is_some_and(|(asked, timer)| at <= asked && !timer.is_due(now));
         if asked {
             return None;
         }
-        self.asked = Some((at, now));
+        self.asked = Some((at, ResendTimer::started(now, timeout())));
         Some(at)
     }
 
@@ -192,14 +191,14 @@ mod tests {
     #[test]
     fn time_request_repeats_after_an_interval_or_for_a_later_time() {
         let mut reads = SafeReads::default();
-        assert_eq!(reads.to_ask_for(Mono(0)), None);
+        assert_eq!(reads.to_ask_for(Mono(0), || Duration::from_millis(50)), None);
         reads.add(read(1), Timestamp(4), Timestamp(5), Timestamp::ZERO);
-        assert_eq!(reads.to_ask_for(Mono(0)), Some(Timestamp(5)));
-        assert_eq!(reads.to_ask_for(Mono(1)), None);
+        assert_eq!(reads.to_ask_for(Mono(0), || Duration::from_millis(50)), Some(Timestamp(5)));
+        assert_eq!(reads.to_ask_for(Mono(1), || Duration::from_millis(50)), None);
         reads.add(read(2), Timestamp(7), Timestamp(6), Timestamp::ZERO);
-        assert_eq!(reads.to_ask_for(Mono(2)), Some(Timestamp(7)));
-        assert_eq!(reads.to_ask_for(Mono(49 * MS)), None);
-        assert_eq!(reads.to_ask_for(Mono(51 * MS)), Some(Timestamp(7)));
+        assert_eq!(reads.to_ask_for(Mono(2), || Duration::from_millis(50)), Some(Timestamp(7)));
+        assert_eq!(reads.to_ask_for(Mono(49 * MS), || Duration::from_millis(50)), None);
+        assert_eq!(reads.to_ask_for(Mono(51 * MS), || Duration::from_millis(50)), Some(Timestamp(7)));
     }
 
     #[test]

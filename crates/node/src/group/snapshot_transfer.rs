@@ -2,8 +2,8 @@
 //!
 //! The leader offers a manifest: each slot with its digest. The follower replies with the slots
 //! that it lacks. It skips those that it already has, including those left by an interrupted
-//! transfer. The leader then sends the tables and slots in pieces, with a window per transfer and a
-//! budget per tick.
+//! transfer. The leader then sends the tables and slots in pieces, as bulk data
+//! (`resources::send_window`), with a window per transfer and a budget per tick.
 //!
 //! The follower appends each piece to a partial file, so a `kill -9` of either side loses nothing
 //! that still matches. When it has all slots, the follower writes an ordinary snapshot file. It
@@ -101,6 +101,14 @@ struct Outgoing {
     begun: Mono,
     last_progress: Mono,
     answered: bool,
+    /// How much bulk data this worker had sent before the transfer's last piece.
+    last_turn: u64,
+}
+
+impl Outgoing {
+    fn has_unsent(&self) -> bool {
+        self.tables_sent < self.tables.len() || self.current.is_some() || !self.wanted.is_empty()
+    }
 }
 
 /// A snapshot that is being received.
@@ -214,6 +222,11 @@ impl SnapshotTransfers {
         self.outgoing.len() < MAX_OUTGOING
     }
 
+    /// Whether any snapshot is being sent.
+    pub fn is_sending(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
     /// Whether a snapshot is being sent to this replica.
     pub fn sends(&self, group: GroupId, to: ReplicaId) -> bool {
         self.outgoing.contains_key(&(group, to))
@@ -268,6 +281,7 @@ impl SnapshotTransfers {
             begun: now,
             last_progress: now,
             answered: false,
+            last_turn: 0,
         };
         self.end_outgoing(group, to);
         self.outgoing.insert((group, to), outgoing);
@@ -368,11 +382,17 @@ impl SnapshotTransfers {
 
     /// Sends as much as the windows and the budget allow.
     pub fn send(&mut self, outbox: &mut Outbox) {
-        for ((group, to), outgoing) in &mut self.outgoing {
+        // Two transfers may share a link. The one that has waited longer goes first.
+        let mut transfers: Vec<_> = self.outgoing.iter_mut().collect();
+        transfers.sort_by_key(|(_, outgoing)| outgoing.last_turn);
+        for ((group, to), outgoing) in transfers {
             while outgoing.answered
+                && outgoing.has_unsent()
                 && outgoing.sent_bytes - outgoing.received_bytes < WINDOW_BYTES
                 && self.budget_bytes > 0
+                && outbox.bulk_room(to.node()) > 0
             {
+                outgoing.last_turn = outbox.bulk_bytes();
                 let (transfer, offset) = (outgoing.transfer, outgoing.tables_sent);
                 if offset < outgoing.tables.len() {
                     let end = outgoing.tables.len().min(offset + SNAPSHOT_CHUNK_BYTES);
@@ -381,7 +401,7 @@ impl SnapshotTransfers {
                     outgoing.sent_bytes += data.len() as u64 + 1;
                     self.budget_bytes = self.budget_bytes.saturating_sub(data.len());
                     let step = SnapshotStep::Tables { transfer, offset: offset as u64, data };
-                    outbox.send(to.node(), Message::Snapshot { group: *group, step });
+                    outbox.send_bulk(to.node(), Message::Snapshot { group: *group, step });
                     continue;
                 }
                 if outgoing.current.is_none() {
@@ -404,7 +424,7 @@ impl SnapshotTransfers {
                     last: piece.last,
                     data: piece.data,
                 };
-                outbox.send(to.node(), Message::Snapshot { group: *group, step });
+                outbox.send_bulk(to.node(), Message::Snapshot { group: *group, step });
             }
         }
     }

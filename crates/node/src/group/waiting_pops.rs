@@ -14,6 +14,7 @@
 //! when it loses leadership.
 
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::Touched;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
@@ -28,8 +29,6 @@ use storage::state::{ShardState, Value};
 /// The longest time for which a client on a reachable node reserves an element. By then its pop has
 /// normally succeeded or missed its deadline.
 const MAX_TURN: Duration = Duration::from_millis(2 * DEFAULT_DEADLINE_MS);
-/// A wake-up without a response is repeated at this interval, because either can be lost.
-const WAKE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval at which the leader checks the open turns.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -48,7 +47,8 @@ struct Wait {
 #[derive(Debug)]
 struct Turn {
     began: Mono,
-    last_woken: Mono,
+    /// When to repeat the wake-up, because it or its response can be lost.
+    wake_up: ResendTimer,
     /// Whether an element is reserved for the client.
     reserves: bool,
 }
@@ -142,12 +142,12 @@ impl WaitingPops {
             if has_changed {
                 self.touched.extend(keys.iter().map(|(key, _)| key.clone()));
             }
-            if now - turn.last_woken < WAKE_RETRY_INTERVAL && !(has_changed && reserves) {
+            if !(turn.wake_up.is_due(now) || has_changed && reserves) {
                 return true;
             }
             let has_element = keys.iter().any(|(key, what)| found(state, key, what) > 0);
             if has_element {
-                turn.last_woken = now;
+                turn.wake_up.start(now, outbox.round_trips().request_timeout(client.0.node()));
                 send_ready(group, *client, outbox);
             }
             has_element
@@ -169,7 +169,14 @@ impl WaitingPops {
                     }
                     let turn = self.turns.entry(*client).or_insert_with(|| {
                         send_ready(group, *client, outbox);
-                        Turn { began: now, last_woken: now, reserves: outbox.may_hand_to(client.0.node()) }
+                        Turn {
+                            began: now,
+                            wake_up: ResendTimer::started(
+                                now,
+                                outbox.round_trips().request_timeout(client.0.node()),
+                            ),
+                            reserves: outbox.may_hand_to(client.0.node()),
+                        }
                     });
                     unreserved -= usize::from(turn.reserves);
                 }

@@ -90,9 +90,9 @@ impl DiskHealth {
         self.syncing_since = self.syncing_since.map(|since| now.min(since + span));
     }
 
-    /// The WAL batch is durable.
-    pub fn sync_ends(&mut self) {
-        self.syncing_since = None;
+    /// The WAL batch is durable. Returns how long it took.
+    pub fn sync_ends(&mut self, now: Mono) -> Duration {
+        self.syncing_since.take().map_or(Duration::ZERO, |since| now - since)
     }
 
     /// Whether this node rejects writes that grow the data.

@@ -1,5 +1,6 @@
-//! State that the core owns and shares with its components: the outbox, the peer table, the memory
-//! limit, disk health, duplicate detection for forwarded writes, changed keys, and status types.
+//! State that the core owns and shares with its components: the outbox with its send windows, the
+//! peer table, round trips and resend timers, the memory limit, disk health, duplicate detection
+//! for forwarded writes, changed keys, and status types.
 //!
 //! Components import these types from here and never import from `core`.
 
@@ -8,5 +9,8 @@ pub mod disk_health;
 pub mod memory;
 pub mod outbox;
 pub mod peers;
+pub(crate) mod resend_timer;
+pub(crate) mod round_trips;
 pub mod seen_forwards;
+mod send_window;
 pub mod status;

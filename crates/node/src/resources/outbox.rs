@@ -5,7 +5,11 @@
 //! the same flush, or to a sibling as a worker message. So the code is the same for a local and a
 //! remote leader. Messages for a peer that is unreachable, directly or through relays (`mesh`), are
 //! dropped. A sender that needs a reply retries.
+//!
+//! A sender of bulk data first asks for room in the peer's window (`send_window`).
 
+use super::round_trips::RoundTrips;
+use super::send_window::SendWindow;
 use crate::io::Output;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
@@ -17,7 +21,7 @@ use proto::outcome::Outcome;
 use proto::peer::{ConsensusEntry, ConsensusMessage, Message, SnapshotStep};
 use proto::reply::Reply;
 use proto::subscribers::{SubscribersStep, ToSubscribers};
-use proto::time::Now;
+use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,6 +40,7 @@ pub(crate) struct Routes {
     /// The last worker of each node that has several. If this is stale, that node forwards the
     /// messages internally.
     last_cores: BTreeMap<NodeId, CoreId>,
+    round_trips: RoundTrips,
 }
 
 /// The messages of one flush.
@@ -53,6 +58,10 @@ pub struct Outbox {
     direct: BTreeMap<NodeId, Vec<Message>>,
     loopback: VecDeque<Message>,
     pub(crate) routes: Routes,
+    /// For each peer that was sent a frame.
+    windows: BTreeMap<NodeId, SendWindow>,
+    /// Bytes of bulk data that were sent since the node started.
+    bulk_bytes: u64,
     /// The version in which frames are written. Every member reads it.
     version: u8,
     /// Messages that were sent to other nodes since the node started.
@@ -133,6 +142,84 @@ impl Outbox {
     /// The peers that can be reached.
     pub fn reachable(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.routes.hops.keys().copied()
+    }
+
+    /// The measured round trips.
+    pub(crate) fn round_trips(&self) -> &RoundTrips {
+        &self.routes.round_trips
+    }
+
+    /// The same, for the first worker to record its measurements.
+    pub(crate) fn round_trips_mut(&mut self) -> &mut RoundTrips {
+        &mut self.routes.round_trips
+    }
+
+    /// Releases the bytes that were sent before the announcements that peers have echoed. Called
+    /// once per tick.
+    pub(crate) fn follow_echoes(&mut self) {
+        let Routes { hops, round_trips, .. } = &self.routes;
+        self.windows.retain(|node, _| hops.contains_key(node) || round_trips.of(*node).is_some());
+        for node in hops.keys() {
+            if let Some(round_trip) = round_trips.of(*node) {
+                self.windows.entry(*node).or_default().echoed(round_trip.echoed, round_trip.latest);
+            }
+        }
+    }
+
+    /// Handles a peer's pong.
+    pub(crate) fn ponged(&mut self, node: NodeId, sent_at: Mono, now: Mono) {
+        if let Some(window) = self.windows.get_mut(&node) {
+            window.ponged(sent_at, now);
+        }
+    }
+
+    /// Handles the loss of the frames that were in flight to a node.
+    pub(crate) fn link_broke(&mut self, node: NodeId, now: Mono) {
+        self.windows.entry(node).or_default().reset(now);
+    }
+
+    /// Whether everything queued for a node up to this moment has arrived or is lost. Until then,
+    /// another copy would only wait behind the first.
+    pub(crate) fn has_delivered(&self, node: NodeId, sent_at: Mono) -> bool {
+        node == self.me || self.windows.get(&node).is_some_and(|window| window.has_delivered(sent_at))
+    }
+
+    /// Whether the link to a node has a long queue.
+    pub(crate) fn is_congested(&self, node: NodeId) -> bool {
+        self.windows.get(&node).is_some_and(SendWindow::is_congested)
+    }
+
+    /// The size of a peer's send window, and the bytes in flight to it.
+    pub(crate) fn window_usage(&self, node: NodeId) -> (usize, usize) {
+        self.windows.get(&node).map(SendWindow::usage).unwrap_or_default()
+    }
+
+    /// How many bytes of bulk data may be queued for a node now. One message may exceed it.
+    pub(crate) fn bulk_room(&mut self, node: NodeId) -> usize {
+        match self.routes.hops.contains_key(&node) {
+            true => self.windows.entry(node).or_default().room(),
+            false if node == self.me => FRAME_TARGET_BYTES,
+            false => 0,
+        }
+    }
+
+    /// Counts queued messages for a node as bulk data.
+    pub(crate) fn count_bulk(&mut self, node: NodeId, bytes: usize) {
+        if let Some(window) = self.windows.get_mut(&node) {
+            window.count_bulk(bytes);
+            self.bulk_bytes += bytes as u64;
+        }
+    }
+
+    /// The bytes of bulk data that were sent since the node started.
+    pub(crate) fn bulk_bytes(&self) -> u64 {
+        self.bulk_bytes
+    }
+
+    /// Queues a message of bulk data, for which there was room.
+    pub(crate) fn send_bulk(&mut self, to: NodeId, message: Message) {
+        self.count_bulk(to, weight_bytes(&message));
+        self.send(to, message);
     }
 
     /// Queues a message that is not a reply to a coordinator.
@@ -252,6 +339,7 @@ impl Outbox {
                 });
             }
         }
+        self.add_pings(now.mono);
         let (mut full, mut frames) = (std::mem::take(&mut self.full), std::mem::take(&mut self.frames));
         for (to, frame) in full.iter_mut().chain(&mut frames).filter(|(_, frame)| frame.messages() > 0) {
             let hop = self.routes.hops.get(&to.0).copied().unwrap_or(to.0);
@@ -259,6 +347,26 @@ impl Outbox {
             out.push(Output::Send { to: hop, frame: frame.finish(&self.header(now, *to, hop)) });
         }
         self.frames = frames;
+    }
+
+    /// Counts the frames of this flush in their windows, and adds the pings that are due.
+    fn add_pings(&mut self, now: Mono) {
+        let mut pings = Vec::new();
+        for (node, window) in &mut self.windows {
+            let mut last = CoreId::FIRST;
+            for ((to, core), frame) in self.full.iter().chain(&self.frames) {
+                if to == node && frame.messages() > 0 {
+                    window.count_frame(frame.len_bytes());
+                    last = *core;
+                }
+            }
+            if window.end_flush(now) && self.version >= Versions::PINGS {
+                pings.push((*node, last));
+            }
+        }
+        for to in pings {
+            self.encode(to, |frame, version| frame.push(&Message::Ping { sent_ns: now.0 }, version));
+        }
     }
 
     /// A frame without messages, whose first hop is `hop`.
@@ -328,6 +436,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Accessed { hashes, .. } => hashes.len() * 5,
             Message::Usage(usage) => usage.shard_bytes.len() * 12,
             Message::Announce(_)
+            | Message::Ping { .. }
+            | Message::Pong { .. }
             | Message::Links { .. }
             | Message::StateDigests { .. }
             | Message::NotTaken { .. }

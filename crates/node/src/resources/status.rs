@@ -102,6 +102,8 @@ pub struct NodeStatus {
     pub hears: Vec<(NodeId, u64)>,
     /// The node that relays frames from the reporting node to this one, if no direct link works.
     pub via: Option<NodeId>,
+    /// The round trip from the reporting node, once it is measured and unless the node is silent.
+    pub round_trip: Option<RoundTripStatus>,
     /// How many shards it leads, according to the reporting node.
     pub leads: usize,
     /// How many groups have or are assigned a replica on it, including the metadata group.
@@ -116,6 +118,21 @@ pub struct NodeStatus {
     /// How far its wall clock is ahead of a majority's, in milliseconds, if it counts as wrong.
     /// Negative if it is behind.
     pub clock_ahead_ms: Option<i64>,
+}
+
+/// The round trip to a peer, and the flow control that depends on it.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct RoundTripStatus {
+    /// The shortest of the last seconds, in microseconds.
+    pub min_us: u64,
+    /// The smoothed mean, in microseconds.
+    pub mean_us: u64,
+    /// The smoothed mean deviation, in microseconds.
+    pub deviation_us: u64,
+    /// The send windows of all workers. Bulk data waits while more bytes are in flight.
+    pub window_bytes: u64,
+    /// Bytes that were sent to the peer and are not known to have arrived.
+    pub in_flight_bytes: u64,
 }
 
 /// A shard.

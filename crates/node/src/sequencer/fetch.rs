@@ -9,6 +9,7 @@ use super::copies::{Copies, Image, KeyCopy, Source};
 use super::download::Download;
 use super::lending::LendingMessage;
 use crate::marks::{Mark, reached};
+use crate::resources::resend_timer::ResendTimer;
 use crate::siblings::messages::WorkerMessage;
 use bytes::Bytes;
 use proto::batch::BatchId;
@@ -17,15 +18,8 @@ use proto::ids::GroupId;
 use proto::limits::{MAX_BATCH_BYTES, MAX_TRANSFERRED_BYTES};
 use proto::sequencer::{BatchMessage, Excerpt, FetchedItem};
 use proto::slots::slot_of;
-use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 use storage::state::{Item, ShardState, decode_item};
-
-/// How long the sequencer waits for a replica of its own node.
-const LOCAL_TIMEOUT: Duration = Duration::from_millis(50);
-/// How long it waits for a leader's reply before it asks again.
-const RESEND_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// What is needed from one shard.
 #[derive(Debug, Default)]
@@ -40,7 +34,7 @@ struct Want {
     /// A reply whose large items are being fetched.
     download: Option<Download>,
     /// When the leader is asked next; `None` before the first poll.
-    ask_at: Option<Mono>,
+    query: Option<ResendTimer>,
     /// Whether this node has a replica, which can supply values of any size.
     is_on_this_node: bool,
 }
@@ -117,7 +111,7 @@ impl Fetcher {
         match image {
             Some(image) if image.as_of >= want.since => drop(copies.images.insert(group, *image)),
             Some(_) => {}
-            None => want.ask_at = Some(Mono::default()),
+            None => want.query = Some(ResendTimer::default()),
         }
     }
 
@@ -130,7 +124,7 @@ impl Fetcher {
                 else {
                     return false;
                 };
-                want.ask_at = Some(Mono::default());
+                want.query = Some(ResendTimer::default());
                 records.and_then(|records| download.with_chunk(&records, next))
             }
             reply => want.download.is_none().then(|| Download::of(reply)),
@@ -139,7 +133,7 @@ impl Fetcher {
             return false;
         };
         if download.next_chunk().is_some() {
-            (want.download, want.ask_at) = (Some(download), Some(Mono::default()));
+            (want.download, want.query) = (Some(download), Some(ResendTimer::default()));
             return true;
         }
         match download.reply {
@@ -190,7 +184,7 @@ impl Fetcher {
         let is_news = want.keys.len() < missing;
         if is_news {
             reached(Mark::CopiesFetched);
-            want.ask_at = Some(Mono::default());
+            want.query = Some(ResendTimer::default());
         }
         is_news
     }
@@ -210,7 +204,7 @@ impl Fetcher {
         if want.is_on_this_node && items.iter().any(|(_, fetched)| *fetched == FetchedItem::TooLarge) {
             return false;
         }
-        want.ask_at = Some(Mono::default());
+        want.query = Some(ResendTimer::default());
         self.page_bytes += pinned.iter().map(Item::heap_bytes).sum::<usize>();
         let mut pinned = pinned.into_iter();
         for (key, fetched) in items {
@@ -257,7 +251,8 @@ impl Want {
     fn ask(&mut self, group: GroupId, copies: &Copies, ctx: &mut SequencerContext<'_>) -> bool {
         let (now, since) = (ctx.now.mono, self.since);
         self.is_on_this_node = ctx.routing.replicas(group).contains(&ctx.outbox.me());
-        match self.ask_at {
+        let leader = ctx.routing.group_leader(group).unwrap_or_default().1;
+        match self.query {
             None if self.is_on_this_node && (!ctx.layout.has(group) || ctx.replica(group).is_some()) => {
                 if !ctx.layout.has(group) {
                     let request = LendingMessage::Wanted { group, since };
@@ -266,13 +261,13 @@ impl Want {
                 if since > Timestamp::ZERO {
                     ctx.send_to_leader(group, BatchMessage::CommitIndexWanted);
                 }
-                self.ask_at = Some(now + LOCAL_TIMEOUT);
+                self.query = Some(ResendTimer::started(now, ctx.outbox.round_trips().reply_timeout(leader)));
                 return true;
             }
-            Some(at) if now < at => return false,
+            Some(timer) if !timer.is_due(now) => return false,
             _ => {}
         }
-        self.ask_at = Some(now + RESEND_TIMEOUT);
+        self.query = Some(ResendTimer::started(now, ctx.outbox.round_trips().request_timeout(leader)));
         let message = if let Some(chunk) = self.download.as_ref().and_then(Download::next_chunk) {
             BatchMessage::ChunkWanted(chunk)
         } else if self.is_whole {

@@ -63,7 +63,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use watches::ContendedKeys;
 
-/// A batch is aborted if a shard has not responded for this long. That outlasts an election.
+/// A batch is aborted if a shard has not responded for this long, and for the time that slow links
+/// and disks add to two commits. That outlasts an election.
 const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout doubles with each batch in a row that exceeds it, this many times at most. So
 /// batches still commit on a very slow network.
@@ -310,7 +311,9 @@ impl Sequencer {
             }
             // Ticks are counted, so that a pause of this process is not blamed on the shards.
             batch.waited += tick;
-            if batch.waited > SHARD_TIMEOUT * (1 << self.timeouts) {
+            let round_trips = ctx.outbox.round_trips();
+            let slowness = 4 * (round_trips.farthest() + round_trips.fsync());
+            if batch.waited > SHARD_TIMEOUT * (1 << self.timeouts) + slowness {
                 let until = ctx.clock.next(ctx.now.wall_ms);
                 self.unavailable.extend(batch.awaited_shards().map(|group| (group, until)));
                 self.timeouts = MAX_TIMEOUT_DOUBLINGS.min(self.timeouts + 1);

@@ -8,6 +8,7 @@ use super::upload::Upload;
 use super::{SequencerContext, group_of};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::batch::locks::keys_of_step;
 use crate::state_machine::split::Cause;
@@ -24,9 +25,7 @@ use std::time::Duration;
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
 const WHOLE_SHARDS_FROM_ROUND: u32 = 3;
-/// How long a small part waits for its vote before it is sent again. The time doubles after that.
-const RESEND_TIMEOUT: Duration = Duration::from_millis(50);
-/// A part waits a millisecond longer for every this many bytes.
+/// A part waits a millisecond longer for its vote for every this many bytes.
 const BYTES_PER_MS: usize = 20_000;
 
 /// A shard that takes part in a batch.
@@ -42,8 +41,9 @@ pub(super) struct Participant {
     pub(super) reply: Option<Result<Box<Vote>, PartRejection>>,
     /// The leader that got the part last.
     sent_to: Option<(Term, NodeId)>,
-    resend_at: Mono,
-    resend_timeout: Duration,
+    /// When a large part was sent. Another copy waits until that one has left the link.
+    large_sent_at: Option<Mono>,
+    timer: ResendTimer,
 }
 
 impl Participant {
@@ -86,11 +86,14 @@ impl Participant {
             }
         };
         let leader = ctx.routing.group_leader(group);
-        self.resend_timeout = match std::mem::replace(&mut self.sent_to, leader) {
-            before if before == leader && before.is_some() => 2 * self.resend_timeout,
-            _ => RESEND_TIMEOUT + Duration::from_millis((part.weight_bytes() / BYTES_PER_MS) as u64),
-        };
-        self.resend_at = ctx.now.mono + self.resend_timeout;
+        let (now, extra_ms) = (ctx.now.mono, (part.weight_bytes() / BYTES_PER_MS) as u64);
+        let timeout = ctx.outbox.round_trips().commit_timeout(leader.unwrap_or_default().1)
+            + Duration::from_millis(extra_ms);
+        match std::mem::replace(&mut self.sent_to, leader) {
+            before if before == leader && before.is_some() => self.timer.back_off(now, timeout),
+            _ => self.timer.start(now, timeout),
+        }
+        self.large_sent_at = (extra_ms > 0).then_some(now);
         ctx.send_to_leader(group, BatchMessage::Prepare(Box::new(part)));
     }
 }
@@ -171,7 +174,10 @@ impl Batch {
     /// Sends the parts again whose vote is overdue, or whose shard has a new leader.
     pub(super) fn resend_parts(&mut self, ctx: &mut SequencerContext<'_>) {
         for (&group, participant) in self.participants.iter_mut().filter(|(_, known)| !known.has_replied()) {
-            if ctx.now.mono >= participant.resend_at || participant.sent_to != ctx.routing.group_leader(group)
+            let on_link = participant.sent_to.zip(participant.large_sent_at);
+            let has_left = on_link.is_none_or(|((_, leader), at)| ctx.outbox.has_delivered(leader, at));
+            if participant.timer.is_due(ctx.now.mono) && has_left
+                || participant.sent_to != ctx.routing.group_leader(group)
             {
                 participant.send(group, ctx);
             }

@@ -73,7 +73,7 @@ impl Layout {
     }
 
     /// The worker that handles a message. `None` for a reply, which goes to the worker that sent
-    /// the request.
+    /// the request, and for a ping, which any worker handles.
     pub(crate) fn recipient(self, message: &Message) -> Option<CoreId> {
         match message {
             Message::WriteReply { .. }
@@ -83,6 +83,8 @@ impl Layout {
             | Message::TentativeReply { .. }
             | Message::Resolved { .. }
             | Message::Pulled { .. }
+            | Message::Ping { .. }
+            | Message::Pong { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }
             | Message::Waiting { step: WaitingStep::Noted { .. } | WaitingStep::Ready { .. }, .. } => None,
             Message::Announce(_)

@@ -17,20 +17,16 @@
 use super::replicate::LAST_NUMBER;
 use super::{Tentative, TentativeContext};
 use crate::planted::Planted;
+use crate::resources::resend_timer::ResendTimer;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
-use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-/// The interval between two rounds of queries.
-const QUERY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The responses that a leader has about origins that are gone.
 #[derive(Debug, Default)]
 pub(super) struct Leftovers {
-    asked: Option<Mono>,
+    query: ResendTimer,
     /// For each origin the nodes that hold no unresolved write of it.
     clear: BTreeMap<Origin, BTreeSet<NodeId>>,
 }
@@ -54,10 +50,7 @@ impl Tentative {
             shard.leftovers.clear.clear();
             return;
         }
-        let is_due = shard.leftovers.asked.is_none_or(|asked| now - asked >= QUERY_INTERVAL);
-        if is_due {
-            shard.leftovers.asked = Some(now);
-        }
+        let is_due = shard.leftovers.query.poll(now, ctx.outbox.round_trips().request_timeout(me));
         for origin in gone {
             let clear = shard.leftovers.clear.entry(origin).or_default();
             let others = ctx.routing.replicas(id).iter().filter(|node| **node != me && **node != origin.node);
@@ -131,9 +124,7 @@ impl Tentative {
         }
         let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
         for peer in peers.into_iter().filter(|peer| ctx.routing.replicas(id).contains(peer)) {
-            shard.sent.insert(peer, 0);
-            let covered = shard.holdings.all_covered();
-            ctx.outbox.send(peer, Message::TentativeWanted { group: id, covered });
+            self.report_missing(ctx, peer, id);
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
-use proto::ids::GroupId;
+use proto::ids::{GroupId, NodeId};
 use proto::ops::Write;
 use proto::tentative::Watermark;
 use proto::time::Now;
@@ -99,6 +99,11 @@ impl Groups<'_> {
     /// The Raft status of the group's local replica.
     pub(super) fn view(&self, id: GroupId) -> Option<View> {
         self.0.get(&id).map(Group::view)
+    }
+
+    /// Whether this node leads the group, and has sent its whole log to the follower on `node`.
+    pub(super) fn was_sent_all_entries(&self, id: GroupId, node: NodeId) -> bool {
+        self.0.get(&id).is_some_and(|group| group.replica_ref().was_sent_all_entries(node))
     }
 
     /// Whether linearizable or sequential reads wait at the group for the writes that their

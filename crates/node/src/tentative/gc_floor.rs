@@ -16,18 +16,18 @@ use super::journal::JournalEntry;
 use super::{Pending, Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::resend_timer::ResendTimer;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
-use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The promises that a leader collects.
 #[derive(Debug, Default)]
 pub(super) struct FloorCollection {
     promises: BTreeMap<Origin, Timestamp>,
-    asked: Mono,
+    query: ResendTimer,
     /// The leader that asked this node last, and receives its promise.
     asker: Option<NodeId>,
     /// The sum of all watermarks' numbers when a gc floor was last proposed.
@@ -41,10 +41,11 @@ impl Tentative {
         let now = ctx.now.mono;
         let Some((machine, _)) = ctx.groups.led(id) else { return };
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
-        if !machine.arbitration.wants_floor() || now - shard.gc_floor.asked < ctx.config.safe_time_interval {
+        let interval =
+            ctx.config.safe_time_interval.max(ctx.outbox.round_trips().commit_timeout(ctx.outbox.me()));
+        if !machine.arbitration.wants_floor() || !shard.gc_floor.query.poll(now, interval) {
             return;
         }
-        shard.gc_floor.asked = now;
         shard.gc_floor.promises.clear();
         let nodes: BTreeSet<NodeId> = machine.origins.iter().map(|origin| origin.node).collect();
         for node in nodes {

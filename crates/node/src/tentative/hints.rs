@@ -7,8 +7,9 @@
 //! watermark waits for it.
 //!
 //! The node appends a hint to its journal before replying. It then sends the hint to the leader, or
-//! to another replica that forwards it, and retries until a replica reports it as resolved.
-//! Duplicates are harmless, because the shard resolves each number once, in order.
+//! to another replica that forwards it. If no replica reports it as resolved in time, the node
+//! sends only its oldest hint again, and the others once that is resolved. Duplicates are harmless,
+//! because the shard resolves each number once, in order.
 //!
 //! Arbitration applies a hint that is an effect. A hint that is an assignment takes effect only if
 //! it overwrites nothing that is resolved or may have been forgotten.
@@ -22,20 +23,20 @@
 
 use super::accept::{combine_replies, key_is_full, needs_strong_level, reject, request_id_needs_one_key};
 use super::journal::{Journal, JournalEntry};
-use super::replicate::{LAST_NUMBER, MESSAGE_BYTES, invalid_write_message, is_valid};
-use super::retransmit::OWN_RESEND_INTERVAL;
+use super::replicate::{LAST_NUMBER, invalid_write_message, is_valid};
 use super::unresolved::Unresolved;
 use super::weak_requests::{Weak, WeakRequest};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::StateMachine;
 use crate::state_machine::apply::single_key;
 use crate::state_machine::arbitration::overlay;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::ids::{GroupId, LogIndex, NodeId, Term};
 use proto::limits::{MAX_HELD_OF_KEY, MAX_HINT_BYTES, MAX_HINTS};
 use proto::log_entry::ClientRequestId;
 use proto::ops::Write;
@@ -54,10 +55,22 @@ struct ShardHints {
     holdings: Unresolved,
     /// All hints up to this number are resolved.
     resolved_up_to: u64,
-    /// When all hints were last resent.
-    handed: Mono,
-    /// The newest number that was sent.
-    handed_up_to: u64,
+    handover: Option<Handover>,
+}
+
+/// The sending of a shard's hints to one replica, under one leader.
+#[derive(Debug)]
+struct Handover {
+    target: NodeId,
+    leader: Option<(Term, NodeId)>,
+    /// The newest number that was sent, and when.
+    sent: u64,
+    sent_at: Mono,
+    /// By this time the oldest unresolved hint was sent.
+    oldest_sent_at: Mono,
+    timer: ResendTimer,
+    /// Whether the others wait for that hint to be resolved.
+    is_probing: bool,
 }
 
 /// All hints of this node.
@@ -67,12 +80,14 @@ pub(super) struct Hints {
     /// The newest number that was used.
     pub(super) newest: u64,
     shards: BTreeMap<GroupId, ShardHints>,
+    /// Whether hints wait for room in a send window.
+    pub(super) wait_for_room: bool,
 }
 
 impl Hints {
     /// Creates an empty set of hints for this origin.
     pub(super) fn new(origin: Origin) -> Hints {
-        Hints { origin, newest: 0, shards: BTreeMap::new() }
+        Hints { origin, newest: 0, shards: BTreeMap::new(), wait_for_room: false }
     }
 
     /// Restores a hint from the journal at startup.
@@ -129,6 +144,13 @@ impl Hints {
     /// About how many bytes the hints occupy.
     pub(super) fn bytes(&self) -> usize {
         self.shards.values().map(|hinted| hinted.holdings.bytes()).sum()
+    }
+
+    /// Handles the loss of the frames to a node.
+    pub(super) fn link_broke(&mut self, node: NodeId) {
+        for hinted in self.shards.values_mut() {
+            hinted.handover.take_if(|handover| handover.target == node);
+        }
     }
 
     fn has_room(&self) -> bool {
@@ -211,7 +233,7 @@ impl Tentative {
         outcome: Outcome,
     ) {
         let Weak::Write { client, .. } = &request.what else { return };
-        let Hints { origin, newest, shards } = &mut self.hints;
+        let Hints { origin, newest, shards, .. } = &mut self.hints;
         let hinted = shards.entry(id).or_default();
         let (mut last, mut at) = (None, self.journal.newest());
         for write in writes {
@@ -245,35 +267,56 @@ impl Tentative {
         });
     }
 
-    /// Sends hints of a shard to a replica: the new ones, or all of them `again`.
-    pub(super) fn send_hints(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, again: bool) {
-        let Some(hinted) = self.hints.shards.get_mut(&id) else { return };
-        let replicas = ctx.routing.replicas(id);
-        let leader = ctx.routing.group_leader(id).map(|(_, leader)| leader);
-        let mut targets = leader.into_iter().chain(replicas.iter().copied());
+    /// Sends a replica the hints of a shard that are new or overdue, as far as its window allows.
+    pub(super) fn send_hints(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        let Hints { origin, shards, wait_for_room, .. } = &mut self.hints;
+        let Some(ShardHints { holdings, resolved_up_to, handover }) = shards.get_mut(&id) else { return };
+        let (now, leader) = (ctx.now.mono, ctx.routing.group_leader(id));
+        let mut targets =
+            leader.map(|(_, node)| node).into_iter().chain(ctx.routing.replicas(id).iter().copied());
         // The shard may have moved here, and have no other replica.
         let here = ctx.groups.view(id).filter(|view| view.serves).map(|_| ctx.outbox.me());
         let is_reachable = |node: &NodeId| *node != ctx.outbox.me() && ctx.outbox.reaches(*node);
         let Some(target) = here.or_else(|| targets.find(is_reachable)) else { return };
-        let from = if again { 0 } else { hinted.handed_up_to };
-        let operations = hinted.holdings.after(self.hints.origin, from, MESSAGE_BYTES);
-        if let Some(last) = operations.last() {
-            hinted.handed_up_to = hinted.handed_up_to.max(last.dot.number);
-            ctx.outbox.send(target, Message::HandOffHints { group: id, operations });
+        handover.take_if(|handover| (handover.target, handover.leader) != (target, leader));
+        let handover = handover.get_or_insert(Handover {
+            target,
+            leader,
+            sent: 0,
+            sent_at: now,
+            oldest_sent_at: now,
+            timer: ResendTimer::default(),
+            is_probing: false,
+        });
+        let timeout = ctx.outbox.round_trips().request_timeout(target);
+        if handover.sent <= *resolved_up_to {
+            (handover.sent, handover.oldest_sent_at) = (*resolved_up_to, now);
+            handover.timer.start(now, timeout);
+        } else if handover.timer.is_due(now) && ctx.outbox.has_delivered(target, handover.oldest_sent_at) {
+            let operations = holdings.after(*origin, *resolved_up_to, 1);
+            handover.sent = operations.last().map_or(*resolved_up_to, |oldest| oldest.dot.number);
+            (handover.oldest_sent_at, handover.is_probing) = (now, true);
+            handover.timer.back_off(now, timeout);
+            ctx.outbox.send_bulk(target, Message::HandOffHints { group: id, operations });
+        }
+        while !handover.is_probing && holdings.run(*origin, handover.sent).next().is_some() {
+            let operations = holdings.after(*origin, handover.sent, ctx.outbox.bulk_room(target));
+            let Some(last) = operations.last() else {
+                *wait_for_room = true;
+                break;
+            };
+            (handover.sent, handover.sent_at) = (last.dot.number, now);
+            ctx.outbox.send_bulk(target, Message::HandOffHints { group: id, operations });
         }
     }
 
-    /// Resends hints that have stayed unresolved too long.
+    /// The same for all shards.
     pub(super) fn resend_hints(&mut self, ctx: &mut TentativeContext<'_>) {
-        let now = ctx.now.mono;
-        let mut due = Vec::new();
-        for (id, hinted) in &mut self.hints.shards {
-            if !hinted.holdings.is_empty() && now - hinted.handed >= OWN_RESEND_INTERVAL {
-                hinted.handed = now;
-                due.push(*id);
-            }
+        self.hints.wait_for_room = false;
+        let held = self.hints.shards.iter().filter(|(_, hinted)| !hinted.holdings.is_empty());
+        for id in held.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.send_hints(ctx, id);
         }
-        due.into_iter().for_each(|id| self.send_hints(ctx, id, true));
     }
 
     /// Handles hints that another node sent to this replica.
@@ -334,7 +377,12 @@ impl Tentative {
         }
         if self.hints.mark_resolved(id, number, &mut self.journal) {
             self.journal.push(ctx.log, &JournalEntry::Handed(id, number));
-            self.send_hints(ctx, id, false);
+            if let Some(handover) = self.hints.shards.get_mut(&id).and_then(|hinted| hinted.handover.as_mut())
+            {
+                (handover.oldest_sent_at, handover.is_probing) = (handover.sent_at, false);
+                handover.timer.start(ctx.now.mono, ctx.outbox.round_trips().request_timeout(handover.target));
+            }
+            self.send_hints(ctx, id);
         }
     }
 }

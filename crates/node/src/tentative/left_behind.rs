@@ -23,10 +23,6 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Dots, Origin};
-use std::time::Duration;
-
-/// How often this node queries the outcome of the writes that it holds.
-const QUERY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Tentative {
     /// Handles the removal of a shard's local replica.
@@ -56,15 +52,13 @@ impl Tentative {
         let (now, origin) = (ctx.now.mono, self.origin);
         for (id, shard) in self.shards.iter_mut() {
             let is_left = ctx.groups.shard(*id).is_none() && !ctx.rebuilding.contains(*id);
-            if !is_left || now - shard.asked < QUERY_INTERVAL {
+            let Some((_, leader)) = ctx.routing.group_leader(*id).filter(|_| is_left) else { continue };
+            if !shard.query.poll(now, ctx.outbox.round_trips().request_timeout(leader)) {
                 continue;
             }
-            shard.asked = now;
             let leaves_early = ctx.config.planted.is(Planted::LeavesWithReplica);
             let since = shard.listed.filter(|_| leaves_early || shard.holdings.is_empty());
-            if let Some((_, leader)) = ctx.routing.group_leader(*id) {
-                ctx.outbox.send(leader, Message::OriginLeaving { group: *id, origin, since });
-            }
+            ctx.outbox.send(leader, Message::OriginLeaving { group: *id, origin, since });
         }
     }
 

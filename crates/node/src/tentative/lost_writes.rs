@@ -4,9 +4,9 @@
 //! holders have dropped them. Later writes of the same origins are still held and depend on them,
 //! so they would wait forever, and so would their sessions.
 //!
-//! A holder keeps resending all its writes of an origin, earliest first. If the earliest one keeps
-//! missing its predecessors while all members are reachable, no node has them. The leader then
-//! proposes the write as if the lost ones had never existed.
+//! A holder keeps resending its earliest writes of an origin to such a leader. If the earliest one
+//! keeps missing its predecessors while all members are reachable, no node has them. The leader
+//! then proposes the write as if the lost ones had never existed.
 //!
 //! This does not apply to a shard that was never recovered. There a missing write always arrives,
 //! or its origin is closed (`closed_origins`).
@@ -17,7 +17,7 @@ use proto::tentative::{Dot, Dots, Operation, Origin};
 use std::collections::BTreeMap;
 
 /// How often a write must arrive without progress before its predecessors count as lost. Holders
-/// resend it every 100 to 300 ms.
+/// resend it at most every 300 ms.
 const TRIES: u32 = 20;
 
 /// A leader's record of writes that arrived before their predecessors.

@@ -2,8 +2,9 @@
 //!
 //! A replica that accepts a causal or eventual write is its origin. It numbers the write, appends
 //! it to the tentative journal (`journal`) and replies once it is durable (`accept`). It then sends
-//! the write to the shard's other replicas and to the leader (`replicate`, `propose`). Every holder
-//! resends the write while it stays unresolved (`retransmit`).
+//! the write to the shard's other replicas (`replicate`, `streams`), and the leader among them
+//! proposes it (`propose`). While it stays unresolved, its holders look for replicas that lack it
+//! (`retransmit`).
 //!
 //! Causal and eventual reads see the unresolved writes (`unresolved`) on top of the committed state
 //! (`weak_requests`), by the rules of `state_machine::arbitration`. A node that can reach no
@@ -38,6 +39,7 @@ mod propose;
 mod replicate;
 mod retransmit;
 mod shared_origin;
+mod streams;
 mod unresolved;
 pub(crate) mod watermarks;
 mod weak_requests;
@@ -53,6 +55,7 @@ pub(crate) use shared_origin::OriginShare;
 
 use crate::by_group::GroupMap;
 use crate::planted::Planted;
+use crate::resources::resend_timer::ResendTimer;
 use crate::resources::seen_forwards::SeenForwards;
 use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;
@@ -69,6 +72,7 @@ use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use std::collections::{BTreeMap, VecDeque};
 use storage::log::RecoveredGroup;
+use streams::Streams;
 
 /// An effect that waits until the journal is durable.
 #[derive(Debug)]
@@ -109,6 +113,9 @@ pub struct Tentative {
     journal: Journal,
     shards: GroupMap<Shard>,
     own: OwnWatermark,
+    streams: Streams,
+    /// When to ask again for the acknowledgements that replies wait for.
+    acknowledgement_query: ResendTimer,
     hints: Hints,
     /// The watermarks of all origins.
     pub watermarks: Watermarks,
@@ -128,18 +135,15 @@ pub struct Shard {
     pub holdings: Unresolved,
     /// Waiting causal and eventual requests.
     pub waiting: Waiting,
-    /// For each other replica the number up to which this origin's writes were sent to it.
-    sent: BTreeMap<NodeId, u64>,
-    /// When old unresolved writes were last sent again.
-    sent_to_leader_at: Mono,
-    /// The number up to which this origin's writes were sent to the leader.
-    sent_to_leader_up_to: u64,
-    asked: Mono,
+    /// The progress of each origin that has unresolved writes here.
+    oldest: BTreeMap<Origin, retransmit::Oldest>,
+    /// When to ask again for what requests wait for, or about writes that were left behind.
+    query: ResendTimer,
     /// Since when the shard lists this origin, as reported by its leader after the local replica
     /// was removed.
     listed: Option<Timestamp>,
-    /// When each replica was last asked for earlier writes, because its message left a gap.
-    asked_of: BTreeMap<NodeId, Mono>,
+    /// When each replica may be told again that its message left a gap.
+    gap_reports: BTreeMap<NodeId, ResendTimer>,
     gc_floor: gc_floor::FloorCollection,
     leftovers: closed_origins::Leftovers,
     too_early: lost_writes::TooEarly,
@@ -180,6 +184,8 @@ impl Tentative {
             journal,
             shards,
             own,
+            streams: Streams::default(),
+            acknowledgement_query: ResendTimer::default(),
             hints: Hints::new(Origin::hints_of_data_dir(node, data_dir_number)),
             watermarks: Watermarks::default(),
             to_complete: PendingWatermarks::default(),
@@ -283,7 +289,7 @@ impl Tentative {
 
     /// When the oldest unresolved write arrived, apart from hints.
     pub(crate) fn oldest_since(&self) -> Option<Mono> {
-        self.shards.values().flat_map(|shard| shard.holdings.waiting()).map(|(_, since)| since).min()
+        self.shards.values().flat_map(|shard| shard.holdings.oldest()).map(|held| held.since).min()
     }
 
     /// The number of hints.

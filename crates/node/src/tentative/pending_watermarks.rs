@@ -20,6 +20,7 @@ use super::{Tentative, TentativeContext};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::ShardMachine;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
@@ -27,13 +28,8 @@ use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::{MAX_UNRESOLVED_SHARDS, MAX_WATERMARKS_PER_ORIGIN};
 use proto::peer::Message;
 use proto::tentative::{Origin, PendingWatermark, Watermark};
-use proto::time::Mono;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-/// How often a node asks the leaders of shards of which it has no replica.
-const QUERY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The incomplete watermarks that this node has received.
 #[derive(Debug, Default)]
@@ -43,7 +39,8 @@ pub(super) struct PendingWatermarks {
     /// Reports from the leaders of other shards: the number up to which all writes are resolved,
     /// and by when.
     resolved: BTreeMap<(GroupId, Origin), (u64, Timestamp)>,
-    asked: Mono,
+    /// When to ask the leaders of shards without a local replica again.
+    query: ResendTimer,
 }
 
 impl PendingWatermarks {
@@ -123,10 +120,8 @@ impl Tentative {
             all.retain(|pending| pending.watermark.number > watermarks.newest_of(*origin));
             !all.is_empty()
         });
-        let is_due = ctx.now.mono - to_complete.asked >= QUERY_INTERVAL;
-        if is_due {
-            to_complete.asked = ctx.now.mono;
-        }
+        let timeout = ctx.outbox.round_trips().request_timeout(ctx.outbox.me());
+        let is_due = to_complete.query.poll(ctx.now.mono, timeout);
         let last = if is_due { last_watermarks(ctx, watermarks) } else { Vec::new() };
         let away = to_complete.pending.iter().filter(|(origin, _)| !ctx.outbox.reaches(origin.node));
         // The newest complete watermark of each origin is sufficient.

@@ -5,6 +5,9 @@
 //! origins until none has a write that can be next. A write that arrived early need not be sent
 //! again.
 //!
+//! The leader's own writes wait until it has sent them to a quorum, so that no append overtakes an
+//! earlier write of this origin in another shard.
+//!
 //! `replicate` and `retransmit` deliver the writes to the leader.
 
 use super::lost_writes::Present;
@@ -19,6 +22,7 @@ impl Tentative {
     /// If this node leads the shard, proposes every held write whose predecessors are proposed.
     pub(super) fn propose_held(&self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(shard) = self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()) else { return };
+        let unsent = self.first_unsent_to_quorum(ctx, id);
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
         let (marks, wall_ms) = (machine.arbitration.marks(), ctx.now.wall_ms);
         let mut moved = true;
@@ -26,7 +30,7 @@ impl Tentative {
             for origin in shard.holdings.origins() {
                 while let Some(held) = shard.holdings.next(origin, leader_state.newest_tentative(origin, marks))
                     // A write of another origin was durable there before it was sent.
-                    && (held.is_durable || origin != self.origin)
+                    && (origin != self.origin || held.is_durable && held.operation.dot.number < unsent)
                     && leader_state.takes_tentative(&held.operation, marks)
                     && ctx.clock.merge_reported(held.operation.dep_hlc, wall_ms)
                     && let Some(time) = ctx.clock.admit_operation(held.operation.time, wall_ms)
@@ -37,6 +41,30 @@ impl Tentative {
                 }
             }
         }
+    }
+
+    /// The number of this origin's first write in a shard that too few followers were sent. One
+    /// that lags does not count, because it could not get the entry, nor any that clients wait for
+    /// behind it.
+    fn first_unsent_to_quorum(&self, ctx: &TentativeContext<'_>, id: GroupId) -> u64 {
+        if !self.streams.has_ready() {
+            return u64::MAX;
+        }
+        let replicas = ctx.routing.replicas(id);
+        let first_unsent = |peer: &NodeId| match ctx.groups.was_sent_all_entries(id, *peer) {
+            true => self.first_unsent(*peer, id).map_or(u64::MAX, |dot| dot.number),
+            false => 0,
+        };
+        let peers =
+            replicas.iter().filter(|peer| **peer != ctx.outbox.me() && ctx.outbox.may_hand_to(**peer));
+        let mut firsts: Vec<u64> = peers.map(first_unsent).collect();
+        firsts.sort_unstable();
+        firsts
+            .into_iter()
+            .rev()
+            .take(ctx.routing.committed_copies(id).saturating_sub(1))
+            .min()
+            .unwrap_or(u64::MAX)
     }
 
     /// Handles writes that another node sent for proposal. Proposes them if this node leads the

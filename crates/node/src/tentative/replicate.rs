@@ -1,14 +1,14 @@
-//! Sends tentative writes to the other replicas and to the leader.
+//! Sends tentative writes to the other replicas, and receives theirs.
 //!
-//! A write is sent as soon as it is durable here. Its origin sends it to each replica of the shard,
-//! with the number up to which nothing is missing. The leader among them proposes it. A receiver
-//! that lacks earlier writes requests them, and any node then sends those that it holds, of every
-//! origin, in the same order. `retransmit` handles lost messages.
+//! A write is sent once it is durable here and the peer's window has room (`streams`). Its origin
+//! sends it to each replica of the shard, with the number up to which nothing is missing. The
+//! leader among them proposes it. A receiver that lacks earlier writes requests them. `retransmit`
+//! handles lost messages, and origins that are silent.
 //!
 //! Every message here can be duplicated. Receivers compare numbers, the leader enforces predecessor
 //! order, and the state machine resolves each number once.
 
-use super::weak_requests::QUERY_INTERVAL;
+use super::streams::StreamId;
 use super::{Pending, PendingReply, Tentative, TentativeContext, Unresolved, hints};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
@@ -24,8 +24,6 @@ use std::collections::BTreeSet;
 
 /// The largest number of a tentative write. A token has six bytes for it.
 pub const LAST_NUMBER: u64 = (1 << 48) - 1;
-/// About how many bytes of writes one message carries.
-pub(super) const MESSAGE_BYTES: usize = 1024 * 1024;
 
 /// Consecutive writes of one origin, as carried by a message.
 pub(crate) struct WriteBatch {
@@ -76,7 +74,7 @@ impl Tentative {
             }
         }
         for group in hinted {
-            self.send_hints(ctx, group, false);
+            self.send_hints(ctx, group);
         }
         for (group, origin) in heard {
             let Some(shard) = self.shards.get(&group) else { continue };
@@ -84,12 +82,15 @@ impl Tentative {
             ctx.outbox.send(origin.node, Message::TentativeStored { group, origin, number });
         }
 
-        for (group, origin) in touched {
-            ctx.dirty.insert(group);
-            if origin == self.origin {
-                self.send_to_replicas(ctx, group);
-                self.send_to_leader(ctx, group, origin, true);
+        for (group, origin) in &touched {
+            ctx.dirty.insert(*group);
+            if *origin == self.origin {
+                self.wake_streams(ctx, *group);
             }
+        }
+        self.send_streams(ctx);
+        for (group, _) in touched.iter().filter(|(_, origin)| *origin == self.origin) {
+            self.propose_held(ctx, *group);
         }
 
         self.send_ready_replies(ctx);
@@ -129,51 +130,64 @@ impl Tentative {
         });
     }
 
-    /// Sends this origin's writes to the other replicas of the shard, as far as they were not sent
-    /// yet.
-    pub(super) fn send_to_replicas(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let (own, me) = (self.own(), ctx.outbox.me());
-        let leader = ctx.routing.group_leader(id).map(|(_, leader)| leader);
-        let Some(shard) = self.shards.get_mut(&id) else { return };
-        for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
-            if !ctx.outbox.reaches(peer) {
-                continue;
-            }
-            let sent = shard.sent.get(&peer).copied().unwrap_or(0);
-            let operations = shard.holdings.after(own.origin, sent, MESSAGE_BYTES);
-            let Some(newest) = operations.last().map(|operation| operation.dot.number) else { continue };
-            shard.sent.insert(peer, newest);
-            if leader == Some(peer) && sent <= shard.sent_to_leader_up_to {
-                // The leader proposes the writes that it receives here. Only those that it received
-                // before it led are sent to it once more.
-                shard.sent_to_leader_up_to = shard.sent_to_leader_up_to.max(newest);
-            }
-            ctx.outbox.send(peer, held(id, own, operations, &shard.holdings, &Dots::NONE));
+    /// Whether writes or hints wait for room in a send window.
+    pub(crate) fn has_unsent(&self) -> bool {
+        self.streams.has_ready() || self.hints.wait_for_room
+    }
+
+    /// Sends as many of them as the windows allow.
+    pub(crate) fn send_unsent(&mut self, ctx: &mut TentativeContext<'_>) {
+        for group in self.send_streams(ctx) {
+            self.propose_held(ctx, group);
+        }
+        if self.hints.wait_for_room {
+            self.resend_hints(ctx);
         }
     }
 
-    /// Sends unresolved writes of one origin to the leader, for proposal: all of them, or only
-    /// `new` ones.
-    pub(super) fn send_to_leader(
-        &mut self,
-        ctx: &mut TentativeContext<'_>,
-        id: GroupId,
-        origin: Origin,
-        new: bool,
-    ) {
-        let Some(shard) = self.shards.get_mut(&id) else { return };
-        let Some((_, leader)) = ctx.routing.group_leader(id) else { return };
-        if !ctx.outbox.reaches(leader) {
-            return;
-        }
-        let from = if new { shard.sent_to_leader_up_to } else { 0 };
-        let operations = shard.holdings.after(origin, from, MESSAGE_BYTES);
-        if let Some(last) = operations.last() {
-            if origin == self.origin {
-                shard.sent_to_leader_up_to = last.dot.number;
+    /// The first write of this origin in a shard that waits for room in the window of `peer`.
+    pub(crate) fn first_unsent(&self, peer: NodeId, group: GroupId) -> Option<Dot> {
+        let sent = self.streams.ready_after(StreamId { peer, origin: self.origin, group })?;
+        self.shards.get(&group)?.holdings.run(self.origin, sent).next().map(|operation| operation.dot)
+    }
+
+    /// Readies the streams of this origin's writes in a shard, for the replicas that lack some.
+    pub(super) fn wake_streams(&mut self, ctx: &TentativeContext<'_>, id: GroupId) {
+        let origin = self.origin;
+        let Some(shard) = self.shards.get(&id).filter(|shard| shard.holdings.holds(origin)) else { return };
+        let newest = shard.holdings.last_number(origin);
+        for &peer in ctx.routing.replicas(id) {
+            if peer != ctx.outbox.me() && ctx.outbox.reaches(peer) {
+                self.streams.wake(StreamId { peer, origin, group: id }, newest, ctx.now.mono);
             }
-            ctx.outbox.send(leader, Message::ProposeTentative { group: id, operations });
         }
+    }
+
+    /// Sends the ready streams as far as the windows allow. Returns the shards of the writes sent.
+    fn send_streams(&mut self, ctx: &mut TentativeContext<'_>) -> Vec<GroupId> {
+        let (own, mut peer, mut groups) = (self.own(), NodeId(0), Vec::new());
+        while let Some(next) = self.streams.ready_peer_after(peer) {
+            let room = ctx.outbox.bulk_room(next);
+            if room == 0 {
+                peer = next;
+                continue;
+            }
+            let holdings = |group| self.shards.get(&group).map(|shard| &shard.holdings);
+            for (StreamId { origin, group, .. }, operations) in
+                self.streams.take(next, room, ctx.now.mono, holdings)
+            {
+                let holdings = &self.shards[&group].holdings;
+                let covered = if origin == own.origin {
+                    own
+                } else {
+                    reached(Mark::PassedOnForAnother);
+                    Dot { origin, number: holdings.covered(origin) }
+                };
+                ctx.outbox.send_bulk(next, held(group, covered, operations, holdings, &Dots::NONE));
+                groups.push(group);
+            }
+        }
+        groups
     }
 
     /// Stores writes received from another node. If this node leads, also proposes them.
@@ -221,11 +235,9 @@ impl Tentative {
     /// leave a gap until this replica has applied more entries.
     fn request_predecessors(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
-        let asked = shard.asked_of.entry(from).or_default();
-        if ctx.now.mono - *asked >= QUERY_INTERVAL {
-            *asked = ctx.now.mono;
-            let covered = shard.holdings.all_covered();
-            ctx.outbox.send(from, Message::TentativeWanted { group: id, covered });
+        let timeout = ctx.outbox.round_trips().reply_timeout(from);
+        if shard.gap_reports.entry(from).or_default().poll(ctx.now.mono, timeout) {
+            self.report_missing(ctx, from, id);
         }
     }
 
@@ -260,21 +272,30 @@ impl Tentative {
         true
     }
 
-    /// Sends another replica the writes after the numbers that it has.
+    /// Handles a replica's report of the numbers up to which it has the writes of a shard.
     pub(crate) fn wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, has: &Dots) {
-        let own = self.own();
+        let (own, now) = (self.own(), ctx.now.mono);
         let Some(shard) = self.shards.get(&id) else { return };
         let mut known = shard.holdings.all_covered();
         known.retain(|dot| dot.origin != own.origin);
         known.add(own);
-        let Some(machine) = ctx.groups.shard(id) else { return };
-        let marks = machine.arbitration.marks();
         // No reader sees hints before they are resolved, so only the log needs them.
-        let lacks =
-            |dot: &Dot| !dot.origin.is_hints() && dot.origin.node != from && dot.number > has.of(dot.origin);
-        for dot in known.iter().filter(lacks) {
-            let operations = shard.holdings.after(dot.origin, has.of(dot.origin), MESSAGE_BYTES);
-            ctx.outbox.send(from, held(id, dot, operations, &shard.holdings, marks));
+        for dot in known.iter().filter(|dot| !dot.origin.is_hints()) {
+            let (origin, newest) = (dot.origin, shard.holdings.last_number(dot.origin));
+            let stream = StreamId { peer: from, origin, group: id };
+            if shard.holdings.holds(origin) && shard.forwards(origin, now, ctx.outbox) {
+                self.streams.reported(stream, has.of(origin).min(newest), now, ctx.outbox);
+                self.streams.wake(stream, newest, now);
+            }
+            // Without writes to send, the peer may still learn that it lacks none.
+            if dot.number > has.of(origin)
+                && origin.node != from
+                && shard.holdings.run(origin, has.of(origin)).next().is_none()
+                && let Some(machine) = ctx.groups.shard(id)
+            {
+                ctx.outbox
+                    .send(from, held(id, dot, Vec::new(), &shard.holdings, machine.arbitration.marks()));
+            }
         }
     }
 
@@ -290,6 +311,7 @@ impl Tentative {
         let own = self.origin;
         let Some(shard) = self.shards.get_mut(&id).filter(|_| origin == own) else { return };
         if shard.holdings.acknowledge(from, number) {
+            self.streams.acknowledged(StreamId { peer: from, origin, group: id }, number);
             self.send_ready_replies(ctx);
         }
     }
@@ -343,7 +365,7 @@ pub(super) fn invalid_write_message(id: GroupId) -> String {
 /// Builds the message that carries writes of one origin, with the number that the receiver must
 /// have and the number up to which it is then covered. If there are no writes, `marks` account for
 /// those that were resolved and never held here.
-pub(super) fn held(
+fn held(
     group: GroupId,
     covered: Dot,
     operations: Vec<SharedOperation>,

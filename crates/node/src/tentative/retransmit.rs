@@ -1,40 +1,62 @@
-//! Detects lost messages about tentative writes and resends them.
+//! Detects lost messages about tentative writes. `streams` resends the writes.
 //!
-//! * A replica that lacks earlier writes requests them (`TentativeWanted`).
-//! * An origin resends its writes to a peer that has not acknowledged them.
-//! * If they were resolved in the meantime, the origin requests again the acknowledgements that a
-//!   reply waits for.
-//! * Any other holder sends long-unresolved writes to the other replicas and the leader, because
-//!   their origin may be partitioned.
+//! * A replica that lacks earlier writes reports how far it has them (`TentativeWanted`).
+//! * If the oldest unresolved write of an origin makes no progress, its holder *probes* the other
+//!   replicas: it sends a message without writes, which a replica that lacks some reports as a gap.
+//! * A holder forwards another origin's writes only while that origin is silent, or has long failed
+//!   to get them resolved.
+//! * An origin also probes a replica whose acknowledgement a reply waits for.
+//! * A leader that cannot hold a write gets it for proposal only (`ProposeTentative`).
 //!
 //! Every message here can be duplicated. Receivers compare numbers, the leader enforces predecessor
 //! order, and the state machine resolves each number once.
 
-use super::replicate::{MESSAGE_BYTES, held};
-use super::weak_requests::QUERY_INTERVAL;
-use super::{JOURNAL, Tentative, TentativeContext};
+use super::streams::StreamId;
+use super::{JOURNAL, Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
-use proto::ids::{GroupId, NodeId};
+use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
+use proto::ids::{GroupId, NodeId, Term};
 use proto::peer::Message;
-use proto::tentative::{Dot, Dots, Origin, Watermark};
+use proto::tentative::{Origin, Watermark};
+use proto::time::Mono;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-/// How long an origin waits before resending unresolved writes to the leader and to peers that have
-/// not acknowledged them.
-pub(super) const OWN_RESEND_INTERVAL: Duration = Duration::from_millis(100);
-/// The same delay for any other holder.
-const RELAY_RESEND_INTERVAL: Duration = Duration::from_millis(300);
+/// After this many timeouts without progress, a holder no longer relies on a live origin. That node
+/// may have lost the writes with its data directory.
+const TIMEOUTS_BEFORE_FORWARDING: u32 = 4;
+/// About how many bytes of writes a leader gets at once for proposal only.
+const PROPOSAL_BYTES: usize = 256 * 1024;
+
+/// The oldest unresolved write of one origin in one shard.
+#[derive(Debug)]
+pub(super) struct Oldest {
+    number: u64,
+    leader: Option<(Term, NodeId)>,
+    /// Since when it has been the oldest under that leader.
+    since: Mono,
+    probe: ResendTimer,
+    /// When it was last sent for proposal only.
+    submitted_at: Option<Mono>,
+}
+
+impl Shard {
+    /// Whether this node sends the writes of `origin` to replicas that lack them.
+    pub(super) fn forwards(&self, origin: Origin, now: Mono, outbox: &Outbox) -> bool {
+        let timeout = TIMEOUTS_BEFORE_FORWARDING * outbox.round_trips().request_timeout(origin.node);
+        origin.node == outbox.me()
+            || !outbox.may_hand_to(origin.node)
+            || self.oldest.get(&origin).is_some_and(|oldest| now - oldest.since >= timeout)
+    }
+}
 
 impl Tentative {
     /// Handles a new link: both sides exchange which writes they are missing.
     pub(crate) fn link_up(&mut self, ctx: &mut TentativeContext<'_>, node: NodeId) {
-        for (id, shard) in self.shards.iter_mut() {
-            if ctx.routing.replicas(*id).contains(&node) {
-                shard.sent.insert(node, shard.holdings.acknowledged(node));
-                let covered = shard.holdings.all_covered();
-                ctx.outbox.send(node, Message::TentativeWanted { group: *id, covered });
-            }
+        let shared = self.shards.keys().copied().filter(|id| ctx.routing.replicas(*id).contains(&node));
+        for id in shared.collect::<Vec<_>>() {
+            self.report_missing(ctx, node, id);
+            self.wake_streams(ctx, id);
         }
         let watermarks: Vec<Watermark> = self.watermarks.newest().collect();
         if !watermarks.is_empty() {
@@ -43,20 +65,32 @@ impl Tentative {
         self.resend_hints(ctx);
     }
 
+    /// Handles the loss of the frames to a node. It gets this origin's unacknowledged writes again.
+    pub(crate) fn link_broke(&mut self, node: NodeId) {
+        self.streams.link_broke(node, |id| {
+            let shard = self.shards.get(&id.group).filter(|_| id.origin == self.origin)?;
+            Some(shard.holdings.acknowledged(node))
+        });
+        self.hints.link_broke(node);
+    }
+
     /// Runs retransmissions and periodic maintenance. Called once per tick.
     pub(crate) fn tick(&mut self, ctx: &mut TentativeContext<'_>) {
         let now = ctx.now.mono;
+        self.streams.tick(ctx.outbox, |id| {
+            ctx.routing.replicas(id.group).contains(&id.peer)
+                && self.shards.get(&id.group).is_some_and(|shard| shard.holdings.holds(id.origin))
+        });
         let ids: Vec<GroupId> = self.shards.keys().copied().collect();
         for id in ids {
             self.collect_floor(ctx, id);
             self.close_lost_origins(ctx, id);
             self.drop_overdue(ctx, id);
+            self.wake_streams(ctx, id);
             self.propose_held(ctx, id);
-            self.resend_overdue(ctx, id);
+            self.probe_overdue(ctx, id);
             let shard = &self.shards[&id];
-            if (!shard.waiting.is_empty() || ctx.groups.has_reads_with_dots(id))
-                && now - shard.asked >= QUERY_INTERVAL
-            {
+            if (!shard.waiting.is_empty() || ctx.groups.has_reads_with_dots(id)) && shard.query.is_due(now) {
                 self.request_missing(ctx, id);
             }
         }
@@ -72,76 +106,99 @@ impl Tentative {
         self.tidy(ctx.log, ctx.takes_entries, outgrown, |group| snapshots.durable(group));
     }
 
-    /// Sends writes that have long been unresolved to the leader and to the other replicas again.
-    fn resend_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let (now, own) = (ctx.now.mono, self.origin);
+    /// Probes the replicas of a shard for each origin whose oldest write makes no progress.
+    fn probe_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        let (now, me) = (ctx.now.mono, ctx.outbox.me());
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
-        if now - shard.sent_to_leader_at < OWN_RESEND_INTERVAL || shard.holdings.is_empty() {
+        shard.oldest.retain(|origin, _| shard.holdings.holds(*origin));
+        if shard.holdings.is_empty() {
             return;
         }
-        shard.sent_to_leader_at = now;
-        let resend_interval =
-            |origin: Origin| if origin == own { OWN_RESEND_INTERVAL } else { RELAY_RESEND_INTERVAL };
-        let waiting = shard.holdings.waiting();
-        let old: Vec<Origin> = waiting
-            .filter(|(origin, since)| now - *since >= resend_interval(*origin))
-            .map(|(origin, _)| origin)
-            .collect();
-        for origin in old {
-            self.send_to_leader(ctx, id, origin, false);
-            self.repeat(ctx, id, origin);
+        // The timers start again when a silent leader returns.
+        let leader = ctx.routing.group_leader(id).filter(|(_, node)| ctx.outbox.may_hand_to(*node));
+        let timeout = ctx.outbox.round_trips().request_timeout(leader.map_or(me, |(_, node)| node));
+        // Such a leader counts the arrivals of a write to find its predecessors lost
+        // (`lost_writes`).
+        let may_be_recovered =
+            ctx.groups.shard(id).is_none_or(|machine| machine.rebuilds.was_force_recovered());
+        for (origin, number) in shard
+            .holdings
+            .oldest()
+            .map(|held| (held.operation.dot.origin, held.operation.dot.number))
+            .collect::<Vec<_>>()
+        {
+            if shard.oldest.get(&origin).is_none_or(|known| (known.number, known.leader) != (number, leader))
+            {
+                let probe = ResendTimer::started(now, timeout);
+                shard.oldest.insert(origin, Oldest { number, leader, since: now, probe, submitted_at: None });
+            }
+            let forwards = may_be_recovered || shard.forwards(origin, now, ctx.outbox);
+            let Some(oldest) =
+                shard.oldest.get_mut(&origin).filter(|known| forwards && known.probe.is_due(now))
+            else {
+                continue;
+            };
+            match may_be_recovered {
+                true => oldest.probe.start(now, timeout),
+                false => oldest.probe.back_off(now, timeout),
+            }
+            for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
+                let sent =
+                    self.streams.sent(StreamId { peer, origin, group: id }).filter(|_| origin == self.origin);
+                ctx.outbox
+                    .send(peer, probe(id, origin, sent.unwrap_or_else(|| shard.holdings.covered(origin))));
+            }
+            let Some((_, leader)) = leader else { continue };
+            let cannot_hold = may_be_recovered
+                || !ctx.routing.replicas(id).contains(&leader)
+                || self.streams.is_refused(StreamId { peer: leader, origin, group: id });
+            if cannot_hold
+                && oldest.submitted_at.is_none_or(|at| ctx.outbox.has_delivered(leader, at))
+                && ctx.outbox.bulk_room(leader) > 0
+            {
+                oldest.submitted_at = Some(now);
+                let operations = shard.holdings.after(origin, 0, PROPOSAL_BYTES);
+                ctx.outbox.send_bulk(leader, Message::ProposeTentative { group: id, operations });
+            }
         }
     }
 
-    /// Sends the unresolved writes of one origin to the other replicas again.
-    fn repeat(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, origin: Origin) {
-        let (own, me) = (self.own(), ctx.outbox.me());
-        if origin == own.origin {
-            let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
-            for (peer, sent) in &mut shard.sent {
-                *sent = shard.holdings.acknowledged(*peer);
-            }
-            return self.send_to_replicas(ctx, id);
-        }
-        let shard = &self.shards[&id];
-        let dot = Dot { origin, number: shard.holdings.covered(origin) };
-        for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me && **peer != origin.node) {
-            if ctx.outbox.reaches(peer) {
-                let operations = shard.holdings.after(origin, 0, MESSAGE_BYTES);
-                if !operations.is_empty() {
-                    reached(Mark::PassedOnForAnother);
-                    ctx.outbox.send(peer, held(id, dot, operations, &shard.holdings, &Dots::NONE));
-                }
-            }
-        }
-    }
-
-    /// Requests lost acknowledgements that a reply waits for.
-    ///
-    /// No node resends a resolved write. But a replica that has applied or holds the write
-    /// acknowledges it when it receives this origin's newest number again.
+    /// Probes the replicas whose acknowledgement a reply waits for. One that holds or has applied
+    /// the write acknowledges it again.
     fn request_acknowledgements(&mut self, ctx: &mut TentativeContext<'_>) {
-        let (own, me) = (self.own(), ctx.outbox.me());
-        let mut resolved: BTreeMap<GroupId, u64> = BTreeMap::new();
+        let mut awaited: BTreeMap<GroupId, u64> = BTreeMap::new();
         for waiting in self.pending_replies.iter().filter(|waiting| waiting.required_replicas > 1) {
-            let dot = Dot { number: waiting.number, ..own };
-            let shard = self.shards.get(&waiting.group);
-            if shard.is_some_and(|shard| shard.holdings.get(dot).is_none()) {
-                let newest = resolved.entry(waiting.group).or_default();
-                *newest = dot.number.max(*newest);
+            if waiting.number <= self.durable {
+                awaited.entry(waiting.group).or_insert(waiting.number);
             }
         }
-        for (id, number) in resolved {
-            let shard = &self.shards[&id];
-            let Some(machine) = ctx.groups.shard(id) else { continue };
-            let told = held(id, own, Vec::new(), &shard.holdings, machine.arbitration.marks());
+        let (now, me, timeout) =
+            (ctx.now.mono, ctx.outbox.me(), ctx.outbox.round_trips().broadcast_timeout());
+        if awaited.is_empty() {
+            return self.acknowledgement_query.start(now, timeout);
+        }
+        if !self.acknowledgement_query.poll(now, timeout) {
+            return;
+        }
+        for (id, number) in awaited {
+            let Some(shard) = self.shards.get(&id) else { continue };
             for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
                 if shard.holdings.acknowledged(peer) < number {
                     reached(Mark::CopiesAskedForAgain);
-                    ctx.outbox.send(peer, told.clone());
+                    ctx.outbox.send(peer, probe(id, self.origin, number));
                 }
             }
         }
+    }
+
+    /// Tells a replica up to which numbers this node has the writes of a shard.
+    pub(super) fn report_missing(&self, ctx: &mut TentativeContext<'_>, to: NodeId, id: GroupId) {
+        let Some(shard) = self.shards.get(&id) else { return };
+        let mut covered = shard.holdings.all_reached();
+        if let Some(machine) = ctx.groups.shard(id) {
+            covered.join(machine.arbitration.marks());
+        }
+        ctx.outbox.send(to, Message::TentativeWanted { group: id, covered });
     }
 
     /// Requests the missing dependencies of waiting requests: a later safe time from the leader,
@@ -151,12 +208,10 @@ impl Tentative {
         let lacks_for_strong_reads = ctx.groups.has_reads_with_dots(id);
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let (wanted, lacks) = shard.waiting.wants();
-        let lacks = lacks || lacks_for_strong_reads;
-        shard.asked = now;
-        if lacks {
-            let covered = shard.holdings.all_covered();
+        shard.query.start(now, ctx.outbox.round_trips().broadcast_timeout());
+        if lacks || lacks_for_strong_reads {
             for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
-                ctx.outbox.send(peer, Message::TentativeWanted { group: id, covered: covered.clone() });
+                self.report_missing(ctx, peer, id);
             }
         }
         let is_behind = ctx.groups.shard(id).is_some_and(|machine| wanted > machine.safe_time());
@@ -167,4 +222,10 @@ impl Tentative {
             ctx.outbox.send(view.leader.node(), Message::TimeWanted { group: id, at: wanted });
         }
     }
+}
+
+/// A message that claims nothing. Its receiver acknowledges the writes of `origin` if it has them
+/// up to `number`, and reports a gap otherwise.
+fn probe(group: GroupId, origin: Origin, number: u64) -> Message {
+    Message::ReplicateTentative { group, origin, after: number, operations: Vec::new(), covered: number }
 }

@@ -21,6 +21,7 @@ use proto::ops::Write;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -41,6 +42,8 @@ pub struct UnresolvedWrite {
 #[derive(Debug, Default)]
 struct OriginWrites {
     operations: BTreeMap<u64, UnresolvedWrite>,
+    /// How many of them have each `seen`.
+    seen: BTreeMap<Timestamp, usize>,
     /// Nothing up to this number is missing, but part of it may not be durable yet.
     reached: u64,
     /// Nothing up to this number is missing, and all of it is durable.
@@ -105,6 +108,7 @@ impl Unresolved {
         let origin_writes = self.by_origin.entry(dot.origin).or_default();
         origin_writes.reached = origin_writes.reached.max(dot.number);
         origin_writes.last = origin_writes.last.max(dot.number);
+        *origin_writes.seen.entry(operation.seen).or_default() += 1;
         origin_writes
             .operations
             .insert(dot.number, UnresolvedWrite { operation, at, since: now, is_durable });
@@ -166,6 +170,11 @@ impl Unresolved {
             .iter()
             .map(|(origin, origin_writes)| Dot { origin: *origin, number: origin_writes.covered })
             .collect()
+    }
+
+    /// The same, including the writes that are not durable yet.
+    pub fn all_reached(&self) -> Dots {
+        self.origins().map(|origin| Dot { origin, number: self.reached(origin) }).collect()
     }
 
     /// Marks the write with this dot as durable.
@@ -287,24 +296,28 @@ impl Unresolved {
         }
     }
 
-    /// The durable writes of an origin after this number, in their order, up to about `bytes`. They
-    /// have no gap between them.
-    pub fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<SharedOperation> {
-        let mut found = Vec::new();
-        let mut left = bytes;
-        let Some(origin_writes) = self.by_origin.get(&origin) else { return found };
+    /// The durable writes of an origin after this number, in their order. They have no gap between
+    /// them.
+    pub fn run(&self, origin: Origin, number: u64) -> impl Iterator<Item = &SharedOperation> {
+        let later =
+            self.by_origin.get(&origin).map(|origin_writes| origin_writes.operations.range(number + 1..));
         let mut before = None;
-        for (_, held) in origin_writes.operations.range(number + 1..) {
+        later.unwrap_or_default().map_while(move |(number, held)| {
             // This node never held the write in between. The receiver must not skip that gap.
-            let follows = before.is_none_or(|before| held.operation.predecessor == before);
-            if !held.is_durable || left == 0 || !follows {
-                break;
-            }
-            before = Some(held.operation.dot.number);
-            left = left.saturating_sub(weight(&held.operation));
-            found.push(held.operation.clone());
-        }
-        found
+            let follows = before.replace(*number).is_none_or(|before| held.operation.predecessor == before);
+            (held.is_durable && follows).then_some(&held.operation)
+        })
+    }
+
+    /// The start of that run, up to about `bytes`.
+    pub fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<SharedOperation> {
+        let mut left = bytes;
+        let fits = |operation: &&SharedOperation| {
+            let has_room = left > 0;
+            left = left.saturating_sub(weight(operation));
+            has_room
+        };
+        self.run(origin, number).take_while(fits).cloned().collect()
     }
 
     /// The number of the newest write of an origin that is here, or was.
@@ -312,18 +325,16 @@ impl Unresolved {
         self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.last)
     }
 
-    /// The origins with held writes, each with the arrival time of its oldest write. Omits origins
-    /// whose oldest write is not durable yet.
-    pub fn waiting(&self) -> impl Iterator<Item = (Origin, Mono)> + '_ {
-        self.by_origin.iter().filter_map(|(origin, origin_writes)| {
-            let (_, held) = origin_writes.operations.first_key_value()?;
-            held.is_durable.then_some((*origin, held.since))
-        })
+    /// The oldest held write of each origin, if it is durable.
+    pub fn oldest(&self) -> impl Iterator<Item = &UnresolvedWrite> {
+        let firsts =
+            self.by_origin.values().filter_map(|origin_writes| origin_writes.operations.values().next());
+        firsts.filter(|held| held.is_durable)
     }
 
     /// The lowest `seen` of this origin's writes that are held here.
     pub fn least_seen(&self, origin: Origin) -> Option<Timestamp> {
-        self.by_origin.get(&origin)?.operations.values().map(|held| held.operation.seen).min()
+        self.by_origin.get(&origin)?.seen.keys().next().copied()
     }
 
     /// The predecessor of the next write of this origin.
@@ -350,6 +361,12 @@ impl Unresolved {
             {
                 let (number, held) = first.remove_entry();
                 let dot = Dot { origin: *origin, number };
+                if let Entry::Occupied(mut count) = origin_writes.seen.entry(held.operation.seen) {
+                    *count.get_mut() -= 1;
+                    if *count.get() == 0 {
+                        count.remove();
+                    }
+                }
                 self.count -= 1;
                 self.bytes -= weight(&held.operation);
                 for key in held.operation.write.keys() {
@@ -447,7 +464,9 @@ mod tests {
         holdings.durable(dot(2, 7));
         let marks = dots(&[dot(2, 4)]);
         assert_eq!(shown(&holdings, &marks, None), [7], "the state has the other");
+        assert_eq!(holdings.least_seen(origin(2)), Some(Timestamp(4)));
         assert_eq!(holdings.prune(&marks), [dot(2, 4)]);
+        assert_eq!(holdings.least_seen(origin(2)), Some(Timestamp(7)));
         assert_eq!((holdings.len(), holdings.newest_of(origin(2), &marks)), (1, 7));
     }
 

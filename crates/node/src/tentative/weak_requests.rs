@@ -39,8 +39,6 @@ use std::time::Duration;
 const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long an eventual write waits for the outcome of a batch.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
-/// How long a replica waits before requesting missing dependencies again.
-pub(super) const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A causal or eventual request.
 #[derive(Debug)]
@@ -222,7 +220,7 @@ impl Tentative {
         still.append(&mut shard.waiting.requests);
         shard.waiting.requests = still;
         (shard.waiting.wanted, shard.waiting.lacks) = (wanted, lacks);
-        if news || now - shard.asked >= QUERY_INTERVAL {
+        if news || shard.query.is_due(now) {
             self.request_missing(ctx, id);
         }
     }

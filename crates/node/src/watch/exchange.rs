@@ -2,6 +2,7 @@
 //! repeats them, and notices a shard that stays silent.
 
 use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId, Term};
 use proto::limits::MAX_WATCH_SILENCE_MS;
@@ -13,8 +14,6 @@ use std::time::Duration;
 
 /// How long a leader holds a pull for which it has no changes.
 pub(super) const HOLD: Duration = Duration::from_millis(800);
-/// A pull is repeated after this long, not counting `HOLD`.
-const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The shards that have keys of a scope.
 pub(super) fn groups_of(scope: &Scope, routing: &Routing) -> Vec<GroupId> {
@@ -34,7 +33,7 @@ struct OpenPull {
     /// Since when the shard owes a reply.
     since: Mono,
     /// The leader that it was last sent to, and when to send it again.
-    sent: Option<((Term, NodeId), Mono)>,
+    sent: Option<((Term, NodeId), ResendTimer)>,
 }
 
 impl Exchange {
@@ -74,11 +73,13 @@ impl Exchange {
     ) {
         for (&group, open) in &mut self.0 {
             let Some(leader) = routing.group_leader(group) else { continue };
-            if open.sent.is_some_and(|(to, again)| to == leader && now < again) {
+            if open.sent.is_some_and(|(to, timer)| to == leader && !timer.is_due(now)) {
                 continue;
             }
             let is_held = open.sent.is_none() && matches!(open.kind, PullKind::Changes { wanted: None, .. });
-            open.sent = Some((leader, now + RETRY_INTERVAL + if is_held { HOLD } else { Duration::ZERO }));
+            let timeout =
+                outbox.round_trips().request_timeout(leader.1) + if is_held { HOLD } else { Duration::ZERO };
+            open.sent = Some((leader, ResendTimer::started(now, timeout)));
             outbox.send(
                 leader.1,
                 Message::Pull { group, id, pull: Pull { scope: scope.clone(), kind: open.kind } },

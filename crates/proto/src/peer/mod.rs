@@ -189,7 +189,7 @@ pub enum Message {
         /// With these, the receiver lacks nothing of this origin in this shard up to this number.
         covered: u64,
     },
-    /// The sender is covered up to these dots and needs the writes after them. It repeats this
+    /// The sender lacks nothing up to these dots and needs the writes after them. It repeats this
     /// until it lacks nothing.
     TentativeWanted {
         /// The shard.
@@ -207,8 +207,8 @@ pub enum Message {
         /// The number.
         number: u64,
     },
-    /// Tentative writes for the group's leader to propose. This is idempotent; the sender repeats
-    /// it until they are resolved.
+    /// Tentative writes that the group's leader should propose without holding them. This is
+    /// idempotent.
     ProposeTentative {
         /// The shard.
         group: GroupId,
@@ -451,5 +451,16 @@ pub enum Message {
         id: PullId,
         /// The reply.
         pulled: Pulled,
+    },
+    /// Asks for a `Pong`, which shows that the sender's earlier frames have left the link
+    /// (`Versions::PINGS`).
+    Ping {
+        /// The sender's monotonic clock.
+        sent_ns: u64,
+    },
+    /// The immediate reply to a ping.
+    Pong {
+        /// The value in the ping.
+        sent_ns: u64,
     },
 }

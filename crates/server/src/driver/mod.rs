@@ -292,6 +292,7 @@ impl Driver {
                 }
                 LinkEvent::Down(node) => self.worker.core.step(now, Input::LinkDown { node }),
                 LinkEvent::Busy(node) => self.worker.core.step(now, Input::Busy(Busy::Peer(node))),
+                LinkEvent::Receiving(node) => self.worker.core.step(now, Input::Busy(Busy::Receiving(node))),
                 LinkEvent::Frame { from, bytes } => {
                     self.worker.resp.trace().received(&bytes);
                     self.worker.core.step(now, Input::Frame { from, bytes });

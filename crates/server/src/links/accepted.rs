@@ -32,6 +32,8 @@ pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 const TRANSIENT_IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Bytes read from one link before the others have their turn.
 const READ_PER_TURN_BYTES: usize = 1024 * 1024;
+/// How often a frame that is still arriving is reported.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(25);
 const HEARTBEAT: &[u8] = &[0];
 
 /// One accepted connection.
@@ -55,15 +57,19 @@ pub(super) struct Accepted {
     opening: Opening,
     buffer: BytesMut,
     last_heartbeat: Mono,
+    /// When a frame was last completed, or reported as arriving.
+    last_progress: Mono,
 }
 
-/// A complete incoming message.
+/// What has arrived.
 #[derive(Debug)]
 pub(super) enum Incoming {
     /// The handshake is done.
     Authenticated(Hello),
     /// A whole frame, not decoded.
     Frame(Bytes),
+    /// More bytes of a frame that takes long to arrive.
+    PartOfFrame,
     /// A bootstrap message.
     Bootstrap(Box<BootstrapMessage>),
     /// A fault request.
@@ -102,6 +108,7 @@ impl Accepted {
             buffer: BytesMut::new(),
             last_received: now,
             last_heartbeat: now,
+            last_progress: now,
         }
     }
 
@@ -133,10 +140,19 @@ impl Accepted {
             read += n;
             if self.swallowed.is_none() {
                 self.buffer.extend_from_slice(&scratch[..n]);
-                if n > 0 && !self.peer.as_ref().is_some_and(|hello| is_cut(faults, hello)) {
+                let is_alive = n > 0 && !self.peer.as_ref().is_some_and(|hello| is_cut(faults, hello));
+                if is_alive {
                     self.last_received = now;
                 }
+                let unparsed = self.buffer.len();
                 self.parse(faults, &is_cut, &wanted, &mut take)?;
+                let has_frames = self.peer.as_ref().is_some_and(|hello| hello.purpose == Purpose::Frames);
+                if self.buffer.len() < unparsed {
+                    self.last_progress = now;
+                } else if is_alive && has_frames && now - self.last_progress >= PROGRESS_INTERVAL {
+                    self.last_progress = now;
+                    take(faults, Incoming::PartOfFrame);
+                }
             }
             // A short read has emptied the socket: later bytes are a new event.
             self.is_readable =

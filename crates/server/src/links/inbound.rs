@@ -115,6 +115,9 @@ impl Links {
                             bytes,
                         });
                     }
+                    Incoming::PartOfFrame => {
+                        events.push(LinkEvent::Receiving(from.expect("frames follow the handshake")));
+                    }
                     Incoming::Bootstrap(message) => events.push(LinkEvent::Bootstrap(message)),
                     Incoming::Playground(message) => {
                         events.push(LinkEvent::Playground {

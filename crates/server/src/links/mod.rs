@@ -94,6 +94,8 @@ pub(crate) enum LinkEvent {
     Down(NodeId),
     /// A worker of this peer is busy.
     Busy(NodeId),
+    /// Bytes of a frame of this peer keep arriving, but it is not complete.
+    Receiving(NodeId),
     /// A frame of a peer.
     Frame {
         /// The node that proved itself on that connection.

@@ -217,7 +217,8 @@ pub(crate) fn before_serving<T>(
                     )));
                 }
                 LinkEvent::Expected { .. } => {}
-                LinkEvent::Up(_) | LinkEvent::Down(_) | LinkEvent::Frame { .. } => {}
+                LinkEvent::Up(_) | LinkEvent::Down(_) | LinkEvent::Receiving(_) | LinkEvent::Frame { .. } => {
+                }
                 // No client can inject faults before there is a cluster.
                 LinkEvent::FaultReplied { .. }
                 | LinkEvent::Playground { .. }

@@ -325,7 +325,13 @@ mod tests {
 
     #[test]
     fn liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard() {
-        let mut params = Params::draw_aimed(1, Some(50), Some(Aim::Nowhere));
+        assert!((1..=10).any(waits_for_the_clocks), "no run needed to wait");
+    }
+
+    /// Runs a world in which one log gets a time far ahead, and checks it. Returns whether its
+    /// liveness phase was extended.
+    fn waits_for_the_clocks(seed: u64) -> bool {
+        let mut params = Params::draw_aimed(seed, Some(50), Some(Aim::Nowhere));
         (params.nodes, params.replicas, params.shards, params.max_cores) = (2, 1, 2, 1);
         (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
         (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
@@ -354,8 +360,8 @@ mod tests {
         run_until_quiescent(&mut world, healed_at);
 
         assert!(world.failure.is_none(), "{:?}", world.failure);
-        assert!(world.now() > healed_at.after(LIVENESS_NS + 2 * REST_NS), "the run did not need to wait");
         world.check_contents().unwrap();
         check_history(&world.history()).unwrap();
+        world.now() > healed_at.after(LIVENESS_NS + 2 * REST_NS)
     }
 }

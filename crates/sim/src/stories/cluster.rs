@@ -27,6 +27,7 @@ use metadata::bootstrap::BootstrapSet;
 use node::config::Config;
 use node::core::Core;
 use node::event::Event as Observation;
+use node::io::Busy;
 use node::io::{Input, Output};
 use proto::ids::{ClusterId, GroupId, Term};
 use proto::limits::MAX_CORES;
@@ -50,6 +51,8 @@ pub(super) enum Event {
     Arrives { to: usize, from: usize, bytes: Bytes },
     /// A piece of a frame has left the queue of a link with a rate.
     PieceLeaves { from: usize, to: usize },
+    /// A piece of a frame that is still incomplete reaches a machine.
+    PieceArrives { to: usize, from: usize },
     /// A `load` may send its next write.
     LoadWrites { number: u64 },
     /// A process steps its core with the inputs that have come.
@@ -288,6 +291,7 @@ impl Cluster {
                 self.enqueue(to, Input::Frame { from: id_of(from), bytes });
             }
             Event::PieceLeaves { from, to } => self.piece_leaves(from, to),
+            Event::PieceArrives { to, from } => self.enqueue(to, Input::Busy(Busy::Receiving(id_of(from)))),
             Event::LoadWrites { number } => self.load_writes(number),
             Event::Steps { node, life } => self.steps(node, life),
             Event::CarriesOut { node, life, outputs } => {

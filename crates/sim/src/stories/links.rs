@@ -197,7 +197,12 @@ impl Cluster {
     pub(super) fn piece_leaves(&mut self, from: usize, to: usize) {
         match self.links.wires.get(from, to).end_piece(self.machines[from].connection(to)) {
             Piece::Last(bytes) => self.frame_leaves(from, to, bytes),
-            Piece::Partial | Piece::Dropped => {}
+            Piece::Partial => {
+                if let Some(at) = self.links.arrival(from, to, self.schedule.now()) {
+                    self.schedule.at(at, Event::PieceArrives { to, from });
+                }
+            }
+            Piece::Dropped => {}
         }
         self.begin_piece(from, to);
     }

@@ -107,6 +107,8 @@ fn message(message: &Message) -> String {
             format!("{name} {}:{}", pending.watermark.origin, pending.watermark.number)
         }
         Message::Announce(_)
+        | Message::Ping { .. }
+        | Message::Pong { .. }
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeMetadata { .. }

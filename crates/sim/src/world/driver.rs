@@ -311,6 +311,9 @@ impl World {
     pub(crate) fn piece_leaves(&mut self, from: usize, to: usize) {
         match self.wires.get(from, to).end_piece(self.machines[from].connection(to)) {
             Piece::Last(frame) => self.frame_leaves(from, to, frame),
+            Piece::Partial if !self.network.is_cut(from, to) => {
+                self.schedule.after(self.network.latency_ns(from, to), Event::PieceArrives { to, from });
+            }
             Piece::Partial | Piece::Dropped => {}
         }
         self.begin_piece(from, to);

@@ -51,6 +51,7 @@ use crate::world::wires::Wires;
 use bytes::Bytes;
 use checker::shiviz::Stamp;
 use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
+use node::io::{Busy, Input};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
@@ -65,6 +66,8 @@ pub(crate) enum Event {
     Arrives { to: usize, from: usize, bytes: Bytes, stamp: Stamp },
     /// A piece of a frame has left the queue of a link with a rate.
     PieceLeaves { from: usize, to: usize },
+    /// A piece of a frame that is still incomplete reaches a machine.
+    PieceArrives { to: usize, from: usize },
     /// A bootstrap message reaches a machine.
     BootstrapArrives { to: usize, message: Box<BootstrapMessage> },
     /// A process steps its core with the inputs that have come. Only valid while the step is still
@@ -318,6 +321,7 @@ impl World {
         match event {
             Event::Arrives { to, from, bytes, stamp } => self.frame_arrives(to, from, bytes, stamp),
             Event::PieceLeaves { from, to } => self.piece_leaves(from, to),
+            Event::PieceArrives { to, from } => self.enqueue(to, Input::Busy(Busy::Receiving(id_of(from)))),
             Event::BootstrapArrives { to, message } => self.bootstrap_arrives(to, *message),
             Event::Steps { node, process } => self.process_steps(node, process),
             Event::DiskDone { node, process, lane } => self.disk_done(node, process, lane),

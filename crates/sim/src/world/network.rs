@@ -140,6 +140,11 @@ impl Network {
         self.cut[from * self.nodes + to]
     }
 
+    /// The latency of this direction without jitter, in nanoseconds.
+    pub fn latency_ns(&self, from: usize, to: usize) -> u64 {
+        self.base_ns[from * self.nodes + to]
+    }
+
     /// Whether both directions between two nodes work.
     pub fn is_whole(&self, a: usize, b: usize) -> bool {
         !self.is_cut(a, b) && !self.is_cut(b, a)

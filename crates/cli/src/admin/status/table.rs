@@ -42,7 +42,7 @@ pub(super) fn shown(lines: &[Line], colours: bool) -> String {
 pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
     let mut lines = node_summary(view);
     lines.push((Severity::Plain, String::new()));
-    let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS"];
+    let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS", "ROUND TRIP"];
     if all {
         headers.insert(4, "PEER");
     }
@@ -219,7 +219,9 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     if all {
         row.push(node.peer.clone());
     }
-    row.extend([node.leads.to_string(), links(view, node)]);
+    let round_trip =
+        node.round_trip.map_or("-".to_owned(), |link| format!("{:.1} ms", link.mean_us as f64 / 1e3));
+    row.extend([node.leads.to_string(), links(view, node), round_trip]);
     row
 }
 
@@ -305,7 +307,7 @@ mod tests {
         let json = r#"{"cluster":"00ff","node":1,"version":"0.1.0","ready":true,"data_bytes":2048,"memory_limit_bytes":null,
             "log":{"syncs":7,"disk_bytes":4194304},
             "nodes":[{"id":1,"resp":"a:1","http":"a:2","peer":"a:3","state":"up","heard_ms_ago":0,"hears":[[2,5400]],"leads":1},
-                     {"id":2,"resp":"b:1","http":"b:2","peer":"b:3","state":"silent","heard_ms_ago":5400,"hears":[[1,90]],"leads":0}],
+                     {"id":2,"resp":"b:1","http":"b:2","peer":"b:3","state":"silent","heard_ms_ago":5400,"round_trip":{"mean_us":70210},"hears":[[1,90]],"leads":0}],
             "shards":["#.to_owned() + &shards.join(",") + "]}";
         View::from_reply(&Reply::bulk(json.into_bytes())).unwrap()
     }
@@ -318,16 +320,16 @@ cluster  00ff
 source   node 1 (version 0.1.0), serving
 storage  2.0 KiB of data (no limit), 4.0 MiB of WAL, 7 fsyncs
 
-NODE  STATE           RESP  HTTP  LEADING  LINKS
-1     up              a:1   a:2   1        2 (silent for 5 s)
-2     silent for 5 s  b:1   b:2   0        -
+NODE  STATE           RESP  HTTP  LEADING  LINKS               ROUND TRIP
+1     up              a:1   a:2   1        2 (silent for 5 s)  -
+2     silent for 5 s  b:1   b:2   0        -                   70.2 ms
 
 1 shards, each with a leader; --shards shows them";
         assert_eq!(text(false), expected);
         let expected = "
-NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS
-1     up              a:1   a:2   a:3   1        2 (silent for 5 s)
-2     silent for 5 s  b:1   b:2   b:3   0        -
+NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS               ROUND TRIP
+1     up              a:1   a:2   a:3   1        2 (silent for 5 s)  -
+2     silent for 5 s  b:1   b:2   b:3   0        -                   70.2 ms
 
 SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS
 0      0-16383  1       1,2       3     9          9        0    4";

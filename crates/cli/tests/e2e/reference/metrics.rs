@@ -18,6 +18,7 @@ fn scrape() -> String {
     metrics.group(0, 1, 0);
     metrics.security.certificate_expiry("tls-cert", 0);
     metrics.node.started("0", 0);
+    metrics.node.update_peer(node, &Default::default());
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });
     metrics.observe(&Event::ClockChecked { node, is_own: true, is_wrong: false, ahead_ms: 0 });

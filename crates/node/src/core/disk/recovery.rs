@@ -216,6 +216,7 @@ impl Core {
             awaited: GroupSet::default(),
             commit_unsent: GroupSet::default(),
             batching: Batching::new(now.mono),
+            bulk: Default::default(),
             busy: BusyReports::default(),
             outbox,
             coordinator,

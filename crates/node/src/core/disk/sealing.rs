@@ -125,7 +125,8 @@ impl Core {
 
     pub(in crate::core) fn batch_durable(&mut self, Batch { number, bytes, own, messages }: Batch) {
         self.log.owned_mut().completed(number);
-        self.disk_health.sync_ends();
+        let took = self.disk_health.sync_ends(self.now.mono);
+        self.outbox.round_trips_mut().record_fsync(took);
         self.events.push(Event::LogSynced { bytes });
         messages.into_iter().for_each(|(core, count)| self.outbox.post(core, WorkerMessage::Durable(count)));
         self.part_durable(own);

@@ -9,6 +9,7 @@ use crate::consensus::View;
 use crate::core::Core;
 use crate::group::Group;
 use crate::group::applied_entry::AppliedEntry;
+use crate::resources::status::RoundTripStatus;
 use crate::resources::status::{
     GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus, ShardStatus, Status,
 };
@@ -22,6 +23,7 @@ use proto::peer::Announce;
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::time::Now;
+use std::time::Duration;
 use storage::log::Log;
 use storage::state::Value;
 
@@ -284,6 +286,7 @@ impl Core {
             newest_protocol: if id == self.me { Some(self.config.speaks) } else { self.peers.speaks(id) },
             state,
             heard_ms_ago,
+            round_trip: self.round_trip_status(id).filter(|_| state != "silent"),
             hears,
             via,
             leads: self.routing.map().shards.iter().filter(leads).count(),
@@ -338,6 +341,20 @@ impl Core {
     /// The leader of the metadata group, as far as this node can tell. Ask the first worker.
     pub fn metadata_leader(&self) -> Option<NodeId> {
         self.known_leader(GroupId::METADATA)
+    }
+
+    /// The round trip to a peer, with this worker's send window.
+    fn round_trip_status(&self, id: NodeId) -> Option<RoundTripStatus> {
+        let round_trip = self.outbox.round_trips().of(id)?;
+        let us = |span: Duration| u64::try_from(span.as_micros()).unwrap_or(u64::MAX);
+        let (window_bytes, in_flight_bytes) = self.outbox.window_usage(id);
+        Some(RoundTripStatus {
+            min_us: us(round_trip.minimum()),
+            mean_us: us(round_trip.mean),
+            deviation_us: us(round_trip.deviation),
+            window_bytes: window_bytes as u64,
+            in_flight_bytes: in_flight_bytes as u64,
+        })
     }
 
     /// The leader of a group according to its local replica, so that a partitioned node shows no

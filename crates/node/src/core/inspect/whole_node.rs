@@ -99,6 +99,13 @@ impl<C: Borrow<Core>> WholeNode<C> {
             all.undecided += core.held_operations();
             all.hints += core.held_hints();
             all.transfers.extend(core.transfers.in_progress(now.mono));
+            for (id, link) in
+                all.nodes.iter_mut().filter_map(|node| Some((node.id, node.round_trip.as_mut()?)))
+            {
+                let (window_bytes, in_flight_bytes) = core.outbox.window_usage(id);
+                link.window_bytes += window_bytes as u64;
+                link.in_flight_bytes += in_flight_bytes as u64;
+            }
             let shards = all.shards.iter_mut().zip(&core.routing.map().shards);
             for (shard, placement) in shards.filter(|(_, placement)| core.layout.has(placement.shard.group()))
             {

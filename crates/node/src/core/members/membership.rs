@@ -24,6 +24,8 @@ use crate::group::membership::Report;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::StateMachine;
 use metadata::capacity::Capacities;
 use metadata::moves::{Planned, Situation, plan};
@@ -35,8 +37,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::log::Record;
 
-/// How often a replica repeats its removal request, and a leader its configuration report.
-const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 /// How often the metadata leader plans moves.
 const PLAN_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the metadata leader proposes the next protocol version.
@@ -47,10 +47,10 @@ const FORCED_RECOVERY_DELAY: Duration = Duration::from_secs(1);
 /// The state of replica changes in progress.
 #[derive(Debug, Default)]
 pub(in crate::core) struct ReplicaChanges {
-    /// When each local replica last asked for permission to be deleted.
-    asked: BTreeMap<GroupId, Mono>,
-    /// When a leader here last reported its configuration.
-    reported: BTreeMap<GroupId, Mono>,
+    /// When each local replica asks again for permission to be deleted.
+    asked: BTreeMap<GroupId, ResendTimer>,
+    /// When a leader here reports its configuration again.
+    reported: BTreeMap<GroupId, ResendTimer>,
     planned: Mono,
     /// Whether this node was asked to leave the cluster (`self_removal`).
     pub(in crate::core) is_to_leave: bool,
@@ -67,12 +67,8 @@ pub(in crate::core) struct ReplicaChanges {
 }
 
 /// Whether a message about a group is due again. If so, records it as sent now.
-fn is_due(said: &mut BTreeMap<GroupId, Mono>, id: GroupId, now: Mono) -> bool {
-    let is_due = said.get(&id).is_none_or(|last| now - *last >= RETRY_INTERVAL);
-    if is_due {
-        said.insert(id, now);
-    }
-    is_due
+fn is_due(timers: &mut BTreeMap<GroupId, ResendTimer>, id: GroupId, now: Mono, outbox: &Outbox) -> bool {
+    timers.entry(id).or_default().poll(now, outbox.round_trips().request_timeout(outbox.me()))
 }
 
 impl Core {
@@ -187,7 +183,7 @@ impl Core {
                 self.drop_replica(id, replica);
                 continue;
             }
-            if !is_due(&mut self.replica_changes.asked, id, self.now.mono) {
+            if !is_due(&mut self.replica_changes.asked, id, self.now.mono, &self.outbox) {
                 continue;
             }
             let placement = &self.metadata.membership.groups[&id];
@@ -256,7 +252,7 @@ impl Core {
             let report = self.with_group(id, |group, ctx| group.change_members(&wanted, ctx));
             self.dirty.insert(id);
             if let Some(Report { at, replica_set }) = report.flatten()
-                && is_due(&mut self.replica_changes.reported, id, self.now.mono)
+                && is_due(&mut self.replica_changes.reported, id, self.now.mono, &self.outbox)
             {
                 self.propose_to_metadata(&Change::Configured { group: id, at, replicas: replica_set });
             }

@@ -139,7 +139,11 @@ impl Core {
         self.lender.unpin_unused(self.now.mono, &mut self.remains);
         self.with_sequencer(|sequencer, ctx| sequencer.tick(tick, ctx));
         let Some((_, home_leader)) = self.routing.group_leader(HOME) else { return };
-        for message in self.groups.values().filter_map(|group| group.overdue_outcome(self.now.mono)) {
+        // The replies show the leader that the sequencer still works, so they must stay frequent.
+        let timeout = self.outbox.round_trips().minimum(home_leader).min(4 * tick);
+        for message in
+            self.groups.values_mut().filter_map(|group| group.overdue_outcome(self.now.mono, timeout))
+        {
             self.outbox.send(home_leader, Message::Batch { group: HOME, message });
         }
     }

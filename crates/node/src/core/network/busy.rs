@@ -5,12 +5,17 @@
 //! not sent to that node again meanwhile, and the time does not count against default deadlines.
 //! Neither does the time in which the sequencer transfers a large value.
 //!
+//! A large frame on a slow link holds up heartbeats too. Both ends then count each other as alive,
+//! but extend no deadline. The receiver learns of it from its driver. The sender sees that its peer
+//! echoes an old announcement, although it still receives bytes.
+//!
 //! Invariant: a report only delays elections and timeouts. It grants no lease and proves no read.
 
 use crate::core::Core;
 use crate::io::{Busy, Input};
 use crate::siblings::messages::WorkerMessage;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
+use proto::peer::Announce;
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,20 +47,20 @@ impl Core {
     /// Handles a report.
     pub(in crate::core) fn busy(&mut self, busy: Busy) {
         let now = self.now.mono;
-        self.busy.is_any_new = true;
+        self.busy.is_any_new |= !matches!(busy, Busy::Receiving(_));
         match busy {
             Busy::Peer(node) => {
                 self.busy.peers.insert(node, now);
+                self.heard_from(node);
                 if self.layout.is_first() {
-                    self.mesh.frame_received(node, now);
-                    self.subscriptions.wait_for(node, now);
-                    if self.peers.frame_received(node, now, &mut self.events) {
-                        self.outbox.set_silent(node, false);
-                    }
                     self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(busy))));
                 }
                 self.hold_elections(node);
                 self.coordinator.target_is_busy(node, now);
+            }
+            Busy::Receiving(node) => {
+                self.heard_from(node);
+                self.link_is_occupied(node);
             }
             Busy::Sequencer => {}
             Busy::Core(core) => {
@@ -71,6 +76,40 @@ impl Core {
                 }
             }
         }
+    }
+
+    /// At the first worker, counts a report as a frame from this peer.
+    fn heard_from(&mut self, node: NodeId) {
+        if self.layout.is_first() {
+            let now = self.now.mono;
+            self.mesh.frame_received(node, now);
+            self.subscriptions.wait_for(node, now);
+            if self.peers.frame_received(node, now, &mut self.events) {
+                self.outbox.set_silent(node, false);
+            }
+        }
+    }
+
+    /// Checks by a peer's announcement whether this node's frames are queued on the link to it.
+    pub(super) fn check_link_to(&mut self, node: NodeId, announce: &Announce) {
+        let late = self.config.announce_interval * 3 / 2;
+        let is_held_up = announce.reading.echo.is_some_and(|echo| Duration::from_nanos(echo.kept_ns) > late);
+        let is_recent =
+            |ago_ms: u64| Duration::from_millis(ago_ms) < late + self.outbox.round_trips().minimum(node);
+        if is_held_up
+            && self.mesh.heard_by(node).iter().any(|(from, ago_ms)| *from == self.me && is_recent(*ago_ms))
+        {
+            self.link_is_occupied(node);
+        }
+    }
+
+    /// Delays the elections and resends that a large frame to or from this node would cause.
+    fn link_is_occupied(&mut self, node: NodeId) {
+        if self.layout.is_first() {
+            self.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Receiving(node)))));
+        }
+        self.hold_elections(node);
+        self.coordinator.postpone_resends(node, self.now.mono);
     }
 
     /// Handles `BatchMessage::Transferring`.

@@ -6,12 +6,14 @@
 //! * `worker_messages`: dispatch of messages from the node's other workers.
 //! * `announce`: periodic announcements to all peers.
 //! * `relay`: link states, and relaying of frames around broken links.
-//! * `busy`: nodes that are running a slow command.
+//! * `bulk`: backlogs and snapshots, which yield to other messages.
+//! * `busy`: nodes that are running a slow command, and links that carry a large frame.
 //! * `admin`: relayed administrative commands.
 
 mod admin;
 mod announce;
 pub(super) mod batch_messages;
+pub(super) mod bulk;
 pub(super) mod busy;
 mod forwarded_writes;
 mod key_ownership;

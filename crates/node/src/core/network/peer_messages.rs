@@ -6,6 +6,7 @@
 //! snapshots.
 
 use crate::coordinator::reads::ReadReply;
+use crate::coordinator::write_channel::Rejection;
 use crate::core::Core;
 use crate::core::members::catch_up::FIRST_READ_ID;
 use crate::event::Event;
@@ -117,6 +118,8 @@ impl Core {
         let (from, now) = (sender.node(), self.now.mono);
         match message {
             Message::Announce(announce) => self.announced(from, announce),
+            Message::Ping { sent_ns } => self.outbox.answer(sender, Message::Pong { sent_ns }),
+            Message::Pong { sent_ns } => self.outbox.ponged(from, Mono(sent_ns), now),
             Message::Usage(usage) => self.usage_reported(from, usage),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
             Message::Consensus { group, from: replica, to, mut message } => {
@@ -130,7 +133,8 @@ impl Core {
                 }
             }
             Message::NotTaken { group, incarnation, what, why } => {
-                self.coordinator.not_taken(from, from == self.me, group, incarnation, what, why, now);
+                let rejection = Rejection { from, why, now, outbox: &self.outbox };
+                self.coordinator.not_taken(group, incarnation, what, &rejection);
             }
             Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read } => {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
@@ -349,7 +353,10 @@ impl Core {
     }
 
     fn announced(&mut self, from: NodeId, announce: Announce) {
-        self.time.record_reading(from, &announce, self.now.mono);
+        if let Some((echoed, round_trip)) = self.time.record_reading(from, &announce, self.now.mono) {
+            self.outbox.round_trips_mut().record(from, round_trip, echoed, self.now.mono);
+        }
+        self.check_link_to(from, &announce);
         self.clock.merge_reported(announce.clock, self.now.wall_ms);
         self.clock.merge_witnessed(self.time.witnessed());
         for (group, term) in &announce.leads {

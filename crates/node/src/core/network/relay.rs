@@ -69,9 +69,11 @@ impl Core {
         }
     }
 
-    /// Restarts Raft replication and snapshot transfers to a node, because frames for it may be
-    /// lost.
+    /// Restarts everything that was being sent to a node, because frames for it may be lost.
     fn lost_frames(&mut self, node: NodeId) {
+        self.outbox.link_broke(node, self.now.mono);
+        self.coordinator.link_broke(node);
+        self.tentative.link_broke(node);
         for (id, group) in self.groups.iter_mut() {
             if let Some(replica) = group.replica_ref().replica_on(node) {
                 group.replica().report_unreachable(replica);

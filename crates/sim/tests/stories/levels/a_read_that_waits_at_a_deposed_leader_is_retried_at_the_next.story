@@ -13,6 +13,6 @@ leaders
 ---
 1: SET k v → OK
 3 leads in term 2
-1 stops leading in term 1
 2 receives GET k → "v"
+1 stops leading in term 1
 3 leads in term 2

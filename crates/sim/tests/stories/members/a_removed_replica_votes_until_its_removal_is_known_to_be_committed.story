@@ -23,7 +23,8 @@ run 4s
 1: SET k v → OK
 4 is assigned a replica
 4 has rebuilt its replica
-4 leads in term 2
-2 has installed a snapshot
+3 leads in term 2
+3 stops leading in term 2
+2 leads in term 3
 3 has no replica any more
 4: SET k w → OK

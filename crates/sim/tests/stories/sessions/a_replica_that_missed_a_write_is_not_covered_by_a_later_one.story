@@ -19,5 +19,5 @@ run 50ms
 ---
 ann@1: SET@causal a 1 → OK (tentative)
 ann@1: SET@causal b 2 → OK (tentative)
-ann@3: GET@eventual b → "2" (tentative)
+ann@3: GET@eventual b → nothing
 ann@3 receives GET@causal a → "1" (tentative)

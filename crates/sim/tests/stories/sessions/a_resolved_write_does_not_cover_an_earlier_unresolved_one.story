@@ -3,8 +3,8 @@
 # Failure: it returns OK because the newer of the two is resolved.
 nodes 3 shards=2
 where k x
-hold replicate-tentative from 3
-hold propose-tentative from 3 to 1
+hold replicate-tentative to 1
+hold propose-tentative to 1
 3: SET@causal k 1
 3: SET@causal x 2
 run 500ms

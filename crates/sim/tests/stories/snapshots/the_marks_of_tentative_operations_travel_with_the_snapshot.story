@@ -28,15 +28,15 @@ leaders
 
 forget
 hold append from 3 to 2
-hold propose-tentative from 2 to 3
+hold replicate-tentative from 2 to 3
 heal
 run 200ms
 held
 ---
-2 to 3: propose-tentative
+2 to 3: replicate-tentative
 3 to 2: append
 
-deliver propose-tentative from 2 to 3
+deliver replicate-tentative from 2 to 3
 run 200ms
 3: GET n
 deliver

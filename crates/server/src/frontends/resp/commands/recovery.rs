@@ -156,6 +156,7 @@ mod tests {
             newest_protocol: None,
             state,
             heard_ms_ago: None,
+            round_trip: None,
             hears: Vec::new(),
             via: None,
             leads: 0,

@@ -1,0 +1,87 @@
+//! The timer of every message that its sender repeats until it gets a reply.
+//!
+//! The timer has no interval of its own. Its caller passes one that follows the measured round trip
+//! (`round_trips`), so a request is not repeated while its reply can still be on the way.
+//!
+//! An expired timer is no evidence of loss: the link or the peer may only be slow. So it should
+//! send something small. A payload is sent again after a reconnect, a failover, or a gap that the
+//! receiver has reported.
+
+use proto::time::Mono;
+use std::time::Duration;
+
+/// Backing off lengthens no timeout beyond this.
+pub(crate) const MAX_BACKOFF: Duration = Duration::from_secs(5);
+
+/// When to send a message again. A new timer is due.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ResendTimer {
+    due: Mono,
+    doublings: u8,
+}
+
+impl ResendTimer {
+    /// A timer that expires after `timeout`.
+    pub(crate) fn started(now: Mono, timeout: Duration) -> ResendTimer {
+        ResendTimer { due: now + timeout, doublings: 0 }
+    }
+
+    /// Whether it has expired.
+    pub(crate) fn is_due(&self, now: Mono) -> bool {
+        now >= self.due
+    }
+
+    /// When it expires.
+    pub(crate) fn due(&self) -> Mono {
+        self.due
+    }
+
+    /// Starts it for a first attempt, or after progress.
+    pub(crate) fn start(&mut self, now: Mono, timeout: Duration) {
+        *self = ResendTimer::started(now, timeout);
+    }
+
+    /// Starts it for a repeated attempt. Each waits twice as long as the one before.
+    pub(crate) fn back_off(&mut self, now: Mono, timeout: Duration) {
+        self.doublings = (self.doublings + 1).min(16);
+        self.due = now + timeout.saturating_mul(1 << self.doublings).min(MAX_BACKOFF.max(timeout));
+    }
+
+    /// Returns whether it has expired, and if so starts it again without backing off. This is for
+    /// small queries about a state that may change at any time.
+    pub(crate) fn poll(&mut self, now: Mono, timeout: Duration) -> bool {
+        let is_due = self.is_due(now);
+        if is_due {
+            self.start(now, timeout);
+        }
+        is_due
+    }
+
+    /// Keeps it from expiring before `until`.
+    pub(crate) fn postpone(&mut self, until: Mono) {
+        self.due = self.due.max(until);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_millis(400);
+
+    #[test]
+    fn timeout_doubles_up_to_its_limit_until_there_is_progress() {
+        let mut timer = ResendTimer::default();
+        assert!(timer.poll(Mono(0), TIMEOUT) && !timer.poll(Mono(1), TIMEOUT));
+        let mut next_wait_ms = || {
+            let now = timer.due();
+            timer.back_off(now, TIMEOUT);
+            (timer.due() - now).as_millis()
+        };
+        assert_eq!([(); 5].map(|()| next_wait_ms()), [800, 1_600, 3_200, 5_000, 5_000]);
+        assert!((0..300).all(|_| next_wait_ms() == 5_000));
+        timer.start(Mono(0), TIMEOUT);
+        timer.back_off(Mono(0), TIMEOUT);
+        assert_eq!(timer.due(), Mono(0) + 2 * TIMEOUT);
+    }
+}
