@@ -237,6 +237,7 @@ stories! {
         the_marks_of_tentative_operations_travel_with_the_snapshot
     }
     tentative {
+        a_reply_that_lacks_acknowledgements_is_dropped_after_its_deadline
         a_deletion_holds_after_its_tombstone_was_dropped
         a_hint_is_handed_over_when_its_shard_can_be_reached
         a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log

@@ -242,6 +242,7 @@ impl Tentative {
             group: id,
             number,
             required_replicas,
+            deadline: request.deadline,
             coordinator,
             answer,
         });

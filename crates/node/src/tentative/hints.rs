@@ -262,6 +262,7 @@ impl Tentative {
             group: id,
             number,
             required_replicas: 1,
+            deadline: request.deadline,
             coordinator,
             answer,
         });

@@ -94,6 +94,7 @@ struct PendingReply {
     group: GroupId,
     number: u64,
     required_replicas: usize,
+    deadline: Mono,
     coordinator: CoordinatorId,
     answer: Message,
 }

@@ -17,10 +17,12 @@ use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
 use proto::ids::{GroupId, NodeId, Term};
+use proto::limits::MAX_BUSY_MS;
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
 use proto::time::Mono;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// After this many timeouts without progress, a holder no longer relies on a live origin. That node
 /// may have lost the writes with its data directory.
@@ -164,8 +166,11 @@ impl Tentative {
     }
 
     /// Probes the replicas whose acknowledgement a reply waits for. One that holds or has applied
-    /// the write acknowledges it again.
+    /// the write acknowledges it again. Drops the replies that no client waits for any more.
     fn request_acknowledgements(&mut self, ctx: &mut TentativeContext<'_>) {
+        // Coordinators extend their deadlines while a node is busy.
+        let is_awaited = |deadline: Mono| ctx.now.mono - deadline <= Duration::from_millis(MAX_BUSY_MS);
+        self.pending_replies.retain(|waiting| waiting.required_replicas <= 1 || is_awaited(waiting.deadline));
         let mut awaited: BTreeMap<GroupId, u64> = BTreeMap::new();
         for waiting in self.pending_replies.iter().filter(|waiting| waiting.required_replicas > 1) {
             if waiting.number <= self.durable {
