@@ -116,6 +116,8 @@ marks! {
     EntryAfterGap: "an entry was applied before its predecessor, and did nothing",
     EntryOfEarlierStart: "an entry came from an earlier incarnation of its coordinator",
     ClientNumberKnown: "a repeated request ID got its reply from the dedup table",
+    ReplyDroppedForQuota: "the reply of a request ID was dropped for the shard's quota",
+    ClientReplacedByHashes: "a client's request IDs were replaced by their hashes",
     // requests
     ReadAnsweredEarly: "an answer to a linearizable read waited for the one before it",
     ReadPlacedBetweenWrites: "a linearizable read that waited for a write became an entry of the log, because the next write had come",

@@ -46,6 +46,7 @@ mod promises;
 mod quarantine;
 mod reclaiming;
 mod removed_leader;
+mod request_ids;
 mod resolving;
 mod rules;
 mod scans;

@@ -15,7 +15,7 @@ use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry, RequestIdQuota};
 use proto::ops::Write;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -261,4 +261,44 @@ fn entries_of_protocol_13_keep_their_effect_on_a_full_table_of_request_ids() {
     assert_eq!(life.weak_with(id("other", 1), dot(1, 2), 101, "INCR n"), Verdict::Applied);
     assert!(matches!(life.strong(None, increment()), Outcome::Done { reply: Reply::Int(4), .. }));
     assert_eq!(format!("{:032x}", life.0.digest()), "79bf4dfbff3fd37feae94dc4cd800cd9");
+}
+
+/// The tables have a reply, a number without its reply, shortened and whole hashes, and a floor.
+#[test]
+fn the_encoding_of_request_ids_under_a_quota_is_unchanged() {
+    const RECORDED: &str = include_str!("fixtures/shard-tables-quota.txt");
+    let increment = || EntryAction::Apply(write("INCR n"));
+    let mut before = Life(new_shard(), 0);
+    let set_quota = |life: &mut Life, hash_bytes| {
+        let quota = RequestIdQuota { reply_bytes: 300, client_bytes: 1_400, hash_bytes };
+        life.enter(&LogEntry::RequestIdQuota { proposed: Timestamp::ZERO, quota });
+    };
+    set_quota(&mut before, 400);
+    let ids = (1..=65).map(|number| id("busy", number)).chain(["a", "b", "c"].map(|name| id(name, 1)));
+    ids.for_each(|id| assert_eq!(error(before.strong(id, increment())), None));
+    set_quota(&mut before, 4_000);
+    before.strong(id("d", 1), increment());
+    // A new incarnation of the coordinator replaces its replies.
+    let position = ChannelPosition {
+        coordinator: CoordinatorId(9),
+        incarnation: Incarnation(3),
+        number: 1,
+        previous: 0,
+        acknowledged: 0,
+    };
+    before.enter(&LogEntry::Write { proposed: Timestamp::ZERO, position, client: None, action: increment() });
+    let frozen = before.0.freeze();
+    let written = hex(&frozen.tables);
+    assert!(written == RECORDED, "the tables differ from the recorded encoding:\n{written}");
+
+    let mut after = Life(new_shard(), 0);
+    assert!(after.0.restore(frozen.slots.into_iter().collect(), &unhex(RECORDED)), "the tables decode");
+    assert_eq!(after.0.digest(), before.0.digest());
+    for (number, name) in (1..).zip(["a", "b", "d"]) {
+        assert_eq!(after.weak_with(id(name, 1), dot(1, number), 200, "INCR n"), Verdict::Applied);
+    }
+    let uncertain = after.weak_with(id("busy", 9), dot(1, 4), 200, "INCR n");
+    assert!(matches!(uncertain, Verdict::Superseded(SupersedeReason::Floor(_))), "{uncertain:?}");
+    let version = |life: &Life| life.0.as_shard().expect("a shard").state.version_of(b"n");
+    assert_eq!(version(&after), version(&before), "no attempt has taken effect");
 }

@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 11] = [
+const GAUGES: [Reading; 12] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -43,6 +43,13 @@ const GAUGES: [Reading; 11] = [
     ("memory_limit_bytes", "The limit for `quartet_state_bytes`; 0 if there is none", |status, _| {
         status.memory_limit_bytes.unwrap_or(0)
     }),
+    (
+        "request_id_bytes",
+        "Memory of this node's replicas for request IDs and their replies; not part of `quartet_state_bytes`",
+        |status, _| {
+            status.shards.iter().filter_map(|shard| Some(shard.local.as_ref()?.request_ids?.bytes)).sum()
+        },
+    ),
     ("can_evict", "1 if this node can stay below its memory limit by evicting keys, else 0", |status, _| {
         u64::from(status.can_evict)
     }),
@@ -56,7 +63,7 @@ const GAUGES: [Reading; 11] = [
     ),
 ];
 
-const COUNTERS: [Reading; 6] = [
+const COUNTERS: [Reading; 7] = [
     ("keyspace_hits", "Keys that this node's clients looked up and found", |_, stats| stats.lookups.hits),
     ("keyspace_misses", "Keys that this node's clients looked up and did not find", |_, stats| {
         stats.lookups.misses
@@ -69,6 +76,11 @@ const COUNTERS: [Reading; 6] = [
         "superseded_writes",
         "Causal and eventual writes that lost a conflict in shards while this node led them",
         |_, stats| stats.superseded_writes,
+    ),
+    (
+        "dropped_replies",
+        "Replies of idempotent writes that shards dropped for lack of room while this node led them",
+        |_, stats| stats.dropped_replies,
     ),
     ("ladder_step_downs", "Times that a request fell back to the next level of its ladder", |_, stats| {
         stats.step_downs

@@ -230,14 +230,18 @@ pub const MAX_WAITING_READS: usize = 16_384;
 /// oldest replies; a write that is sent again then ends as UNKNOWN.
 pub const MAX_DEDUP_REPLY_BYTES: usize = 4 * 1024 * 1024;
 
-/// Clients with idempotent writes that one shard's dedup table tracks.
+/// Clients with idempotent writes that one shard's dedup table tracks, until its log has a quota.
 pub const MAX_IDEMPOTENT_CLIENTS: usize = 65_536;
-/// Replies retained for one such client.
+/// Bytes of such clients under a quota. Beyond that the longest idle ones are replaced by hashes.
+pub const MAX_IDEMPOTENT_CLIENT_BYTES: u64 = 24 * 1024 * 1024;
+/// Bytes of these hashes. Beyond that they are shortened, and can match new request IDs.
+pub const MAX_REQUEST_ID_HASH_BYTES: u64 = 16 * 1024 * 1024;
+/// Request IDs and replies retained for one such client.
 pub const MAX_REPLIES_PER_CLIENT: usize = 64;
 /// Bytes of replies retained for one such client.
 pub const MAX_REPLY_BYTES_PER_CLIENT: usize = 1024 * 1024;
-/// Bytes of replies retained for all such clients of one shard. Beyond that the shard rejects
-/// idempotent writes until it has dropped old replies.
+/// Bytes of replies retained for all such clients of one shard. Beyond that the shard drops the
+/// oldest replies. Until its log has a quota, it rejects idempotent writes instead.
 pub const MAX_IDEMPOTENT_REPLY_BYTES: usize = 16 * 1024 * 1024;
 /// How long the replies to idempotent writes are retained, in milliseconds of commit time.
 pub const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;

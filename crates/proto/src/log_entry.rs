@@ -11,6 +11,7 @@ use crate::entry_run;
 use crate::eviction::Victims;
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
+use crate::limits::{MAX_IDEMPOTENT_CLIENT_BYTES, MAX_IDEMPOTENT_REPLY_BYTES, MAX_REQUEST_ID_HASH_BYTES};
 use crate::ops::{Read, Transaction, Write};
 use crate::script::Program;
 use crate::sequencer::CrossShardRequest;
@@ -59,6 +60,26 @@ pub struct ClientRequestId {
     pub client: Bytes,
     /// The client's sequence number for the write, increasing from 1.
     pub number: u64,
+}
+
+/// The memory that a shard may use to recognize request IDs, in three parts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestIdQuota {
+    /// For replies.
+    pub reply_bytes: u64,
+    /// For the names of clients, with their newest numbers.
+    pub client_bytes: u64,
+    /// For the hashes of the IDs of further clients.
+    pub hash_bytes: u64,
+}
+
+impl RequestIdQuota {
+    /// The quota of every shard, except in tests.
+    pub const DEFAULT: RequestIdQuota = RequestIdQuota {
+        reply_bytes: MAX_IDEMPOTENT_REPLY_BYTES as u64,
+        client_bytes: MAX_IDEMPOTENT_CLIENT_BYTES,
+        hash_bytes: MAX_REQUEST_ID_HASH_BYTES,
+    };
 }
 
 /// The action of a write entry. Every action consumes the entry's number in the write channel. Only
@@ -319,6 +340,14 @@ pub enum LogEntry {
         /// The size of the shard's whole history from now on.
         max_bytes: u64,
     },
+    /// Sets the memory for request IDs (`Versions::REQUEST_ID_QUOTA`). From a shard's first such
+    /// entry on, a full table drops old replies instead of rejecting new IDs.
+    RequestIdQuota {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The quota from now on.
+        quota: RequestIdQuota,
+    },
 }
 
 impl LogEntry {
@@ -336,6 +365,7 @@ impl LogEntry {
             | LogEntry::Expire { proposed, .. }
             | LogEntry::Evict { proposed, .. }
             | LogEntry::RecordChanges { proposed, .. }
+            | LogEntry::RequestIdQuota { proposed, .. }
             | LogEntry::Admitted { proposed, .. }
             | LogEntry::Left { proposed, .. }
             | LogEntry::Decided { proposed, .. }

@@ -33,7 +33,7 @@ pub fn for_client(message: &str) -> &str {
             "the disk of the shard's leader is nearly full and this write would grow the data; nothing was applied; free space on the file system of its data directory, or delete keys"
         }
         REQUEST_ID_EXPIRED => {
-            "the request ID is older than the client's 64 newest, so its outcome is no longer known; the write was not applied now"
+            "the reply to this request ID is no longer stored, so the outcome of earlier attempts is unknown; the write was not applied now"
         }
         TOO_MANY_CLIENTS => {
             "this shard tracks too many clients with request IDs; nothing was applied; use fewer client names, or retry after idle ones expire (10 minutes)"

@@ -70,6 +70,8 @@ impl Versions {
     /// The first version with HSETEX, MSETEX, XDELEX, MOVE and related commands, and with revised
     /// operations (`ops::Flag`).
     pub const REDIS_8: u8 = 13;
+    /// The first version in which a request ID outlives its reply.
+    pub const REQUEST_ID_QUOTA: u8 = 14;
 
     /// Whether both support a common version.
     pub fn overlaps(self, other: Versions) -> bool {

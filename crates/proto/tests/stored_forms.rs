@@ -293,6 +293,13 @@ fn samples() -> Vec<(String, LogEntry)> {
                 max_bytes: 9,
             },
         ),
+        (
+            "request ID quota",
+            LogEntry::RequestIdQuota {
+                proposed,
+                quota: proto::log_entry::RequestIdQuota { reply_bytes: 1, client_bytes: 2, hash_bytes: 3 },
+            },
+        ),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));

@@ -32,6 +32,7 @@ impl Core {
             events: &mut self.events,
             lease: self.lease,
             expired_at_once: self.config.expired_at_once,
+            request_id_quota: &self.config.request_id_quota,
             effort: &mut self.effort,
             memory: &mut self.memory,
             takes_entries: !self.disk_health.is_out(),

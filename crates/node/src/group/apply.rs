@@ -55,7 +55,9 @@ impl Group {
         }
         self.applied = last;
         let (expired, evicted) = (self.machine.take_expired(), self.machine.take_evicted());
+        let dropped_replies = self.machine.take_dropped_replies();
         if self.led.is_some() {
+            ctx.memory.dropped_replies += dropped_replies;
             self.expired_keys += expired;
             ctx.memory.evicted_keys += evicted;
             self.superseded_writes += superseded(self).saturating_sub(superseded_before);

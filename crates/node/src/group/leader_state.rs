@@ -12,6 +12,7 @@ use crate::group::membership::Leaving;
 use crate::group::proposal::{GrowthRejection, Proposal, push_entry, weight};
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
+use crate::state_machine::dedup::RequestIds;
 use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
 use proto::batch::{BatchId, BatchPart};
@@ -23,6 +24,7 @@ use proto::limits::{
     MAX_BUSY_MS, MAX_QUEUED_EVICTIONS, MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP,
     MAX_WRITE_CHANNEL_WINDOW,
 };
+use proto::log_entry::RequestIdQuota;
 use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
@@ -74,6 +76,10 @@ pub struct LeaderState {
     /// shard.
     behind_since: Option<Mono>,
     poison_noted: bool,
+    /// Whether a write with a request ID was queued in this leadership.
+    has_seen_request_id: bool,
+    /// The quota for request IDs that was proposed in this leadership.
+    proposed_quota: Option<RequestIdQuota>,
     /// The newest rebuild of each replica that was proposed in this leadership.
     rebuilds: BTreeMap<ReplicaId, Rebuild>,
     /// The origins whose closing was proposed in this leadership.
@@ -101,6 +107,8 @@ impl LeaderState {
         self.behind_since = None;
         self.expiring = Expiring::Not;
         self.poison_noted = false;
+        self.has_seen_request_id = false;
+        self.proposed_quota = None;
         self.rebuilds.clear();
         self.closed.clear();
         self.left.clear();
@@ -133,6 +141,7 @@ impl LeaderState {
         if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
             return response;
         }
+        self.has_seen_request_id |= forward.client.is_some();
         let deadline = now + Duration::from_millis(forward.deadline_ms);
         let proposal = Proposal::Write { forward, deadline, refused };
         self.may_have_legacy_part |= proposal.prepares();
@@ -178,6 +187,7 @@ impl LeaderState {
             return reached(Mark::SubmittedOutOfOrder);
         }
         self.submitted.add(operation.dot);
+        self.has_seen_request_id |= operation.client.is_some();
         self.push(Proposal::Tentative(operation));
     }
 
@@ -221,6 +231,15 @@ impl LeaderState {
     pub(crate) fn propose_history_size(&mut self, max_bytes: u64) {
         if !self.proposals.iter().any(|queued| matches!(queued, Proposal::RecordChanges(None, _))) {
             self.push_front(Proposal::RecordChanges(None, max_bytes));
+        }
+    }
+
+    /// Proposes a quota ahead of the queued writes, if the shard uses request IDs and lacks it.
+    pub(super) fn propose_quota(&mut self, table: &RequestIds, quota: RequestIdQuota) {
+        let is_needed = self.has_seen_request_id || !table.is_empty();
+        if is_needed && self.proposed_quota.or(table.quota()) != Some(quota) {
+            self.proposed_quota = Some(quota);
+            self.push_front(Proposal::RequestIdQuota(quota));
         }
     }
 

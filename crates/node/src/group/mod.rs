@@ -64,6 +64,7 @@ use crate::subscriber_counts::SubscriberCounts;
 use crate::tentative::Tentative;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
+use proto::log_entry::RequestIdQuota;
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};
 use proto::script::Interpreter;
 use proto::subscribers::Publication;
@@ -90,6 +91,8 @@ pub struct GroupContext<'a> {
     pub lease: LeaseTerms,
     /// If more keys than this expire together, they are removed a few at a time.
     pub expired_at_once: u32,
+    /// The memory of each shard for request IDs.
+    pub request_id_quota: &'a RequestIdQuota,
     /// The effort that this flush has left for large reads.
     pub effort: &'a mut usize,
     /// The memory of all groups, for the memory limit.

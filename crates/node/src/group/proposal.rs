@@ -12,7 +12,7 @@ use proto::error::Failure;
 use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::ReplicaId;
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log_entry::{EntryAction, LogEntry, RequestIdQuota};
 use proto::peer::ForwardedWrite;
 use proto::tentative::{Origin, Watermark};
 use proto::time::Mono;
@@ -58,6 +58,8 @@ pub enum Proposal {
     Evict(Victims),
     /// Starts or renews the recording of a scope, with the size of the history.
     RecordChanges(Option<Scope>, u64),
+    /// Sets the memory for request IDs.
+    RequestIdQuota(RequestIdQuota),
     /// An empty entry, which advances the safe time.
     Empty {
         /// The safe time that is needed.
@@ -116,6 +118,7 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
     match proposal {
         Proposal::Write { forward, .. } => forward.action.weight_bytes(),
         Proposal::Empty { .. } | Proposal::Stepped(_) | Proposal::Expire(_) => 16,
+        Proposal::RequestIdQuota(_) => 48,
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
         Proposal::Evict(victims) => victims.weight_bytes(),
@@ -165,6 +168,7 @@ pub(super) fn push_entry(
         Proposal::RecordChanges(scope, max_bytes) => {
             LogEntry::RecordChanges { proposed, scope: scope.take(), max_bytes: *max_bytes }
         }
+        &mut Proposal::RequestIdQuota(quota) => LogEntry::RequestIdQuota { proposed, quota },
         &mut Proposal::Expire(most) => LogEntry::Expire { proposed, most },
         Proposal::Metadata(change) => LogEntry::Metadata { proposed, change: take(change) },
         &mut Proposal::Admitted(replica, Rebuild { nonce, data_dir }, base) => {

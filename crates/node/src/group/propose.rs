@@ -42,6 +42,9 @@ impl Group {
         if self.outcome_due().is_some() {
             self.queue_outcome(ctx.now.mono, self.has_waiters());
         }
+        if let Some(shard) = self.machine.as_shard().filter(|_| ctx.protocol >= Versions::REQUEST_ID_QUOTA) {
+            self.leader_state.propose_quota(&shard.dedup.ids, *ctx.request_id_quota);
+        }
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.
         if self.leader_state.proposals_wait() && ctx.memory.is_short() {

@@ -91,6 +91,8 @@ pub struct Memory {
     eviction_elsewhere: BTreeMap<CoreId, EvictionState>,
     /// Keys that were evicted in shards while this worker led them.
     pub(crate) evicted_keys: u64,
+    /// Replies of request IDs that these shards dropped for their quota.
+    pub(crate) dropped_replies: u64,
 }
 
 impl Memory {

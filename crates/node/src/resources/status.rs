@@ -196,6 +196,20 @@ pub struct GroupStatus {
     pub keys: u64,
     /// Bytes of data.
     pub data_bytes: u64,
+    /// The shard's request IDs, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub request_ids: Option<RequestIdStatus>,
+}
+
+/// A shard's table of request IDs.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct RequestIdStatus {
+    /// Its memory, with the replies.
+    pub bytes: u64,
+    /// Whether it rejects writes with new IDs.
+    pub is_full: bool,
+    /// If it has recently dropped a reply whose client may still retry: that reply's age.
+    pub early_drop_age_ms: Option<u64>,
 }
 
 /// The write-ahead log.

@@ -5,7 +5,7 @@
 use super::StateMachine;
 use super::arbitration::Arbitration;
 use super::batch::Batches;
-use super::dedup::DedupTable;
+use super::dedup::{DedupTable, StoredQuotaState};
 use super::history::ChangeHistory;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
@@ -23,9 +23,9 @@ use std::sync::Arc;
 use storage::state::{Item, ShardState, SlotState};
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
-/// origins, the transactions without a sequencer, the batches, the history of changes, and the
-/// staged values. Trailing parts that a shard does not use are omitted, so tables of earlier
-/// versions end before them.
+/// origins, the transactions without a sequencer, the batches, the history of changes, the staged
+/// values, and the request IDs' quota with their state. Trailing parts that a shard does not use
+/// are omitted, so tables of earlier versions end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -123,8 +123,12 @@ impl StateMachine {
                     rebuilds: &shard.rebuilds,
                     origins: &shard.origins,
                 };
+                let quota_state = shard.dedup.ids.stored_quota_state();
                 match (shard.two_phase.is_empty(), shard.batches.is_unused()) {
                     _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
+                    _ if quota_state.is_some() => {
+                        encode(&(tables, &shard.two_phase, &shard.batches, history, staged, quota_state))
+                    }
                     _ if !staged.is_empty() => {
                         encode(&(tables, &shard.two_phase, &shard.batches, history, staged))
                     }
@@ -156,7 +160,7 @@ impl StateMachine {
     pub fn restore(&mut self, slots: BTreeMap<Slot, Arc<SlotState>>, tables: &[u8]) -> bool {
         match self {
             StateMachine::Shard(shard) => {
-                let Ok((decoded, rest)) = postcard::take_from_bytes::<ShardTables>(tables) else {
+                let Ok((mut decoded, rest)) = postcard::take_from_bytes::<ShardTables>(tables) else {
                     return false;
                 };
                 let (origins, rest) = if rest.is_empty() {
@@ -169,7 +173,9 @@ impl StateMachine {
                 let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
                 let Some((mut batches, rest)) = optional::<Batches>(rest) else { return false };
                 let Some((history, rest)) = optional(rest) else { return false };
-                if !optional::<Vec<Bytes>>(rest).is_some_and(|(staged, _)| batches.restore_staged(&staged)) {
+                let Some((staged, rest)) = optional::<Vec<Bytes>>(rest) else { return false };
+                let Some((quota_state, _)) = optional::<Option<StoredQuotaState>>(rest) else { return false };
+                if !batches.restore_staged(&staged) || !decoded.dedup.ids.restore(quota_state) {
                     return false;
                 }
                 let mut state = ShardState::new(shard.first, shard.count);
@@ -216,7 +222,7 @@ impl StateMachine {
             shard.state.replace_slot(slot, content);
         }
         shard.state.advance(last);
-        shard.dedup.join_clients(&other.dedup);
+        shard.dedup.ids.join(&other.dedup.ids, last);
         shard.arbitration.take_over(&other.arbitration, &own);
     }
 

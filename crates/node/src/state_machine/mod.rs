@@ -293,9 +293,9 @@ impl StateMachine {
                     touched.is_everything |= empties(entry, &shard.two_phase, &shard.batches);
                 }
                 if let Some(&LogEntry::Stepped { by_ms, .. }) = entry.as_deref() {
-                    shard.dedup.keep_longer(by_ms);
+                    shard.dedup.ids.keep_longer(by_ms);
                 }
-                shard.dedup.age(at);
+                shard.dedup.ids.age(at);
                 shard.two_phase.age(at);
                 let applied = match entry {
                     Some(LogEntry::Write { position, client, action, .. }) => {
@@ -335,6 +335,10 @@ impl StateMachine {
                     }
                     Some(LogEntry::Evict { victims, .. }) => {
                         shard.evict(at, victims);
+                        Applied::Quietly
+                    }
+                    Some(&mut LogEntry::RequestIdQuota { quota, .. }) => {
+                        shard.dedup.ids.set_quota(quota, at);
                         Applied::Quietly
                     }
                     Some(&mut LogEntry::Left { origin, since, .. }) => {
@@ -386,6 +390,14 @@ impl StateMachine {
     pub(crate) fn take_expired(&mut self) -> u64 {
         match self {
             StateMachine::Shard(shard) => take(&mut shard.expired_keys),
+            StateMachine::Metadata(_) => 0,
+        }
+    }
+
+    /// The number of replies that the quota for request IDs has displaced since the last call.
+    pub(crate) fn take_dropped_replies(&mut self) -> u64 {
+        match self {
+            StateMachine::Shard(shard) => shard.dedup.ids.take_dropped_replies(),
             StateMachine::Metadata(_) => 0,
         }
     }
@@ -524,7 +536,7 @@ impl ShardMachine {
             self.dedup.read(&position);
             return Applied::Read { position, read: read.clone() };
         }
-        let repeated = client.and_then(|client| self.dedup.repeated(client));
+        let repeated = client.and_then(|client| self.dedup.ids.repeated(client));
         // A duplicate forward rarely reaches the log, because leaders reject it.
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
         let changes = matches!(
@@ -582,7 +594,7 @@ impl ShardMachine {
         // A failed prepare or commit has changed nothing.
         let fresh = fresh && !matches!(outcome, Outcome::Failed(_));
         if let (true, Some(client)) = (fresh, client) {
-            self.dedup.remember(client.clone(), outcome.clone(), at);
+            self.dedup.ids.remember(client, outcome.clone(), at);
         }
         self.dedup.applied(&position, outcome.clone());
         Applied::Write { position, outcome, dots, fresh }

@@ -108,7 +108,7 @@ impl Tentative {
         if machine.state.last() < bound {
             return Err(MissingDependency::Time(bound).into());
         }
-        if let Some(known) = client.as_ref().and_then(|client| machine.dedup.repeated(client)) {
+        if let Some(known) = client.as_ref().and_then(|client| machine.dedup.ids.repeated(client)) {
             return Err(NotAccepted::Rejected(known));
         }
         if let Some(rejection) = ctx.rejection_of(write) {

@@ -5,7 +5,8 @@
 //! cluster has nodes that are too old for that, so both give the same findings.
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
-//! * `nodes`, `groups`, `capacity`, `security`: the checks. `finding`: their results.
+//! * `nodes`, `groups`, `capacity`, `request_ids`, `security`: the checks.
+//! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
 //! quorum when any one node or zone fails.
@@ -14,6 +15,7 @@ mod capacity;
 mod finding;
 mod groups;
 mod nodes;
+mod request_ids;
 mod security;
 mod status;
 mod survey;
@@ -32,6 +34,7 @@ impl Survey {
         nodes::check(self, &mut findings);
         security::check(self, &mut findings);
         capacity::check(self, &mut findings);
+        request_ids::check(self, &mut findings);
         findings.sort_by_key(|finding| finding.severity);
         Report { node: self.first().node, findings }
     }

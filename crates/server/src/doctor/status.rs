@@ -98,6 +98,13 @@ pub(super) struct Replica {
     pub applied: u64,
     #[serde(default)]
     pub data_bytes: u64,
+    pub request_ids: Option<RequestIds>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct RequestIds {
+    pub is_full: bool,
+    pub early_drop_age_ms: Option<u64>,
 }
 
 /// A Raft group. A shard's number is its position in the status.

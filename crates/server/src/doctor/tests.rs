@@ -430,6 +430,17 @@ fn certificates_are_reported_when_their_renewal_is_overdue() {
 }
 
 #[test]
+fn shards_without_room_for_request_ids_or_replies_are_reported() {
+    let with = |is_full: bool, age_ms: Option<u64>| {
+        let table = json!({ "bytes": MIB, "is_full": is_full, "early_drop_age_ms": age_ms });
+        Cluster::of(3).at(2, |status| status["shards"][1]["local"]["request_ids"] = table)
+    };
+    with(false, None).finds(&[]);
+    assert_contains(&with(true, None).finds(&["request_ids_full"]), "is full in shard 1,");
+    assert_contains(&with(false, Some(800)).finds(&["replies_dropped"]), "after only 800 ms in shard 1,");
+}
+
+#[test]
 fn the_documentation_lists_every_kind_with_its_severity() {
     let page = include_str!("../../../../docs/operations/doctor.md");
     for kind in Kind::ALL {

@@ -155,7 +155,6 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Replies, "Invalid", "the workload sends no invalid request"),
     (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
     (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
-    (Family::Replies, "Expired", "a client retries a request ID before it has used 64 others"),
     (
         Family::Branches,
         "an origin took no write, because the shard does not list it",

@@ -136,6 +136,8 @@ pub struct Params {
     pub chunks_all_values: bool,
     /// Whether the run ends with the traffic checker.
     pub checks_traffic: bool,
+    /// Whether shards have room for only a few replies and clients with request IDs.
+    pub keeps_few_replies: bool,
     /// The direction in which the world is aimed.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
@@ -236,6 +238,7 @@ impl Params {
             },
             administrators: *random.fork("administrators", 0).pick(&[0, 0, 0, 0, 2, 3]),
             chunks_all_values: seed % 15 == 6,
+            keeps_few_replies: seed % 7 == 3,
             watch_history_bytes: random
                 .fork("watchers", 0)
                 .chance(1, 5)
@@ -359,6 +362,9 @@ impl fmt::Display for Params {
         }
         if self.max_cores > 1 {
             write!(f, ", up to {} cores", self.max_cores)?;
+        }
+        if self.keeps_few_replies {
+            write!(f, ", few stored replies")?;
         }
         if self.chunks_all_values {
             write!(f, ", values in chunks")?;

@@ -99,6 +99,7 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Empty { .. }
         | LogEntry::Expire { .. }
         | LogEntry::GcFloor { .. }
+        | LogEntry::RequestIdQuota { .. }
         | LogEntry::Metadata { .. } => None,
         LogEntry::Rebuilt { replica, .. } | LogEntry::Admitted { replica, .. } => {
             Some(format!("node {} starts a new replica", replica.node()))

@@ -95,6 +95,10 @@ impl World {
         if self.params.chunks_all_values {
             config.value_chunk_bytes = 0;
         }
+        if self.params.keeps_few_replies {
+            config.request_id_quota.reply_bytes = 1_024;
+            config.request_id_quota.client_bytes = 2_048;
+        }
         config.record_applied = true;
         config.watch_history_bytes = self.params.watch_history_bytes.unwrap_or(config.watch_history_bytes);
         config.tail_bytes = self.params.snapshot_log_bytes as usize;

@@ -22,6 +22,8 @@ pub struct InfoStats {
     pub expired_keys: u64,
     /// Keys that were evicted in shards while this node led them.
     pub evicted_keys: u64,
+    /// Replies of request IDs that shards dropped for their quota while this node led them.
+    pub dropped_replies: u64,
     /// Tentative writes that were superseded in shards while this node led them.
     pub superseded_writes: u64,
     /// How often a request of this node's clients moved to the next step of its ladder.
@@ -82,6 +84,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
             lookups,
             expired_keys,
             evicted_keys: self.cores().map(|core| core.memory.evicted_keys).sum(),
+            dropped_replies: self.cores().map(|core| core.memory.dropped_replies).sum(),
             expiring_keys,
             mean_ttl_ms: u64::try_from(mean_ms).unwrap_or(u64::MAX).saturating_sub(now.wall_ms),
             waiting_clients: self

@@ -11,7 +11,8 @@ use crate::group::Group;
 use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::RoundTripStatus;
 use crate::resources::status::{
-    GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus, ShardStatus, Status,
+    GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus, RequestIdStatus,
+    ShardStatus, Status,
 };
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;
@@ -370,6 +371,7 @@ impl Core {
 
     fn group_status(&self, group: &Group) -> GroupStatus {
         let view = group.view();
+        let ids = group.machine.as_shard().map(|shard| &shard.dedup.ids);
         GroupStatus {
             group: group.id(),
             term: view.term,
@@ -383,6 +385,11 @@ impl Core {
             snapshot: self.snapshots.durable(group.id()),
             keys: group_keys(group),
             data_bytes: group.machine.bytes(),
+            request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
+                bytes: ids.bytes(),
+                is_full: ids.is_full(),
+                early_drop_age_ms: ids.early_drop_age_ms(self.now.wall_ms),
+            }),
         }
     }
 

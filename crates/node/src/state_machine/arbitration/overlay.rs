@@ -182,7 +182,7 @@ impl<'a> View<'a> {
         let mut clients: BTreeSet<&ClientRequestId> = BTreeSet::new();
         for (key, operation) in unresolved {
             let takes_effect = match was_applied(shard, operation.client.as_ref()) {
-                Client::Before => false,
+                Client::Before | Client::ProbablyBefore => false,
                 Client::Now(Some(client)) => clients.insert(client),
                 Client::Now(None) => true,
             };

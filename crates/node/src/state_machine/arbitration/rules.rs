@@ -21,8 +21,8 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply;
+use crate::state_machine::dedup::IdState;
 use bytes::Bytes;
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::log_entry::ClientRequestId;
@@ -102,14 +102,18 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
         return Verdict::TooEarly;
     }
     arbitration.resolved.add(operation.dot);
-    let client = match was_applied(shard, operation.client.as_ref()) {
+    let (client, resolution) = match was_applied(shard, operation.client.as_ref()) {
         Client::Before => {
             reached(Mark::NumberedBefore);
             return Verdict::Applied;
         }
-        Client::Now(client) => client,
+        Client::ProbablyBefore => {
+            (None, Resolution::superseded(operation.write.clone(), SupersedeReason::Floor(at)))
+        }
+        Client::Now(client) => {
+            (client, rule(&mut shard.state, &mut shard.arbitration, Context::Log(at), operation))
+        }
     };
-    let resolution = rule(&mut shard.state, &mut shard.arbitration, Context::Log(at), operation);
     if let Some((lost, why)) = &resolution.lost {
         let key = apply::single_key(&operation.write).expect("a superseded write has a single key");
         shard.arbitration.superseded += 1;
@@ -121,7 +125,7 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
         let certificate =
             Certificate { version: resolution.version, as_of: at, served_by: NodeId::default() };
         let outcome = Outcome::Done { reply: resolution.reply, certificate };
-        shard.dedup.remember(client.clone(), outcome, at);
+        shard.dedup.ids.remember(client, outcome, at);
     }
     resolution.verdict
 }
@@ -130,20 +134,23 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
 pub(super) enum Client<'a> {
     /// The write took effect before.
     Before,
+    /// The table cannot tell its ID from one that took effect. It is superseded, so that a false
+    /// match leaves a conflict record.
+    ProbablyBefore,
     /// The write takes effect now. The table stores its reply if it has a request ID and there is
     /// room.
     Now(Option<&'a ClientRequestId>),
 }
 
 /// Whether an idempotent write has already taken effect. The origin has already acknowledged the
-/// write, so a full dedup table cannot reject it. It is then applied without storing its reply.
+/// write, so it cannot be rejected. If its ID is below the window or finds no room, it is applied
+/// without storing its reply.
 pub(super) fn was_applied<'a>(shard: &ShardMachine, client: Option<&'a ClientRequestId>) -> Client<'a> {
-    match client.and_then(|client| shard.dedup.repeated(client)) {
-        None => Client::Now(client),
-        Some(Outcome::Failed(failure)) if matches!(failure.kind, ErrorKind::Retry | ErrorKind::Expired) => {
-            Client::Now(None)
-        }
-        Some(_) => Client::Before,
+    match client.map(|client| shard.dedup.ids.state_of(client)) {
+        None | Some(IdState::New) => Client::Now(client),
+        Some(IdState::Replied(_) | IdState::Applied) => Client::Before,
+        Some(IdState::ProbablyApplied) => Client::ProbablyBefore,
+        Some(IdState::BelowWindow | IdState::NoRoom) => Client::Now(None),
     }
 }
 

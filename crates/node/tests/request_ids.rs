@@ -1,0 +1,56 @@
+//! Idempotent writes: a table full of other clients' replies.
+
+use crate::cluster::{Cluster, text};
+use node::core::inspect::whole_node::WholeNode;
+use proto::error::ErrorKind;
+use proto::reply::Reply;
+use proto::versions::Versions;
+
+const INCREMENT: &str = "WITH n linearizable ID other:1 DO INCR n";
+
+fn read_large(worker: usize) -> String {
+    format!("WITH large linearizable ID worker-{worker}:1 DO GETEX large PERSIST")
+}
+
+/// Stores 16 MiB of replies, through the first node.
+fn fill_table(cluster: &mut Cluster) {
+    cluster.call(0, "SETRANGE large 1048576 x");
+    for worker in 0..16 {
+        assert!(matches!(cluster.call(0, &read_large(worker)), Reply::Bulk(_)));
+    }
+}
+
+#[test]
+fn an_upgrade_frees_a_full_table_and_its_ids_stay_applied() {
+    let mut cluster = Cluster::new(1, 1).speaking(Versions::REQUEST_ID_QUOTA - 1).upgraded();
+    fill_table(&mut cluster);
+    assert_eq!(cluster.fails(0, INCREMENT), ErrorKind::Retry);
+    cluster.kill(0);
+    cluster.speaks.fill(Versions::OURS.newest);
+    cluster.start(0);
+    let mut cluster = cluster.upgraded();
+    cluster.pass(100);
+    assert_eq!(cluster.call(0, "WITH m eventual ID weak:1 DO INCR m"), Reply::Int(1));
+    assert_eq!(cluster.call(0, INCREMENT), Reply::Int(1));
+    assert_eq!(cluster.fails(0, &read_large(0)), ErrorKind::Expired);
+    assert!(matches!(cluster.call(0, &read_large(15)), Reply::Bulk(_)));
+    let stats = WholeNode(vec![cluster.cores[0].as_ref().expect("it runs")]);
+    assert_eq!(stats.info_stats(cluster.now).dropped_replies, 1);
+}
+
+#[test]
+fn a_late_weak_attempt_is_not_applied_after_its_reply_was_dropped() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let attempt = "WITH n eventual ID late:1 DO INCR n";
+    cluster.part(&[2]);
+    assert_eq!(cluster.call(2, attempt), Reply::Int(1));
+    assert_eq!(cluster.call(0, attempt), Reply::Int(1));
+    cluster.call(2, "WITH marker eventual DO INCR marker");
+    cluster.pass(2_000);
+    fill_table(&mut cluster);
+    assert_eq!(cluster.fails(0, attempt), ErrorKind::Expired);
+    cluster.part(&[]);
+    cluster.pass(5_000);
+    assert_eq!(cluster.call(0, "GET marker"), text("1"), "the origin's later write is resolved");
+    assert_eq!(cluster.call(0, "GET n"), text("1"));
+}
