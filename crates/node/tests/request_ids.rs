@@ -1,8 +1,12 @@
-//! Idempotent writes: a table full of other clients' replies.
+//! Idempotent writes: a table full of other clients' replies, and scripts that share a round.
 
+use crate::cluster::lines::script;
 use crate::cluster::{Cluster, text};
 use node::core::inspect::whole_node::WholeNode;
+use proto::command::Request;
 use proto::error::ErrorKind;
+use proto::ids::ConnectionId;
+use proto::log_entry::ClientRequestId;
 use proto::reply::Reply;
 use proto::versions::Versions;
 
@@ -53,4 +57,34 @@ fn a_late_weak_attempt_is_not_applied_after_its_reply_was_dropped() {
     cluster.pass(5_000);
     assert_eq!(cluster.call(0, "GET marker"), text("1"), "the origin's later write is resolved");
     assert_eq!(cluster.call(0, "GET n"), text("1"));
+}
+
+/// Sends a script that increments a counter for each of these clients, at once, and returns the
+/// replies and the time that they took.
+fn run_scripts(clients: &[Option<u64>]) -> (Vec<Reply>, u64) {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    cluster.call(0, INCREMENT);
+    cluster.delay_ms = 35;
+    let begun_ms = cluster.now.wall_ms;
+    let mut sent = Vec::new();
+    for (connection, client) in (10..).zip(clients) {
+        let client = client.map(|name| ClientRequestId { client: name.to_string().into(), number: 1 });
+        let body = Request { client, ..Request::new(script("k", "GET k;SET k ?;INCRBY k 0")) };
+        sent.push(cluster.send_by(0, ConnectionId(connection), body));
+    }
+    let replies = sent.into_iter().map(|request| cluster.reply_to(0, request)).collect();
+    (replies, cluster.now.wall_ms - begun_ms)
+}
+
+#[test]
+fn scripts_with_request_ids_share_a_round() {
+    let with_ids = run_scripts(&(0..48).map(Some).collect::<Vec<_>>());
+    assert_eq!(with_ids.0, (1..=48).map(Reply::Int).collect::<Vec<_>>());
+    assert_eq!(with_ids, run_scripts(&[None; 48]));
+}
+
+#[test]
+fn a_script_does_not_see_the_writes_of_a_duplicate_before_it() {
+    let (replies, _) = run_scripts(&[1, 2, 2, 3, 1, 4].map(Some));
+    assert_eq!(replies, [1, 2, 2, 3, 1, 4].map(Reply::Int));
 }

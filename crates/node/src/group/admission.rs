@@ -20,12 +20,13 @@ use crate::subscriber_counts::SubscriberCounts;
 use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::log_entry::EntryAction;
+use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::{ScriptResult, Transaction, Write};
 use proto::peer::ForwardedWrite;
 use proto::script::{Interpreter, Program};
 use proto::tentative::{Operation, Origin};
 use proto::time::Mono;
+use std::collections::BTreeSet;
 
 /// The decision about one proposal.
 pub(super) enum Admission {
@@ -62,6 +63,8 @@ pub(super) struct Admitter<'a> {
     pub(super) locks: ProposedLocks,
     /// The state after the entries so far, if a script has run.
     pub(super) sandbox: Option<Box<Sandbox>>,
+    /// The request IDs of the entries in the sandbox.
+    pub(super) sandbox_ids: BTreeSet<ClientRequestId>,
     /// The origins with a discarded tentative write.
     pub(super) discarded: Vec<Origin>,
 }
@@ -170,12 +173,20 @@ impl Admitter<'_> {
         if let (None, Some(copy)) = (&replacement, &mut copy) {
             copy.follow(&forward.action);
         }
-        // Whether an idempotent write is a duplicate, which changes nothing, is known only when it
-        // is applied, and so is whether a watched key has changed. No later script runs until then.
-        self.sandbox = copy.filter(|_| forward.client.is_none() && !forward.action.may_do_nothing());
+        // A duplicate changes nothing, and neither does a write whose watched key has changed. If
+        // either is possible, no later script runs until the write is applied.
+        self.sandbox = copy.filter(|_| {
+            !forward.action.may_do_nothing() && forward.client.as_ref().is_none_or(|id| self.claim(id))
+        });
         replacement.map_or(Admission::Propose, |done| {
             Admission::Replace(Box::new(EntryAction::Together(Box::new(done))))
         })
+    }
+
+    /// Records the ID of a write in the sandbox. Returns `false` if the write may be a duplicate. A
+    /// sandbox begins on the applied state, so its entries are the only unapplied ones.
+    fn claim(&mut self, id: &ClientRequestId) -> bool {
+        self.shard.dedup.ids.stays_new(id, &self.sandbox_ids) && self.sandbox_ids.insert(id.clone())
     }
 
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.

@@ -7,6 +7,7 @@ use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use proto::key_events::KeyEvents;
 use proto::versions::Versions;
+use std::collections::BTreeSet;
 
 impl Group {
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
@@ -74,6 +75,7 @@ impl Group {
             planted: ctx.planted,
             locks: self.batch_leader.locks.clone(),
             sandbox: None,
+            sandbox_ids: BTreeSet::new(),
             discarded: Vec::new(),
         });
         if let Some(admitter) = &admitter {
