@@ -3,6 +3,7 @@
 use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::single::Node;
 use crate::support::socket::until;
+use crate::support::web;
 use crate::support::workload::Load;
 use crate::tls::certs;
 use quartet_client::SetOptions;
@@ -122,4 +123,22 @@ fn the_secret_is_rotated_and_a_ca_introduced_under_load() {
         until("it is rejected", || std::fs::read_to_string(&log).is_ok_and(|text| text.contains(why)));
     }
     cluster.until(0, "only the three members", hears_all);
+}
+
+#[test]
+#[ignore = "soak: waits 20 s for leaders"]
+fn a_node_with_a_wrong_secret_is_not_ready_but_one_without_peers_is() {
+    let cluster = ManualCluster::new();
+    let (right, wrong) = (file(&cluster, "right"), file(&cluster, "wrong"));
+    let mut nodes = [0, 1, 2].map(|node| Some(spawn(&cluster, node, &["--cluster-secret-file", &right])));
+    (0..3).for_each(|node| cluster.until(node, "service", hears_all));
+    nodes[2] = None;
+    nodes[2] = Some(spawn(&cluster, 2, &["--cluster-secret-file", &wrong]));
+    cluster.until(2, "a wait for leaders", |status| status["catching_up"] != 0);
+    cluster.until(2, "the end of that wait", |status| status["catching_up"] == 0);
+    let readiness = || web::get(&cluster.address(2, 100), "/readyz?scope=node").status;
+    assert_eq!(readiness(), 503);
+    (nodes[0], nodes[1]) = (None, None);
+    until("it is ready", || readiness() == 200);
+    drop(nodes);
 }

@@ -341,6 +341,7 @@ impl Driver {
         if !is_settling {
             self.worker.read_clients(now, scratch);
         }
+        calls.update_readiness(|| self.worker.core.has_caught_up() && !links.is_shut_out());
         calls.turn(&mut self.worker.core, now);
         self.worker.receive_messages(now);
         if now.mono >= self.worker.core.next_deadline() {

@@ -168,6 +168,8 @@ struct Outgoing {
     /// For a transient connection that is not up yet: the latest bootstrap message, or all fault
     /// requests.
     waiting: Vec<Bytes>,
+    /// Whether the last attempt reached the peer and failed in the handshake.
+    is_rejected: bool,
     last_used: Mono,
 }
 
@@ -260,6 +262,14 @@ impl Links {
     fn linked_members(&self) -> impl Iterator<Item = &Hello> {
         let dialled = self.outgoing.iter().flatten().filter(|out| out.link.is_up());
         dialled.filter_map(|out| out.peer.as_ref()).filter(|peer| peer.purpose == Purpose::Frames)
+    }
+
+    /// Whether this node has no link, and a running member does not accept it, as with a wrong
+    /// cluster secret.
+    pub(crate) fn is_shut_out(&self) -> bool {
+        let mut members =
+            self.outgoing.iter().flatten().filter(|out| matches!(out.target, Target::Member(_)));
+        members.any(|out| out.is_rejected) && self.linked_members().next().is_none()
     }
 
     /// The linked members that were started with a client password.

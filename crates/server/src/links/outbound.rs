@@ -24,7 +24,14 @@ impl Links {
         link.is_cut = self.is_cut(&target);
         link.set_delay(self.delay(&target));
         link.is_for_faults = matches!(target, Target::Faults(_));
-        self.outgoing[at] = Some(Outgoing { target, link, peer: None, waiting: Vec::new(), last_used: now });
+        self.outgoing[at] = Some(Outgoing {
+            target,
+            link,
+            peer: None,
+            waiting: Vec::new(),
+            is_rejected: false,
+            last_used: now,
+        });
         Some(at)
     }
 
@@ -106,6 +113,7 @@ impl Links {
             Ok(Step::Nothing) => {}
             Ok(Step::Up(hello)) => {
                 out.peer = Some(hello.clone());
+                out.is_rejected = false;
                 match out.target {
                     Target::Member(node) => {
                         tracing::debug!("linked to node {node} at {}", out.link.address);
@@ -133,6 +141,7 @@ impl Links {
                     LinkError::Handshake(error) => error.to_string(),
                 };
                 let should_warn = matches!(&failure, LinkError::Handshake(error) if !error.is_early());
+                out.is_rejected = should_warn;
                 out.link.count_refused(matches!(failure, LinkError::ConnectionRefused(_)));
                 let news = out.link.fail(now, why, jitter);
                 let who = match &out.target {

@@ -105,6 +105,7 @@ pub(crate) struct Calls {
     admin_requests: Vec<(admin::Client, admin::Request)>,
     playground_requests: Vec<(NodeId, Vec<Bytes>, oneshot::Sender<Reply>)>,
     faults: Arc<FaultView>,
+    has_been_ready: bool,
     is_stopping: bool,
 }
 
@@ -130,6 +131,7 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Se
         fault_commands: Vec::new(),
         admin_requests: Vec::new(),
         faults: Arc::default(),
+        has_been_ready: false,
         is_stopping: false,
     };
     (Handoff { calls: sender, waker, metrics, is_provisional: false }, calls)
@@ -217,6 +219,11 @@ impl Handoff {
 }
 
 impl Calls {
+    /// Makes the node ready for `Scope::Node` once `is_ready` holds. It then stays so.
+    pub(crate) fn update_readiness(&mut self, is_ready: impl FnOnce() -> bool) {
+        self.has_been_ready = self.has_been_ready || is_ready();
+    }
+
     /// Handles all pending calls, and submits the data requests to the core.
     pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
         while let Ok((call, is_provisional)) = self.calls.try_recv() {
@@ -244,7 +251,7 @@ impl Calls {
                 Call::Ready { responder, .. } if users.is_locked() => {
                     drop(responder.send(Err(LOCKED.trim_start_matches("LOADING ").to_owned())))
                 }
-                Call::Ready { scope: Scope::Node, responder } if core.has_caught_up() => {
+                Call::Ready { scope: Scope::Node, responder } if self.has_been_ready => {
                     drop(responder.send(Ok("")))
                 }
                 // A closed receiver means that the client has disconnected.
