@@ -62,7 +62,10 @@ fn an_isolated_leader_serves_no_stale_read_while_the_majority_continues() {
     let isolated = leader.to_string();
     expect_exit(&fault(&cluster, one, &["isolate", &isolated]), 0);
 
-    // The partition is in effect when the command returns: no further read succeeds.
+    // The partition is in effect when the command returns: no further write succeeds. That outlasts
+    // the lease which the other nodes' readiness checks may have left.
+    let write = ["WITH", "{k}x", "linearizable", "DEADLINE", "500", "DO", "SET", "{k}x", "1"];
+    expect_error(&run_at(&cluster, leader, &write), &["UNKNOWN", "NOQUORUM"]);
     let read = ["WITH", "k", "linearizable", "DEADLINE", "500", "DO", "GET", "k"];
     expect_error(&run_at(&cluster, leader, &read), &["NOQUORUM"]);
     // The others elect a leader and keep serving.

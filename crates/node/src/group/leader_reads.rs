@@ -8,8 +8,8 @@
 //! A proven round also grants the **lease**. No other replica can be elected before `sent +
 //! election timeout - margin`, so until then reads need no round. The lease counts from the moment
 //! at which the round was *sent*, and ends one tick early. It is void for the rest of a term in
-//! which a leadership transfer began. It depends on the monotonic clock. While a shard is read, its
-//! leader begins rounds without reads, early enough that the lease does not end.
+//! which a leadership transfer began. It depends on the monotonic clock. While a shard is read, a
+//! distant leader begins rounds without reads, early enough that the lease does not end.
 //!
 //! A reply read under the lease is held until the core has read the clock again (`release_held`).
 //! If the process was paused meanwhile and the lease has expired, the read waits for a round like
@@ -35,6 +35,8 @@ use proto::time::Mono;
 use std::cell::Cell;
 use std::time::Duration;
 
+/// Below this round trip, renewals would cost more than an occasional read that waits for a round.
+pub(super) const RENEWAL_FROM_ROUND_TRIP: Duration = Duration::from_millis(5);
 /// A leader renews its lease for this long after a read.
 const RENEWAL_PERIOD: Duration = Duration::from_secs(10);
 

@@ -49,6 +49,7 @@ use crate::event::Event;
 use crate::group::applied_entry::AppliedEntry;
 use crate::group::batch::BatchLeader;
 use crate::group::leader_reads::LeaseTerms;
+use crate::group::leader_reads::RENEWAL_FROM_ROUND_TRIP;
 use crate::group::leader_state::LeaderState;
 use crate::group::persist::Unpersisted;
 use crate::group::replica_reads::SafeReads;
@@ -305,7 +306,7 @@ impl Group {
         let stretch = span(replica.timeout_ticks() - config.pace.election_timeout_ticks);
         let reads = &mut self.leader_state.reads;
         reads.retry(now, config.read_round_timeout.max(2 * round_trip) + stretch);
-        if lease.enabled && replica.view().serves {
+        if lease.enabled && round_trip >= RENEWAL_FROM_ROUND_TRIP && replica.view().serves {
             // The round must be confirmed before the lease ends, with a margin.
             let heartbeat = span(config.pace.heartbeat_ticks);
             reads.keep_lease(now, lease.span.saturating_sub(round_trip + 2 * heartbeat).max(heartbeat));
