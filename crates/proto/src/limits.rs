@@ -211,6 +211,9 @@ pub const MAX_LINK_QUEUE_BYTES: usize = 128 * 1024 * 1024;
 /// Bytes that may wait for one peer link before the node drops frames of other nodes that it should
 /// relay there. So relaying never crowds out a node's own traffic.
 pub const MAX_RELAY_QUEUE_BYTES: usize = 16 * 1024 * 1024;
+/// Spans of time in which a replica knows that its shard's replies had no dots. An older reply that
+/// is repeated carries all dots of the shard.
+pub const MAX_INDEPENDENT_REPLY_SPANS: usize = 1_024;
 /// The smallest send window of one worker towards one peer. Bulk data waits while more bytes than
 /// the window are in flight; nothing is rejected.
 pub const MIN_SEND_WINDOW_BYTES: usize = 128 * 1024;

@@ -94,6 +94,7 @@ stories! {
         the_next_leader_has_every_acknowledged_write
     }
     exactly_once {
+        a_repeated_reply_depends_only_on_what_the_first_one_saw
         a_forward_that_arrives_twice_is_applied_once
         a_forward_whose_reply_was_lost_is_not_applied_again_by_the_next_leader
         a_full_memory_rejects_growing_writes_and_serves_the_rest

@@ -47,6 +47,7 @@ use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
 use bytes::Bytes;
+use dedup::IndependentReplies;
 use metadata::state::{Change, MetadataState};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -158,6 +159,8 @@ pub struct ShardMachine {
     pub batches: Batches,
     /// The recent changes, if any key is watched.
     pub(crate) history: Option<Box<ChangeHistory>>,
+    /// Which replies of the dedup table had no dots. Not replicated.
+    independent_replies: IndependentReplies,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
@@ -201,6 +204,7 @@ impl StateMachine {
             batches: Batches::default(),
             history: None,
             initial_members: Vec::new(),
+            independent_replies: IndependentReplies::default(),
             expired_keys: 0,
             evicted_keys: 0,
             accesses: None,
@@ -518,9 +522,7 @@ impl ShardMachine {
             ChannelOrder::Repeat(kept) => {
                 reached(Mark::EntryRepeated);
                 let outcome = kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown()));
-                // The dots of the first reply are not stored, so return all dots that it could have
-                // had.
-                let dots = self.arbitration.all_dots();
+                let dots = self.dots_of_stored(&outcome);
                 return Applied::Write { position, outcome, dots, fresh: false };
             }
             ChannelOrder::Gap(mark) => {
@@ -551,7 +553,7 @@ impl ShardMachine {
         let outcome = match (repeated, action) {
             (Some(outcome), _) => {
                 reached(Mark::ClientNumberKnown);
-                dots = self.arbitration.all_dots();
+                dots = self.dots_of_stored(&outcome);
                 outcome
             }
             // No leader puts a script or a request for the sequencer into the log.
@@ -597,7 +599,22 @@ impl ShardMachine {
             self.dedup.ids.remember(client, outcome.clone(), at);
         }
         self.dedup.applied(&position, outcome.clone());
+        match action {
+            // Their replies need not have the time of their entries.
+            EntryAction::Prepare(_) | EntryAction::Commit(_) => self.independent_replies = Default::default(),
+            _ => self.independent_replies.record(at, dots.is_empty()),
+        }
         Applied::Write { position, outcome, dots, fresh }
+    }
+
+    /// The dots that a stored reply to a write of this shard can have had.
+    pub(crate) fn dots_of_stored(&self, outcome: &Outcome) -> Dots {
+        match outcome {
+            Outcome::Done { certificate, .. } if self.independent_replies.contains(certificate.as_of) => {
+                Dots::NONE
+            }
+            _ => self.arbitration.all_dots(),
+        }
     }
 }
 

@@ -114,12 +114,18 @@ fn channel_of(id: GroupId, position: &ChannelPosition) -> GroupId {
 fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &ChannelPosition) -> Option<Message> {
     let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };
     reached(Mark::WriteAnsweredFromTable);
+    let outcome = kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown()));
+    let dots = if group == SEQUENCER_CHANNEL {
+        shard.arbitration.all_dots()
+    } else {
+        shard.dots_of_stored(&outcome)
+    };
     Some(Message::WriteReply {
         group,
         incarnation: position.incarnation,
         number: position.number,
-        outcome: kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown())),
-        dots: shard.arbitration.all_dots(),
+        outcome,
+        dots,
         lookups: Lookups::default(),
     })
 }

@@ -126,6 +126,7 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
             Certificate { version: resolution.version, as_of: at, served_by: NodeId::default() };
         let outcome = Outcome::Done { reply: resolution.reply, certificate };
         shard.dedup.ids.remember(client, outcome, at);
+        shard.independent_replies.record(at, false);
     }
     resolution.verdict
 }

@@ -14,8 +14,10 @@
 //! make replicas of different releases diverge.
 
 mod id_hashes;
+mod independent_replies;
 mod request_ids;
 
+pub(crate) use independent_replies::IndependentReplies;
 pub(crate) use request_ids::StoredQuotaState;
 pub use request_ids::{IdState, RequestIds};
 
