@@ -120,6 +120,8 @@ pub struct WriteChannel {
     sent: usize,
     target: Option<NodeId>,
     quiet_until: Mono,
+    /// The last number that was in flight at a rejection.
+    last_in_flight: u64,
     /// When to probe, and how long after a reply.
     probe: ResendTimer,
     timeout: Duration,
@@ -146,6 +148,7 @@ impl WriteChannel {
             sent: 0,
             target: None,
             quiet_until: Mono(0),
+            last_in_flight: 0,
             probe: ResendTimer::default(),
             timeout: Duration::ZERO,
             busy: None,
@@ -411,12 +414,17 @@ impl WriteChannel {
                 self.sent.min(from_here)
             }
         };
-        if std::mem::replace(&mut self.sent, first_unsent) > first_unsent {
+        if first_unsent < self.sent {
             // The entries in flight are rejected too. Each rejection would restart an earlier
             // resend.
             let round_trip =
                 outbox.round_trips().of(from).map_or(Duration::ZERO, |round_trip| round_trip.mean);
             self.quiet_until = now + RETRY_DELAY.max(round_trip);
+            self.last_in_flight = self.pending[self.sent - 1].number;
+            self.sent = first_unsent;
+        }
+        if number >= self.last_in_flight {
+            self.quiet_until = self.quiet_until.min(now + RETRY_DELAY);
         }
     }
 
