@@ -71,6 +71,8 @@ fn main() {
     let (times, value): (usize, _) = (times.parse().expect("TIMES must be a number"), "v".repeat(100));
     let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value));
     serve(&mut cluster, &sets, KEYS, 1);
+    // Every piece starts just after an announcement, so that it has the same timers in each build.
+    cluster.until("the next period", |cluster| cluster.now.mono.0 % 100_000_000 == 10_000_000);
     let commands = sets.iter().map(|set| &set.command).cycle().take(times);
     match piece.as_str() {
         "parse" => {
