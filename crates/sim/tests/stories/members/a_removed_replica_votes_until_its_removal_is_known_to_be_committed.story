@@ -6,7 +6,7 @@ nodes 4 replicas=3
 1: SET k v
 hold append from 1 to 2
 move 3 to 4
-run 700ms
+run 750ms
 hold append-response from 3 to 1
 hold append-response from 4 to 1
 run 60ms
@@ -23,8 +23,7 @@ run 4s
 1: SET k v → OK
 4 is assigned a replica
 4 has rebuilt its replica
-3 leads in term 2
-3 stops leading in term 2
-2 leads in term 3
+4 leads in term 2
+2 has installed a snapshot
 3 has no replica any more
 4: SET k w → OK

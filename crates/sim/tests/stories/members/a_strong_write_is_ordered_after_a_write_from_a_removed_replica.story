@@ -9,7 +9,7 @@ isolate 4
 ann@4: SET@causal x 1
 move 4 to 5 shard=1
 run 3s
-clock 2 ahead 400ms
+clock 2 ahead 490ms
 heal
 ann@4: SET k 2 [version]
 bob@2: GET x [version]
