@@ -12,10 +12,12 @@
 //! distant leader begins rounds without reads, early enough that the lease does not end.
 //!
 //! A reply read under the lease is held until the core has read the clock again (`release_held`).
-//! If the process was paused meanwhile and the lease has expired, the read waits for a round like
-//! any other. If the lease still held, the state was current when it was read, which was after the
-//! read arrived. From then on the reply may be delayed arbitrarily, including on its way to another
+//! If the lease still held, the state was current when it was read, which was after the read
+//! arrived. From then on the reply may be delayed arbitrarily, including on its way to another
 //! node.
+//!
+//! A read that outlasts its lease, during a pause or behind a lock, is proven by a round. That
+//! proof does not expire, so a key that is locked again and again cannot starve the read.
 //!
 //! A proof for one read also covers those that arrived before it, so reads are usually served in
 //! order. Some wait longer, for an expiry or for their session's dependencies. The coordinator
@@ -63,7 +65,7 @@ pub struct PendingRead {
     pub expiry_time_ms: Option<u64>,
     /// In a read of several shards, the other parts may show expiries up to this time.
     pub min_expiry_time_ms: u64,
-    /// The read may take longer than a lease lasts, and would then run twice. So a round proves it.
+    /// The read may take longer than a lease lasts, or has already done so. Only a round proves it.
     pub is_slow: bool,
 }
 
@@ -268,7 +270,7 @@ impl Reads {
                 good.push((read.coordinator, answer));
             } else {
                 reached(Mark::LeaseEndedMeanwhile);
-                self.waiting.push(read);
+                self.waiting.push(PendingRead { is_slow: true, ..read });
             }
         }
         good
@@ -286,13 +288,17 @@ impl Reads {
         self.next_round
     }
 
-    /// Restarts rounds that have had no response within `timeout`. Drops reads past their deadline,
-    /// because their coordinator has already replied to the client.
+    /// Restarts rounds that have had no response within `timeout`, and asks for one for reads that
+    /// have outlasted their lease. Drops reads past their deadline, because their coordinator has
+    /// already replied to the client.
     pub fn retry(&mut self, now: Mono, timeout: Duration) {
         for round in self.rounds.extract_if(.., |round| now - round.sent > timeout) {
             reached(Mark::ReadRoundRepeated);
             self.waiting.extend(round.reads);
         }
+        let expired =
+            self.proven.extract_if(.., |proven| proven.valid_until.is_some_and(|until| until <= now));
+        self.waiting.extend(expired.map(|proven| PendingRead { is_slow: true, ..proven.read }));
         self.waiting.retain(|read| now < read.deadline);
         self.proven.retain(|proven| now < proven.read.deadline);
     }
@@ -405,6 +411,26 @@ mod tests {
         assert!(
             matches!(&reads.take_answerable(LogIndex(5), |_| true)[..], [slow] if slow.valid_until.is_none())
         );
+    }
+
+    #[test]
+    fn a_read_that_outlasts_its_lease_gets_a_proof_that_does_not_expire() {
+        let (lease_end, later) = (Mono(100_000_000), Mono(150_000_000));
+        let mut reads = Reads::default();
+        proven_lease(&mut reads);
+        reads.add(read());
+        reads.use_lease(Mono(1), Term(2), LogIndex(5), LEASE);
+        reads.hold(read(), answer(), lease_end);
+        let renewal = reads.begin_round(Mono(90_000_000));
+        reads.proven(renewal, LogIndex(5), Term(2), LEASE);
+        assert!(reads.release_held(later).is_empty());
+        reads.retry(later, Duration::from_secs(1));
+        reads.use_lease(later, Term(2), LogIndex(5), LEASE);
+        let round = reads.begin_round(later);
+        reads.proven(round, LogIndex(5), Term(2), LEASE);
+        let proofs: Vec<_> =
+            reads.take_answerable(LogIndex(5), |_| true).iter().map(|proven| proven.valid_until).collect();
+        assert_eq!(proofs, [None, None]);
     }
 
     #[test]
