@@ -64,12 +64,13 @@ use std::time::Duration;
 use watches::ContendedKeys;
 
 /// A batch is aborted if a shard has not responded for this long, and for the time that slow links
-/// and disks add to two commits. That outlasts an election.
+/// and disks add to two commits and to the transfer of large parts. That outlasts an election.
 const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout doubles with each batch in a row that exceeds it, this many times at most. So
 /// batches still commit on a very slow network.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
-/// A transfer extends deadlines while its chunks follow each other within this time.
+/// A transfer extends deadlines while its chunks follow each other within this time, and the time
+/// that slow links and disks add.
 const MAX_CHUNK_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause after a batch has given way to a transaction without a sequencer.
 const YIELD_DELAY: Duration = Duration::from_millis(20);
@@ -302,17 +303,17 @@ impl Sequencer {
         self.follow_leadership(ctx);
         self.cache.age(ctx.now.mono);
         if let Some(batch) = self.batch.as_mut().filter(|batch| batch.stage != Stage::Committing) {
+            let round_trips = ctx.outbox.round_trips();
+            let slowness = 4 * (round_trips.farthest() + round_trips.fsync()) + batch.transfer_time();
             if batch.transferred_bytes >= VALUE_CHUNK_BYTES {
                 batch.transferred_bytes = 0;
-                batch.announces_until = ctx.now.mono + MAX_CHUNK_INTERVAL;
+                batch.announces_until = ctx.now.mono + MAX_CHUNK_INTERVAL + slowness;
             }
             if ctx.now.mono < batch.announces_until {
                 ctx.announce_transfer();
             }
             // Ticks are counted, so that a pause of this process is not blamed on the shards.
             batch.waited += tick;
-            let round_trips = ctx.outbox.round_trips();
-            let slowness = 4 * (round_trips.farthest() + round_trips.fsync());
             if batch.waited > SHARD_TIMEOUT * (1 << self.timeouts) + slowness {
                 let until = ctx.clock.next(ctx.now.wall_ms);
                 self.unavailable.extend(batch.awaited_shards().map(|group| (group, until)));

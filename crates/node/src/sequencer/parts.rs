@@ -25,8 +25,12 @@ use std::time::Duration;
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
 const WHOLE_SHARDS_FROM_ROUND: u32 = 3;
-/// A part waits a millisecond longer for its vote for every this many bytes.
-const BYTES_PER_MS: usize = 20_000;
+/// From this size on, the transfer of a part may take much longer than a round trip.
+const LARGE_PART_BYTES: usize = 20_000;
+/// The rate that is allowed for such a part: five copies of it, to the leader and from there to
+/// four followers, on one link of 20 Mbit/s.
+const LARGE_PART_BYTES_PER_MS: usize = 500;
+const MAX_TRANSFER_TIME: Duration = Duration::from_secs(10);
 
 /// A shard that takes part in a batch.
 #[derive(Debug, Default)]
@@ -43,6 +47,8 @@ pub(super) struct Participant {
     sent_to: Option<(Term, NodeId)>,
     /// When a large part was sent. Another copy waits until that one has left the link.
     large_sent_at: Option<Mono>,
+    /// The time that is allowed for the transfer of the last part; zero unless it is large.
+    transfer_time: Duration,
     timer: ResendTimer,
 }
 
@@ -86,14 +92,17 @@ impl Participant {
             }
         };
         let leader = ctx.routing.group_leader(group);
-        let (now, extra_ms) = (ctx.now.mono, (part.weight_bytes() / BYTES_PER_MS) as u64);
-        let timeout = ctx.outbox.round_trips().commit_timeout(leader.unwrap_or_default().1)
-            + Duration::from_millis(extra_ms);
+        let (now, bytes) = (ctx.now.mono, part.weight_bytes());
+        self.large_sent_at = (bytes >= LARGE_PART_BYTES).then_some(now);
+        self.transfer_time = self.large_sent_at.map_or(Duration::ZERO, |_| {
+            Duration::from_millis((bytes / LARGE_PART_BYTES_PER_MS) as u64).min(MAX_TRANSFER_TIME)
+        });
+        let timeout =
+            ctx.outbox.round_trips().commit_timeout(leader.unwrap_or_default().1) + self.transfer_time;
         match std::mem::replace(&mut self.sent_to, leader) {
             before if before == leader && before.is_some() => self.timer.back_off(now, timeout),
             _ => self.timer.start(now, timeout),
         }
-        self.large_sent_at = (extra_ms > 0).then_some(now);
         ctx.send_to_leader(group, BatchMessage::Prepare(Box::new(part)));
     }
 }
@@ -169,6 +178,12 @@ impl Batch {
         }
         self.checks = 0;
         true
+    }
+
+    /// The time that is allowed for the transfer of the parts that have no vote yet.
+    pub(super) fn transfer_time(&self) -> Duration {
+        let waiting = self.participants.values().filter(|known| !known.has_replied());
+        waiting.map(|known| known.transfer_time).sum::<Duration>().min(MAX_TRANSFER_TIME)
     }
 
     /// Sends the parts again whose vote is overdue, or whose shard has a new leader.
