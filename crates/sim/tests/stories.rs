@@ -141,6 +141,7 @@ stories! {
         a_chain_of_three_stays_available
         a_link_delays_a_write_by_its_round_trip_and_its_rate
         a_follower_behind_a_slow_link_does_not_delay_the_quorum
+        a_large_value_moves_to_a_shard_behind_a_slow_link_once
         a_large_write_on_a_slow_link_is_sent_once_and_causes_no_election
         a_one_way_cut_is_routed_around
         a_returning_node_catches_up_on_a_slow_link_while_its_clients_write
@@ -239,6 +240,7 @@ stories! {
     }
     tentative {
         a_reply_that_lacks_acknowledgements_is_dropped_after_its_deadline
+        a_retry_waits_for_its_acknowledgements_like_the_first_attempt
         a_deletion_holds_after_its_tombstone_was_dropped
         a_hint_is_handed_over_when_its_shard_can_be_reached
         a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log

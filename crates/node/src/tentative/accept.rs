@@ -11,6 +11,10 @@
 //! An origin does not accept a write if the shard does not list the origin, if that would break its
 //! promise (`gc_floor`), if there is no room, or if the command returns an error. Such a write
 //! consumes no number.
+//!
+//! A retry of an applied request gets the stored reply. If it asks for more copies than a commit
+//! guarantees, it is also accepted as a further attempt. That has no effect, but its copies are
+//! counted.
 
 use super::weak_requests::{MissingDependency, Weak, WeakRequest, not_taken};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
@@ -73,8 +77,11 @@ impl Tentative {
         id: GroupId,
         request: &mut WeakRequest,
     ) -> Result<(), MissingDependency> {
-        let looked_at = self.check(ctx, id, request).and_then(|writes| {
-            let estimate = self.estimate(ctx, id, request, &writes)?;
+        let looked_at = self.check(ctx, id, request).and_then(|(writes, stored)| {
+            let estimate = match stored {
+                Some(stored) => stored,
+                None => self.estimate(ctx, id, request, &writes)?,
+            };
             Ok((writes, estimate))
         });
         match looked_at {
@@ -87,17 +94,19 @@ impl Tentative {
     }
 
     /// Checks whether this origin may accept a write now. Returns the resulting tentative writes,
-    /// one per key.
+    /// one per key, and the stored reply if the request was applied before.
     fn check(
         &self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &WeakRequest,
-    ) -> Result<Vec<Write>, NotAccepted> {
+    ) -> Result<(Vec<Write>, Option<Estimate>), NotAccepted> {
         let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get(&id)) else {
             return Err(NotAccepted::Over);
         };
-        let Weak::Write { write, client, .. } = &request.what else { return Err(NotAccepted::Over) };
+        let Weak::Write { write, client, required_replicas } = &request.what else {
+            return Err(NotAccepted::Over);
+        };
         let is_listed = machine.listed_by(self.origin).is_some();
         if !is_listed && !ctx.config.planted.is(Planted::TakesUnlisted) {
             reached(Mark::WeakOriginNotListed);
@@ -108,8 +117,26 @@ impl Tentative {
         if machine.state.last() < bound {
             return Err(MissingDependency::Time(bound).into());
         }
-        if let Some(known) = client.as_ref().and_then(|client| machine.dedup.ids.repeated(client)) {
-            return Err(NotAccepted::Rejected(known));
+        let stored = match client.as_ref().and_then(|client| machine.dedup.ids.repeated(client)) {
+            Some(Outcome::Done { reply, certificate })
+                if !reply.is_error() && *required_replicas > ctx.routing.committed_copies(id).max(1) =>
+            {
+                let mut session = request.session.clone();
+                session
+                    .iter_mut()
+                    .for_each(|session| session.see(certificate.version.max(certificate.as_of)));
+                Some(Estimate { session, reply, version: certificate.version })
+            }
+            Some(known) => return Err(NotAccepted::Rejected(known)),
+            None => None,
+        };
+        // The errors below say that nothing was applied, which is not true of a repeated request.
+        let has_room = |write| ctx.rejection_of(write).is_none() && shard.holdings.has_room();
+        let held_of_key = || {
+            shard.holdings.of_keys(single_key(write), machine.arbitration.marks(), Some(self.origin)).len()
+        };
+        if stored.is_some() && (!has_room(write) || held_of_key() >= MAX_HELD_OF_KEY) {
+            return Err(Failure::unknown().into());
         }
         if let Some(rejection) = ctx.rejection_of(write) {
             return Err(rejection.failure().into());
@@ -133,7 +160,7 @@ impl Tentative {
             not_taken(ctx, id, request, RejectReason::Busy);
             return Err(NotAccepted::Over);
         }
-        Ok(writes)
+        Ok((writes, stored))
     }
 
     /// Estimates the reply from the committed state and the unresolved writes.
