@@ -55,6 +55,14 @@ def test_subscribe_in_a_transaction(cluster: Cluster) -> None:
         same(wire.reply(), [b"message", b"second", b"m"])
 
 
+def test_exec_with_an_argument_ends_the_transaction(cluster: Cluster) -> None:
+    with Wire(cluster.resp(0)) as wire:
+        lines = ["MULTI", "SELECT 1", "INCR discarded", "EXEC now", "INCR discarded"]
+        wire.raw("".join(f"{line}\r\n" for line in lines).encode())
+        aborted = b"-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n"
+        same([wire.stream.readline() for _ in lines][-2:], [aborted, b":1\r\n"])
+
+
 def test_an_aborted_transaction_leaves_its_connection_unchanged(cluster: Cluster) -> None:
     changes = [
         "SELECT 3",

@@ -3,6 +3,7 @@
 
 use super::Sibling;
 use super::access::audit::Audited;
+use super::access::exec_aborted;
 use super::commands::transactions::Queued;
 use super::commands::{
     acl, cluster, cluster_settings, connection_commands, pubsub, server_commands, standalone,
@@ -97,8 +98,13 @@ impl RespFrontend {
                 if let Some(row) = lookup(&head.argv[0]).filter(|row| row.subcommands().is_empty()) {
                     self.shared.command_stats.rejected(row_number(row));
                 }
-                connection.session.transaction.abort();
-                standalone::rejection_of_unsupported(connection.port, &head.argv).or(Some(rejection))
+                if head.argv[0].eq_ignore_ascii_case(b"EXEC") {
+                    connection.session.transaction = Default::default();
+                    Some(exec_aborted(Reply::error("wrong number of arguments for 'exec' command")))
+                } else {
+                    connection.session.transaction.abort();
+                    standalone::rejection_of_unsupported(connection.port, &head.argv).or(Some(rejection))
+                }
             }
             Ok(row) => {
                 let meta = CommandMeta {
