@@ -58,7 +58,7 @@ pub enum IdState<'a> {
     NoRoom,
 }
 
-/// The table. The serialized fields are those of protocol 13; [`StoredQuotaState`] has the others.
+/// The table. The serialized fields are those of protocol 13; `StoredQuotaState` has the others.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RequestIds {
     clients: BTreeMap<Bytes, Client>,
