@@ -230,14 +230,17 @@ impl PendingReads {
 }
 
 /// The next replica to try for a request that any replica can serve: the local one first, then the
-/// others in turn.
+/// others in turn. The first attempt avoids a node that is back from an outage, because its replica
+/// may be far behind the session, and its link is busy.
 pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &Outbox) -> Option<NodeId> {
     if last.is_none() && replicas.contains(&outbox.me()) {
         return Some(outbox.me());
     }
     let after = last.and_then(|last| replicas.iter().position(|replica| *replica == last)).unwrap_or(0);
-    let mut ready_reads = (1..=replicas.len()).map(|step| replicas[(after + step) % replicas.len()]);
-    ready_reads.find(|replica| outbox.may_hand_to(*replica))
+    (1..=replicas.len())
+        .map(|step| replicas[(after + step) % replicas.len()])
+        .filter(|replica| outbox.may_hand_to(*replica))
+        .min_by_key(|replica| last.is_none() && outbox.round_trips().may_be_catching_up(*replica))
 }
 
 #[cfg(test)]

@@ -26,6 +26,8 @@ pub(crate) const MIN_REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
 const SAMPLES_PER_PERIOD: u8 = 10;
 /// A peer without a sample for this long no longer delays commits.
 const SAMPLE_TTL: Duration = Duration::from_secs(3);
+/// A peer that returns is assumed to catch up for as long as it was away, and at most this long.
+const MAX_CATCH_UP: Duration = Duration::from_secs(60);
 
 /// The round trip to one peer.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +41,8 @@ pub(crate) struct RoundTrip {
     samples_in_period: u8,
     /// When this node sent the newest announcement that the peer has echoed.
     pub(crate) echoed: Mono,
+    /// Until when the peer may still lack what it missed in its last outage.
+    catches_up_until: Mono,
 }
 
 impl RoundTrip {
@@ -48,6 +52,10 @@ impl RoundTrip {
     }
 
     fn record(&mut self, sample: Duration, echoed: Mono) {
+        let gap = echoed - self.echoed;
+        if gap >= SAMPLE_TTL {
+            self.catches_up_until = self.catches_up_until.max(echoed + gap.min(MAX_CATCH_UP));
+        }
         self.deviation = (self.deviation * 3 + sample.abs_diff(self.mean)) / 4;
         self.mean = (self.mean * 7 + sample) / 8;
         (self.latest, self.echoed) = (sample, echoed);
@@ -89,6 +97,7 @@ impl RoundTrips {
                     minima: [sample; 2],
                     samples_in_period: 0,
                     echoed,
+                    catches_up_until: Mono::default(),
                 };
                 self.peers.insert(node, first);
             }
@@ -116,6 +125,14 @@ impl RoundTrips {
     /// The round trip to a peer, once it is measured.
     pub(crate) fn of(&self, node: NodeId) -> Option<&RoundTrip> {
         self.peers.get(&node)
+    }
+
+    /// Whether a peer has recently returned from an outage, or has echoed nothing since one.
+    pub(crate) fn may_be_catching_up(&self, node: NodeId) -> bool {
+        self.of(node).is_some_and(|peer| {
+            peer.echoed < peer.catches_up_until
+                || self.peers.values().any(|other| other.echoed >= peer.echoed + SAMPLE_TTL)
+        })
     }
 
     /// The shortest recent round trip to a node; zero for this node, and before the first sample.
@@ -153,6 +170,21 @@ impl RoundTrips {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_peer_may_be_catching_up_for_as_long_as_it_was_away() {
+        let mut round_trips = RoundTrips::default();
+        let mut echo = |node, seconds| {
+            let at = Mono::default() + Duration::from_secs(seconds);
+            round_trips.record(NodeId(node), Duration::ZERO, at, at);
+            round_trips.may_be_catching_up(NodeId(2))
+        };
+        assert!(!echo(2, 1));
+        assert!(!echo(3, 3));
+        assert!(echo(3, 5), "it has echoed nothing for 4 s");
+        assert!(echo(2, 5) && echo(2, 7));
+        assert!(!echo(2, 9));
+    }
 
     const PEER: NodeId = NodeId(2);
 
