@@ -5,6 +5,7 @@ use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, st
 use crate::support::ports::Ports;
 use crate::support::web::{get, request};
 use std::ffi::OsStr;
+use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -287,15 +288,22 @@ fn check_verifies_a_history_file() {
     assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"), "{svg}");
 }
 
+/// An attempt may take a second, and opens a connection. So a shorter deadline leaves no time for a
+/// second connection, however slow the machine is. The default deadline leaves time for five.
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_deadline_is_kept() {
-    let cluster = TestCluster::start(1);
-    cluster.pause(1);
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let at = silent.local_addr().expect("an address").to_string();
+    let mut command = Command::new(QUARTET);
+    // With `--meta`, no other connection probes the address.
+    command.args(["put", "k", "v", "--meta", "--at", &at, "--deadline", "700"]);
     let begin = Instant::now();
-    let output = cluster.quartet(&["put", "k", "v", "--deadline", "700"]);
+    let output = run(&mut command, b"");
     let took = begin.elapsed();
-    cluster.resume(1);
-    assert!(matches!(output.status.code(), Some(4 | 5)), "{}", stderr(&output));
-    assert!(took >= Duration::from_millis(650), "it gave up after {took:?}");
+    expect_exit(&output, 5);
+    assert!(took >= Duration::from_millis(700), "it gave up after {took:?}");
+    silent.set_nonblocking(true).expect("a socket");
+    let attempts = silent.incoming().map_while(Result::ok).count();
+    assert!(attempts <= 1, "it made {attempts} attempts");
 }
