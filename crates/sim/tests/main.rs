@@ -4,7 +4,6 @@ mod story_runner;
 
 mod fixed_seeds;
 mod partitions;
-mod past_failures;
 mod planted;
 mod planted_stories;
 mod same_seed;

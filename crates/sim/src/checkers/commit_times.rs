@@ -112,3 +112,61 @@ impl CommitTimes {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::contents::Contents;
+    use super::*;
+    use proto::batch::{BatchId, BatchPart, StagedChunk};
+    use proto::ids::{ShardId, Term};
+    use proto::ops::{End, ListWrite, Step};
+
+    const COMMITTED: Timestamp = Timestamp(25);
+    const APPLIED: Timestamp = Timestamp(30);
+
+    /// The entries of a part with this write, of a chunk of its large values, and of its outcome.
+    fn part_with_chunk(write: Write) -> Vec<AppliedEntry> {
+        let part = BatchPart { attempt: 1, steps: vec![Step::Write(write)], ..BatchPart::default() };
+        let chunk = Some(StagedChunk { records: Bytes::new(), is_last: true });
+        let chunk = BatchPart { attempt: 2, chunk, ..BatchPart::default() };
+        let entries = [
+            LogEntry::BatchPrepare { proposed: Timestamp(10), part: Box::new(part) },
+            LogEntry::BatchPrepare { proposed: Timestamp(20), part: Box::new(chunk) },
+            LogEntry::BatchOutcome {
+                is_awaited: false,
+                proposed: APPLIED,
+                id: BatchId::default(),
+                committed: Some(COMMITTED),
+            },
+        ];
+        let applied = |(entry, index): (&LogEntry, u64)| AppliedEntry {
+            group: ShardId(1).group(),
+            index: LogIndex(index),
+            offset: 0,
+            term: Term(1),
+            data: Some(postcard::to_stdvec(entry).unwrap().into()),
+            fresh: true,
+            decision: None,
+            keys: Vec::new(),
+        };
+        entries.iter().zip(1..).map(applied).collect()
+    }
+
+    #[test]
+    fn a_write_in_a_part_with_chunks_is_ordered_at_its_commit_time() {
+        let mut times = CommitTimes::default();
+        let write = Write::String(StringWrite::IncrBy { key: "k".into(), delta: 1 });
+        part_with_chunk(write).iter().for_each(|entry| times.applied(entry));
+        assert_eq!(times.position("k", APPLIED.0, false), COMMITTED.0);
+    }
+
+    #[test]
+    fn a_push_in_a_part_with_chunks_counts_for_the_contents() {
+        let mut contents = Contents::default();
+        let (key, value) = (Bytes::from("list"), Bytes::from("element"));
+        let values = vec![value.clone()];
+        let push = ListWrite::Push { key: key.clone(), values, end: End::Left, only_if_present: false };
+        part_with_chunk(Write::List(push)).iter().for_each(|entry| contents.applied(entry).unwrap());
+        contents.acknowledged(&[(key, value)]).unwrap();
+    }
+}

@@ -155,3 +155,24 @@ fn check(world: &mut World, known: &BTreeMap<String, u64>) {
         world.fail(Failure::safety("forced recovery keeps the survivors' data", why));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Recovered shards would otherwise wait for the tentative writes of those members.
+    #[test]
+    fn forced_recovery_removes_lost_nodes_while_the_metadata_group_has_its_quorum() {
+        let mut world = World::idle(3, 1);
+        world.machines[2].is_lost = true;
+        world.end_process(2, true);
+        world.run_until(world.now().after(NOTICED_AFTER_NS));
+        assert!(is_led(&world, GroupId::METADATA));
+
+        let mut requests = RecoveryRequests { lost: vec![id_of(2)], given: BTreeMap::new() };
+        until(&mut world, "forced recovery restores service", |world| requests.give(world));
+        assert!(world.failure.is_none(), "{:?}", world.failure);
+        let metadata = world.machines[0].core().expect("it serves").first().metadata();
+        assert!(metadata.membership.removed.contains(&id_of(2)));
+    }
+}

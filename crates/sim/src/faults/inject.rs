@@ -287,7 +287,7 @@ impl World {
         machine.paused_until = machine.paused_until.max(now.after(length_ns));
     }
 
-    pub(super) fn stop_gracefully(&mut self, node: usize, length_ns: u64) {
+    pub(crate) fn stop_gracefully(&mut self, node: usize, length_ns: u64) {
         let Some(process) = &mut self.machines[node].process else { return };
         if matches!(process.program, Program::Core(_)) && !process.stopping {
             process.stopping = true;

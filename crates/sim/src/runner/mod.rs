@@ -243,15 +243,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         let settles_at = world.now();
         run_until_quiescent(world, settles_at);
     }
-    while world.failure.is_none() && !world.prepare_contention() {
-        let stopped_at = world.now();
-        run_until_quiescent(world, stopped_at);
-    }
-    if world.failure.is_none() && world.contend() {
-        world.workload.stats.has_contended = true;
-        let ended_at = world.now();
-        run_until_quiescent(world, ended_at);
-    }
+    check_waiting_times(world);
     if world.failure.is_none()
         && let Err(failure) = world.check_contents()
     {
@@ -283,6 +275,19 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         world.workload.stats = stats;
     }
     healing_ns
+}
+
+/// Lets clients contend in a cluster that has converged, unless a fault still has effects.
+fn check_waiting_times(world: &mut World) {
+    while world.failure.is_none() && !world.prepare_contention() {
+        let stopped_at = world.now();
+        run_until_quiescent(world, stopped_at);
+    }
+    if world.failure.is_none() && world.contend() {
+        world.workload.stats.has_contended = true;
+        let ended_at = world.now();
+        run_until_quiescent(world, ended_at);
+    }
 }
 
 /// Runs the world until it is quiescent and stays so, or until it fails.
@@ -326,6 +331,43 @@ mod tests {
     #[test]
     fn liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard() {
         assert!((1..=10).any(waits_for_the_clocks), "no run needed to wait");
+    }
+
+    /// A world in which every node has the only replica of a shard, and clients can contend.
+    fn unreplicated_world() -> World {
+        let mut world = World::idle(1, 3);
+        let begun = world.now();
+        run_until_quiescent(&mut world, begun);
+        world.begin_transacting();
+        world
+    }
+
+    #[test]
+    fn waiting_times_are_checked_only_after_a_stopped_node_has_restarted() {
+        let [mut rehearsal, mut world] = [(); 2].map(|()| unreplicated_world());
+        rehearsal.stop_gracefully(0, 5 * SECOND);
+        while rehearsal.machines[0].process.is_some() {
+            rehearsal.run_until(rehearsal.next_event_at().after(MILLISECOND));
+        }
+        // The process ends just after the check has begun.
+        world.stop_gracefully(0, 5 * SECOND);
+        world.run_until(Instant(rehearsal.now().0 - 20 * MILLISECOND));
+        check_waiting_times(&mut world);
+        assert!(world.failure.is_none(), "{:?}", world.failure);
+        assert!(world.workload.stats.has_contended);
+    }
+
+    #[test]
+    fn waiting_times_are_not_checked_while_a_node_is_behind_its_clock() {
+        let mut world = unreplicated_world();
+        world.machines.iter_mut().for_each(|machine| machine.clocks.jump_wall(30_000));
+        check_waiting_times(&mut world);
+        assert!(!world.workload.stats.has_contended, "the nodes have not followed the jump");
+
+        world.run_until(world.now().after(10 * SECOND));
+        check_waiting_times(&mut world);
+        assert!(world.failure.is_none(), "{:?}", world.failure);
+        assert!(world.workload.stats.has_contended);
     }
 
     /// Runs a world in which one log gets a time far ahead, and checks it. Returns whether its

@@ -25,3 +25,18 @@ impl RequestIds {
         (self.name, number)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_changes_before_the_reply_to_a_retried_weak_write_is_displaced() {
+        let mut ids = RequestIds::default();
+        let (name, retried) = ids.next(std::iter::empty());
+        ids.unanswered.push(retried);
+        let mut names = std::iter::repeat_with(|| ids.next(std::iter::empty()).0);
+        assert!(names.by_ref().take(MAX_REPLIES_PER_CLIENT - 1).all(|later| later == name));
+        assert_ne!(names.next(), Some(name));
+    }
+}

@@ -9,6 +9,7 @@
 //! * `driver`: steps cores and carries out their outputs. `bootstrap`: cluster bootstrap and node
 //!   identities.
 //! * `client_transport`: delivers requests and replies.
+//! * `idle`: a quiet world for tests.
 //!
 //! Invariant: every random draw comes from a fork of the seed, and every event from the schedule.
 //! Nodes are numbered from 0 here; a core's `NodeId` is one higher.
@@ -19,6 +20,8 @@ pub mod clocks;
 pub mod cores;
 pub mod disk;
 pub(crate) mod driver;
+#[cfg(test)]
+mod idle;
 pub(crate) mod links;
 pub mod machine;
 pub mod network;
@@ -431,36 +434,10 @@ pub(crate) fn id_of(node: usize) -> NodeId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disasters::DisasterParams;
-    use crate::faults::membership::MemberParams;
-    use crate::params::aims::Aim;
-    use std::collections::BTreeSet;
-
-    /// Three nodes without clients or faults, which have converged.
-    fn idle_world() -> World {
-        let mut params = Params::draw_aimed(1, Some(0), Some(Aim::Nowhere));
-        (params.nodes, params.replicas, params.shards, params.max_cores) = (3, 3, 1, 1);
-        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
-        (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
-        params.limits.only_clients = Some(BTreeSet::new());
-        let mut world = World::new(params, TraceParams::default());
-        world.heal();
-        converge(&mut world);
-        world
-    }
-
-    fn converge(world: &mut World) {
-        let limit = world.now().after(20 * SECOND);
-        while let Err(failure) = world.is_converged() {
-            assert!(world.failure.is_none(), "{:?}", world.failure);
-            assert!(world.now() < limit, "the world does not converge: {failure}");
-            world.run_until(world.next_event_at().after(100 * MILLISECOND));
-        }
-    }
 
     #[test]
     fn healing_starts_a_node_whose_restart_is_scheduled_for_later() {
-        let mut world = idle_world();
+        let mut world = World::idle(3, 1);
         world.crash_for(0, false, 3_600 * SECOND);
         assert!(world.machines[0].process.is_none());
         world.heal();
@@ -470,12 +447,12 @@ mod tests {
 
     #[test]
     fn a_world_does_not_converge_before_delayed_frames_arrive() {
-        let mut world = idle_world();
+        let mut world = World::idle(3, 1);
         let arrival = world.now().after(2 * SECOND);
         world.link_faults.clog(0, arrival);
         // Healing ends the clog, but frames that it has delayed keep their arrival time.
         world.heal();
-        converge(&mut world);
+        world.converge();
         assert!(world.now() >= arrival, "a delayed frame may still carry a write");
     }
 }

@@ -1,0 +1,35 @@
+//! A quiet world for the simulator's own tests, which then cause one fault each.
+
+use super::World;
+use super::schedule::{MILLISECOND, SECOND};
+use crate::disasters::DisasterParams;
+use crate::faults::membership::MemberParams;
+use crate::params::Params;
+use crate::params::aims::Aim;
+use crate::trace::TraceParams;
+use std::collections::BTreeSet;
+
+impl World {
+    /// Three nodes without clients or faults, which have converged.
+    pub(crate) fn idle(replicas: usize, shards: u32) -> World {
+        let mut params = Params::draw_aimed(1, Some(0), Some(Aim::Nowhere));
+        (params.nodes, params.replicas, params.shards, params.max_cores) = (3, replicas, shards, 1);
+        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
+        (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
+        params.limits.only_clients = Some(BTreeSet::new());
+        let mut world = World::new(params, TraceParams::default());
+        world.heal();
+        world.converge();
+        world
+    }
+
+    /// Runs until the cluster has converged, and no longer.
+    pub(crate) fn converge(&mut self) {
+        let limit = self.now().after(20 * SECOND);
+        while let Err(failure) = self.is_converged() {
+            assert!(self.failure.is_none(), "{:?}", self.failure);
+            assert!(self.now() < limit, "the world does not converge: {failure}");
+            self.run_until(self.next_event_at().after(100 * MILLISECOND));
+        }
+    }
+}
