@@ -6,7 +6,7 @@ from dataclasses import replace
 from clients import Client
 from command import Command, command
 from episode import Episode
-from reference import is_try_again
+from reference import is_overloaded
 from resp import Argv, Reply, words
 
 # ARGV holds the protocol for `redis.setresp`, then each command preceded by its length.
@@ -67,7 +67,7 @@ def transaction(
     checker, context = episode.checker, client.context
     end = command("EXEC" if episode.random.random() < 0.95 else "DISCARD", keys=keys + watched)
     begun, *queued, result = client.quartet.pipeline([words("MULTI"), *(each.argv for each in commands), end.argv])
-    if is_try_again(result):
+    if is_overloaded(result):
         checker.statistics.not_applied += 1
         client.redis.require("UNWATCH")
         return
@@ -130,7 +130,7 @@ def interpret(episode: Episode, commands: list[Command], protocol: int = 2) -> N
 
     whole = Command(invocation([each.argv for each in commands]), keys)
     result = client.quartet.call(*whole.argv)
-    if is_try_again(result):
+    if is_overloaded(result):
         checker.statistics.not_applied += 1
         return
     replies = without_lua_nil(result) if len(result.items) == len(commands) else None

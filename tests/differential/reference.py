@@ -39,7 +39,7 @@ class Reference(NamedTuple):
 def reference(command: Command, quartet: Reply | None, started_ms: int) -> Reference:
     """`quartet` is None if the command did not run, as in an aborted transaction."""
     argv, name = command.argv, command.name
-    if quartet and is_try_again(quartet):
+    if quartet and is_overloaded(quartet):
         return Reference([], lambda _: Expected(quartet))
     if name == "DELIFEQ":
         return conditional_delete(argv)
@@ -75,9 +75,12 @@ def reference(command: Command, quartet: Reply | None, started_ms: int) -> Refer
     return same(argv)
 
 
-def is_try_again(quartet: Reply) -> bool:
-    """A busy cluster may reject a request in this way. It has then applied nothing, so Redis must not either."""
-    return quartet.is_error and quartet.data.startswith(b"TRYAGAIN ")
+def is_overloaded(quartet: Reply) -> bool:
+    """A busy cluster may reject a request in this way. It has then applied nothing, so Redis must not either.
+
+    Any other TRYAGAIN is compared like every reply, and so is a difference.
+    """
+    return quartet.is_error and quartet.data.startswith(b"TRYAGAIN overloaded: ")
 
 
 def same(argv: Argv) -> Reference:

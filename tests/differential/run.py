@@ -25,7 +25,7 @@ from templates import FAMILIES
 
 INSTALLED_REDIS = Path(__file__).resolve().parents[2] / "target/gate/redis-server/bin/redis-server"
 MAX_LINE = 1500
-MAX_TRYAGAIN_SHARE = 0.01
+MAX_OVERLOADED_SHARE = 0.01
 
 
 def names(text: str) -> list[str]:
@@ -124,7 +124,7 @@ def report_totals(statistics: Statistics, commands: dict[str, bool]) -> None:
     }
     for title, entries in paragraphs.items():
         print(textwrap.fill(f"{title}: {', '.join(entries) or 'none'}", 120, subsequent_indent="  ", break_on_hyphens=False))
-    print(f"error replies: {statistics.errors}; TRYAGAIN: {statistics.not_applied}")
+    print(f"error replies: {statistics.errors}; rejected for overload: {statistics.not_applied}")
     print(f"replies that differed after an earlier difference, and were not checked: {statistics.unchecked}")
 
 
@@ -152,8 +152,8 @@ def run(options: argparse.Namespace, running: servers.Servers) -> tuple[int, int
             print(f"seed {seed}: {len(checker.failures)} differences (similar ones are shown once)", flush=True)
         passed, failed, seed = passed + (not checker.failures), failed + bool(checker.failures), seed + 1
     report_totals(statistics, commands)
-    if statistics.not_applied > MAX_TRYAGAIN_SHARE * statistics.commands.total():
-        print("FAILED: too many commands got TRYAGAIN")
+    if statistics.not_applied > MAX_OVERLOADED_SHARE * statistics.commands.total():
+        print("FAILED: too many commands were rejected for overload")
         failed += 1
     print(f"{statistics.commands.total()} commands from {seed - options.seed} seeds in {time.monotonic() - started:.0f} s")
     return passed, failed

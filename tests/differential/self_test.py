@@ -13,6 +13,7 @@ Plain = Reply | str | int | list["Plain"]
 NOW_MS = int(time.time() * 1000)
 FAR_MS = 4_102_444_800_000
 SYNTAX = Reply("-", b"ERR syntax error")
+OVERLOADED = Reply("-", b"TRYAGAIN overloaded: this command was queued for half of its deadline")
 NOT_INTEGER = Reply("-", b"ERR value is not an integer or out of range")
 
 
@@ -40,6 +41,7 @@ def accepts_exec(change: str, redis: Reply, quartet: Reply) -> bool:
 # A command, the replies of Redis, a valid reply of Quartet's, and wrong ones.
 CASES: list[tuple[str, list[Plain], Plain, list[Plain]]] = [
     ("GET k", ["1"], "1", [1, "01", Reply("+", b"1"), Reply("$-1")]),
+    ("INCR k", [1], OVERLOADED, [Reply("-", b"TRYAGAIN this script accessed an undeclared key in another shard")]),
     ("LPOP k 1", [Reply("*-1")], Reply("*-1"), [Reply("$-1"), []]),
     ("LRANGE k 0 -1", [["a", "b"]], ["a", "b"], [["b", "a"]]),
     ("SMEMBERS k", [["a", "b"]], ["b", "a"], [["a", "a"], ["a"], Reply("~", b"", reply(["a", "b"]).items)]),
