@@ -65,11 +65,6 @@ def block(episode: Episode, client: Client, wait: Wait, behind: list[Command], a
     for connection in client.both:
         connection.send(each.argv for each in (wait.blocking, *behind))
     expect_blocked(episode, client, wait, already_blocked + 1)
-    # Quartet counts a client as blocked while it still makes its first attempt on each key: at most two
-    # requests for each, in turn. A write to the same key through the same node finishes no earlier.
-    barrier = episode.clients.control(client.context.node, episode.database).quartet
-    for key in wait.blocking.keys * 2:
-        barrier.require("PERSIST", key)
 
 
 def commands_behind(episode: Episode) -> list[Command]:

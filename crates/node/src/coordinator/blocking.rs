@@ -62,6 +62,9 @@ struct BlockedClient {
     stopped: Option<Timestamp>,
     /// The leaders that have confirmed the registration, by group.
     registered: BTreeMap<GroupId, (Term, NodeId)>,
+    /// Whether the leaders of all its groups have had it in their queues. It then has its position,
+    /// and keeps it when it registers again.
+    is_queued: bool,
     /// Every leader that was sent a registration.
     sent: BTreeSet<(GroupId, NodeId)>,
 }
@@ -115,9 +118,9 @@ impl BlockedClients {
         self.deadlines.first().map(|(until, _)| *until)
     }
 
-    /// The number of blocked clients.
+    /// The number of blocked clients, without those that a later client could still overtake.
     pub(crate) fn count(&self) -> usize {
-        self.clients.len()
+        self.clients.values().filter(|client| client.is_queued).count()
     }
 
     /// Records that the leader of some group may have changed.
@@ -213,6 +216,7 @@ impl Coordinator {
             may_wait: until != Some(now),
             stopped: blocked.stopped.remove(&connection),
             registered: BTreeMap::new(),
+            is_queued: false,
             sent: BTreeSet::new(),
         };
         blocked.clients.insert(id, client);
@@ -396,6 +400,8 @@ impl Coordinator {
                 let registered = routing.group_leader(group).filter(|(_, leader)| *leader == from);
                 if let (Some(client), Some(registered)) = (self.blocked.clients.get_mut(&wait), registered) {
                     client.registered.insert(group, registered);
+                    let is_complete = client.groups().all(|group| client.registered.contains_key(&group));
+                    client.is_queued |= is_complete;
                     self.blocked.unconfirmed.remove(&(group, wait));
                 }
             }

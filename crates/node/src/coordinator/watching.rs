@@ -56,9 +56,9 @@ pub(crate) struct Watching {
 }
 
 impl Watching {
-    /// The number of clients.
+    /// The number of clients that wait for a change.
     pub(crate) fn count(&self) -> usize {
-        self.clients.len()
+        self.watches.blocked()
     }
 
     #[inline]

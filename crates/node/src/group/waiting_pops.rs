@@ -34,13 +34,15 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A client: its coordinator, that node's incarnation, and its wait ID there.
 type Client = (CoordinatorId, Incarnation, u64);
-/// A position in a queue, ordered by the time at which the client blocked.
-type Position = (u64, Client);
+/// A position in a queue: the millisecond in which the client blocked, then the order of arrival.
+type Position = ((u64, u64), Client);
 
 #[derive(Debug)]
 struct Wait {
     keys: Vec<(Bytes, Awaited)>,
     since_ms: u64,
+    /// The number of its first registration with this leader.
+    arrival: u64,
 }
 
 /// The turn of a woken client whose coordinator has not responded yet.
@@ -60,6 +62,7 @@ pub struct WaitingPops {
     /// For each key, one queue for each kind of awaited value.
     queues: BTreeMap<Bytes, BTreeMap<Awaited, BTreeSet<Position>>>,
     turns: BTreeMap<Client, Turn>,
+    registrations: u64,
     next_check: Mono,
     touched: BTreeSet<Bytes>,
 }
@@ -89,6 +92,8 @@ impl WaitingPops {
         match step {
             WaitingStep::Wanted { incarnation, wait, since_ms, keys } => {
                 let client = (coordinator, incarnation, wait);
+                self.registrations += 1;
+                let arrival = self.waits.get(&client).map_or(self.registrations, |wait| wait.arrival);
                 self.remove(client);
                 // Clients of an earlier incarnation are gone.
                 let all = (0..MAX_CORES).map(|core| CoordinatorId::of(coordinator.node(), CoreId(core)));
@@ -98,10 +103,10 @@ impl WaitingPops {
                 stale.into_iter().for_each(|client| self.remove(client));
                 for (key, what) in &keys {
                     let queues = self.queues.entry(key.clone()).or_default();
-                    queues.entry(what.clone()).or_default().insert((since_ms, client));
+                    queues.entry(what.clone()).or_default().insert(((since_ms, arrival), client));
                     self.touched.insert(key.clone());
                 }
-                self.waits.insert(client, Wait { keys, since_ms });
+                self.waits.insert(client, Wait { keys, since_ms, arrival });
                 Some(WaitingStep::Noted { incarnation, wait })
             }
             WaitingStep::Over { incarnation, wait } => {
@@ -118,7 +123,7 @@ impl WaitingPops {
             // An element that it did not take may be available to the next client.
             self.touched.extend(wait.keys.iter().map(|(key, _)| key.clone()));
         }
-        let place = (wait.since_ms, client);
+        let place = ((wait.since_ms, wait.arrival), client);
         for (key, what) in &wait.keys {
             let Some(queues) = self.queues.get_mut(key) else { continue };
             if let Some(queue) = queues.get_mut(what) {
@@ -207,5 +212,26 @@ fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
         }
         (Awaited::EntryFor(_), _) => usize::MAX,
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::NodeId;
+
+    #[test]
+    fn clients_that_block_in_one_millisecond_keep_the_order_of_their_first_registrations() {
+        let mut pops = WaitingPops::default();
+        let [first, second] = [1, 0].map(|core| CoordinatorId::of(NodeId(1), CoreId(core)));
+        for coordinator in [first, second, first] {
+            let keys = vec![(Bytes::from("k"), Awaited::Element)];
+            pops.step(
+                coordinator,
+                WaitingStep::Wanted { incarnation: Incarnation(1), wait: 0, since_ms: 7, keys },
+            );
+        }
+        let queue = &pops.queues[&b"k"[..]][&Awaited::Element];
+        assert_eq!(queue.iter().map(|(_, client)| client.0).collect::<Vec<_>>(), [first, second]);
     }
 }

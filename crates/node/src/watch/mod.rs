@@ -83,6 +83,12 @@ pub(crate) struct Watches {
 }
 
 impl Watches {
+    /// The number of blocking watchers that have a position in each stream, and so miss no change.
+    pub(crate) fn blocked(&self) -> usize {
+        let has_positions = |watcher: &Watcher| watcher.readers.iter().all(|it| it.position().is_some());
+        self.watchers.values().filter(|watcher| watcher.terms.blocks && has_positions(watcher)).count()
+    }
+
     /// Whether `advance` has nothing to do.
     pub(crate) fn is_empty(&self) -> bool {
         self.watchers.is_empty()
