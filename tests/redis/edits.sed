@@ -38,8 +38,6 @@
 }
 # An unblocked command is counted with its reply, which can follow that of the other client.
 /test .Blocking command accounted only once/,/^    }/s/assert_match {\*calls=1/$rd read; &/
-# A client counts as blocked from the start of its first attempt, which the next write must not overtake.
-s/^ *wait_for_blocked_client\(s_count [1-9]\)\?$/&; after 50/
 # The limit applies to the data, not to the process. Eviction starts at 95% of it, so a loop that fills the memory must end earlier.
 /test "maxmemory - /,/^        }/{
   s/used_memory]/used_memory_dataset]/
@@ -50,6 +48,13 @@ s/^ *wait_for_blocked_client\(s_count [1-9]\)\?$/&; after 50/
 # After a failed SELECT, a connection must select a database before it uses keys.
 /select 1000000/s/$/; r select 0/
 # Latencies are always tracked, with fixed percentiles.
-/test .latencystats: \(blocking commands\|subcommands\)/,/^        }/s/SET latency-tracking.*/SET hz 10/
+/test .latencystats: \(blocking commands\|subcommands\|measure latency\)/,/^        }/s/SET latency-tracking.*/SET hz 10/
+# There is no DEBUG DIGEST, so the data itself is compared.
+/tags {consistency}/,/^    }/{
+  s/\[debug_digest\]/[csvdump r]/
+  s/{$::ignoredigest}/{0}/
+}
+# The log cannot be turned off.
+/test {EXPIRES after AOF reload/,/^    }/s/appendonly no/appendonly yes/
 # The clients only need to grow older.
 /test .CLIENT KILL maxAGE/,/^    }/s/r debug sleep \(.*\)/after [expr {\1 * 1000}]/

@@ -111,6 +111,7 @@ run_unit() {
   echo "== $unit, through node $((turn % 3 + 1))"
   # --durable: a test that meets an unexpected error has failed, and the unit goes on. --singledb: it stays in database 0, over all shards.
   case " ${numbered[*]} " in *" $unit "*) database= ;; *) database=--singledb ;; esac
+  export NODE_PORTS="$port $((port + 1)) $((port + 2))"
   # The suite listens on a port of its own: where that one is taken nothing was tested yet, and another will do.
   for _ in 1 2 3; do
     TERM=dumb timeout -k 10 900 tclsh tests/test_helper.tcl --host 127.0.0.1 --port $((port + turn % 3)) --single "unit/$unit" $database --durable "${options[@]}" --timeout 300 \

@@ -507,6 +507,8 @@ pub const MAX_FAULT_COMMANDS: usize = 64;
 pub const DEFAULT_FAULT_PAUSE_MS: u64 = 10_000;
 /// The longest such pause, in milliseconds.
 pub const MAX_FAULT_PAUSE_MS: u64 = 60_000;
+/// The longest `DEBUG SLEEP`, in milliseconds. It is below `MAX_BUSY_MS`.
+pub const MAX_DEBUG_SLEEP_MS: u64 = 10_000;
 
 /// One line of a file that `quartet import` reads. The longest that `quartet export` writes fits: a
 /// field and a value of control characters, each of which is six bytes of JSON. A file in UTF-16 is

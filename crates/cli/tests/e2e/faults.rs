@@ -3,6 +3,7 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
+use crate::support::socket::Socket;
 use crate::support::web::{get, request};
 use crate::support::workload::Load;
 use cli::dev::Cluster;
@@ -390,6 +391,10 @@ fn faults_require_the_flag_and_the_password() {
     }
     let rejected = request(&http, "GET", "/admin/faults", &basic, b"");
     assert_eq!((rejected.status, &rejected.json()["code"]), (403, &"faults_not_allowed".into()));
+    let mut client = Socket::log_in(&resp, "default", "sesame");
+    for line in ["DEBUG RELOAD", "DEBUG SLEEP 0"] {
+        assert!(client.error(line).contains("--allow-faults"), "{line}");
+    }
     assert!(!log().contains("--allow-faults"), "{}", log());
     drop(node);
 
@@ -400,6 +405,13 @@ fn faults_require_the_flag_and_the_password() {
     assert_eq!(get(&http, "/admin/faults").status, 401);
     expect_exit(&ask("sesame", &["list"]), 0);
     assert_eq!(request(&http, "GET", "/admin/faults", &basic, b"").status, 200);
+    assert!(Socket::connect(&resp).error("DEBUG RELOAD").starts_with("NOAUTH"));
+    let mut client = Socket::log_in(&resp, "default", "sesame");
+    ["SET k v", "DEBUG RELOAD", "DEBUG SLEEP 0.001"].into_iter().for_each(|line| client.ok(line));
+    assert_eq!(client.call("GET k"), Reply::bulk("v"));
+    for line in ["RELOAD NOSAVE", "SLEEP", "SLEEP -1", "SLEEP nan", "SLEEP 11", "OBJECT k"] {
+        assert!(client.error(&format!("DEBUG {line}")).starts_with("ERR "), "{line}");
+    }
     let output = ask("sesame", &["isolate", "1"]);
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("one node"), "{}", stderr(&output));

@@ -27,6 +27,7 @@ mod key_events;
 pub mod origins;
 pub mod query;
 pub mod rebuilds;
+mod reload;
 mod safe_time;
 pub(crate) mod split;
 mod together;

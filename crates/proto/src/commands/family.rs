@@ -127,6 +127,8 @@ pub enum ServerCommand {
     ConfigResetStat,
     /// `CONFIG SET`.
     ConfigSet,
+    /// `DEBUG`.
+    Debug,
     /// A container command, or its `HELP` subcommand.
     Help,
     /// `INFO`.

@@ -76,6 +76,10 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("server", "2.0.0", "Changes settings; ignores Redis's tuning parameters.")
     .syntax("(parameter value)..."),
+    // As in Redis, its subcommands are arguments. ACL rules such as `+debug|object` rely on that.
+    Row::new("debug", -2, &["admin", "noscript", "loading", "stale"], Family::Server(ServerCommand::Debug))
+        .docs("server", "1.0.0", "Reloads or stalls this node, if fault injection is enabled.")
+        .syntax("(RELOAD | SLEEP seconds)"),
     Row::new("info", -1, &["loading", "stale"], Family::Server(ServerCommand::Info))
         .docs("server", "1.0.0", "Reports this node's state and statistics.")
         .syntax("[section...]")

@@ -36,7 +36,7 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
         "replication and failover are automatic; use `quartet import` to copy data from Redis",
     ),
     ("config|rewrite", "edit the configuration file"),
-    ("debug memory|doctor pfdebug pfselftest", "use `quartet doctor`"),
+    ("memory|doctor pfdebug pfselftest", "use `quartet doctor`"),
     ("hotkeys", "use MONITOR, or OBJECT FREQ under an LFU policy"),
     ("increx", "use INCRBY and EXPIRE in a transaction or script"),
     ("latency|graph", "use LATENCY HISTORY"),

@@ -5,11 +5,13 @@
 //! * `snapshot_files`: writing, installing and deleting snapshots.
 //! * `recovery`: startup from the data directory.
 //! * `point_in_time`, `restore`: snapshots for backups, and a new cluster from a backup.
+//! * `reload`: tests the snapshot encoding on the live state.
 
 pub(super) mod batching;
 pub(super) mod jobs;
 pub(super) mod point_in_time;
 pub mod recovery;
+mod reload;
 pub mod restore;
 pub(super) mod sealing;
 mod snapshot_files;

@@ -6,7 +6,7 @@ use super::access::audit::Audited;
 use super::access::exec_aborted;
 use super::commands::transactions::Queued;
 use super::commands::{
-    acl, cluster, cluster_settings, connection_commands, pubsub, server_commands, standalone,
+    acl, cluster, cluster_settings, connection_commands, debug, pubsub, server_commands, standalone,
 };
 use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use super::connection::pipeline::{Pending, ReplyTransform};
@@ -29,7 +29,7 @@ use proto::reply::Reply;
 use proto::time::Now;
 use proto::versions::Versions;
 use proto::watch::WatchRequest;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 impl RespFrontend {
     /// Starts a command. `others` is empty unless the command was parked.
@@ -123,11 +123,18 @@ impl RespFrontend {
                     Some(rejection)
                 } else {
                     let line = self.monitor_line(connection, row, &head.argv);
-                    let words = self.shared.slow_log.keeps_all().then(|| head.argv.clone());
+                    // Other commands of the frontend are too short to be worth a clock reading.
+                    let began = matches!(row.family, Family::Server(ServerCommand::Debug)).then(Instant::now);
+                    let words =
+                        (began.is_some() || self.shared.slow_log.keeps_all()).then(|| head.argv.clone());
                     let queued = connection.session.transaction.next_line(row, &head.argv);
                     let is_audited = self.shared.security.audit.is_on();
                     let audited = is_audited.then(|| Audited::of(connection, row, &head.argv)).flatten();
                     let dispatch = self.dispatch_command(connection, head, meta, core, others, now);
+                    let took = began
+                        .map(|began| began.elapsed())
+                        .inspect(|took| self.shared.latency.record(*took))
+                        .unwrap_or_default();
                     if let Some(line) = queued {
                         connection.session.transaction.keep_line(line);
                     }
@@ -142,7 +149,7 @@ impl RespFrontend {
                         self.send_to_monitors(line, core, now);
                     }
                     if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
-                        self.shared.slow_log.record(connection, row, &words, Duration::ZERO);
+                        self.shared.slow_log.record(connection, row, &words, took);
                     }
                     // A command that the core runs is counted when it completes.
                     let has_failed = match &dispatch {
@@ -154,7 +161,7 @@ impl RespFrontend {
                     if matches!(dispatch, Dispatch::Reply(Reply::Simple("QUEUED"))) {
                         self.shared.command_stats.queued(meta.row);
                     } else if let Some(has_failed) = has_failed {
-                        self.shared.command_stats.executed(meta.row, Duration::ZERO, has_failed);
+                        self.shared.command_stats.executed(meta.row, took, has_failed);
                     }
                     match dispatch {
                         Dispatch::Reply(reply) => Some(reply),
@@ -257,6 +264,9 @@ impl RespFrontend {
             }
             Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => {
                 self.set_cluster_settings(connection, argv, meta, core, now)
+            }
+            Family::Server(ServerCommand::Debug) => {
+                Dispatch::Reply(debug::run(argv, self.shared.faults.allowed, core, others))
             }
             Family::Server(ServerCommand::Monitor) => Dispatch::Reply(self.monitor(connection)),
             Family::Acl(command @ (AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply)) => {

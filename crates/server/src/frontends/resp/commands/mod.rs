@@ -2,7 +2,7 @@
 //! `execution` dispatches to these modules. Commands on keys are parsed in `proto::commands`.
 //!
 //! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
-//! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`.
+//! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`, `debug`.
 //! * Data: `transactions` with `deferred` and `rollback`, `scripts`, `functions`, `pubsub`,
 //!   `dump_restore`.
 //! * Users: `acl`, `user_changes`.
@@ -15,6 +15,7 @@ pub(super) mod client_kill;
 pub(super) mod cluster;
 pub(super) mod cluster_settings;
 pub(super) mod connection_commands;
+pub(super) mod debug;
 pub(super) mod deferred;
 pub(super) mod dump_restore;
 pub(super) mod faults;

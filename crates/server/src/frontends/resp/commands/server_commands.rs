@@ -100,9 +100,10 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::QuartetActivity => json(&activity(&context.shared.metrics.levels)),
         ServerCommand::QuartetReplica => json(&super::replica::describe(&context.node(), &argv[2])),
         ServerCommand::Help => help(row.container().unwrap_or(row.name)),
-        ServerCommand::QuartetDoctor | ServerCommand::QuartetFault | ServerCommand::QuartetRelay => {
-            misrouted(row)
-        }
+        ServerCommand::Debug
+        | ServerCommand::QuartetDoctor
+        | ServerCommand::QuartetFault
+        | ServerCommand::QuartetRelay => misrouted(row),
     }
 }
 

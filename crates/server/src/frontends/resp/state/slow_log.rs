@@ -2,8 +2,8 @@
 //!
 //! A command's time runs from its admission to its completion. It includes replication and fsync,
 //! but not the wait behind other commands. Blocking commands, CONFIG SET and commands that can
-//! contain a password are omitted. Commands that the frontend handles itself count as taking no
-//! time, so they are logged only with `slowlog-log-slower-than 0`.
+//! contain a password are omitted. Commands that the frontend handles itself, except DEBUG, count
+//! as taking no time, so they are logged only with `slowlog-log-slower-than 0`.
 
 use super::settings::Settings;
 use crate::frontends::resp::connection::Connection;
