@@ -9,8 +9,6 @@
 
 use crate::arguments::Export;
 use crate::connect;
-use crate::connect::access::Access;
-use crate::connect::view::View;
 use crate::data::keys::{each_page, for_each_key, prefix_pattern};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
@@ -19,7 +17,6 @@ use crate::transfer::pages::{Pages, expiries};
 use crate::transfer::{Kind, Part, ReadError, groups, libraries, line, quoted};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::versions::Versions;
 use quartet_client::blocking::Client;
 use quartet_client::core::{self, Command};
 use quartet_client::{Bytes, ErrorKind, Reply};
@@ -41,12 +38,9 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
         progress.eprint(format_args!("quartet: cannot make the file readable by its owner only: {error}"));
     }
     let client = connect::client(&arguments.access)?.without_touch();
-    let protocol = protocol(&arguments.access)?;
-    let has_databases = protocol >= Versions::TOGETHER;
     let databases: Vec<u8> = match arguments.db {
         Some(database) => vec![database],
-        None if has_databases => (0..).map_while(Database::selected).map(Database::number).collect(),
-        None => vec![0],
+        None => (0..).map_while(Database::selected).map(Database::number).collect(),
     };
     let prefixes: Vec<&[u8]> = arguments.prefixes.iter().map(|prefix| prefix.as_bytes()).collect();
     let is_everything = prefixes.is_empty() && arguments.db.is_none();
@@ -54,13 +48,13 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
         [] => vec![None],
         _ => disjoint(prefixes).into_iter().map(|prefix| Some(prefix_pattern(prefix))).collect(),
     };
-    let sources = if is_everything && has_databases { library_sources(&client)? } else { Vec::new() };
+    let sources = if is_everything { library_sources(&client)? } else { Vec::new() };
     let mut out = OutputBuffer::default();
     sources.iter().for_each(|source| line::write_library(source, &mut out.0));
-    let (out, fields_expire) = (Mutex::new(out), protocol >= Versions::FIELD_EXPIRY);
+    let out = Mutex::new(out);
     let mut count = 0;
     let done = databases.into_iter().try_for_each(|database| {
-        let exporter = Exporter { client: client.in_database(database), database, fields_expire, out: &out };
+        let exporter = Exporter { client: client.in_database(database), database, out: &out };
         patterns.iter().try_for_each(|pattern| {
             each_page(&exporter.client, pattern.as_deref(), |keys| {
                 for existed in for_each_key(keys, |key| exporter.export(key)) {
@@ -91,12 +85,6 @@ fn restrict_new_file() -> io::Result<()> {
     Ok(())
 }
 
-/// The protocol version of the cluster.
-fn protocol(access: &Access) -> Result<u8, Failure> {
-    let status = connect::send(access, &[b"QUARTET", b"STATUS"], connect::Retry::UntilDeadline)?;
-    Ok(View::from_reply(&status).map_err(Failure::bad_input)?.protocol)
-}
-
 fn library_sources(client: &Client) -> Result<Vec<Bytes>, Failure> {
     let list = Command::without_key(crate::transfer::words(libraries::LIST), core::Access::Read)?;
     libraries::sources(client.perform(list)?.reply).map_err(Failure::bad_input)
@@ -119,7 +107,6 @@ fn disjoint(mut prefixes: Vec<&[u8]>) -> Vec<&[u8]> {
 struct Exporter<'a> {
     client: Client,
     database: u8,
-    fields_expire: bool,
     out: &'a Mutex<OutputBuffer>,
 }
 
@@ -218,10 +205,7 @@ impl Exporter<'_> {
                 return Ok(Outcome::Changed);
             }
             let Some(content) = pages.process_reply(reply).map_err(ReadError::Rejected)? else { continue };
-            let expiries = match self.fields_expire {
-                true => expiries(key, &content, |request| self.send(request).map(|(reply, _)| reply))?,
-                false => None,
-            };
+            let expiries = expiries(key, &content, |request| self.send(request).map(|(reply, _)| reply))?;
             for content in [content].into_iter().chain(expiries) {
                 number += 1;
                 let part = Part { database, key: key.clone(), number, expires_at_ms, content, line: None };

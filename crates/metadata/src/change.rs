@@ -103,7 +103,7 @@ pub enum Change {
     },
     /// Creates, changes or deletes users.
     Users(UserChange),
-    /// Changes several settings in one step (`Versions::EVICTION`).
+    /// Changes several settings in one step.
     Settings(Vec<(String, String)>),
 }
 

@@ -122,7 +122,7 @@ impl MetadataState {
             Some(placement) if placement.next.as_ref() == Some(next) => {
                 placement.next = None;
                 // Earlier versions skip this step, and all replicas must behave the same.
-                if self.protocol() >= Versions::COMPLETED {
+                if self.protocol() >= Versions::OUTLIVES_REMOVAL {
                     self.forget_removed();
                 }
                 Applied
@@ -140,7 +140,7 @@ impl MetadataState {
     ) -> ChangeOutcome {
         // A leader may have started a change before it was cancelled. So a group may have a replica
         // on a node that has since been removed. Earlier versions reject such a report.
-        let may_have_left = self.protocol() >= Versions::COMPLETED;
+        let may_have_left = self.protocol() >= Versions::OUTLIVES_REMOVAL;
         let is_known = |replica: ReplicaId| {
             let node = replica.node();
             let is_there = self.members.contains_key(&node) || may_have_left && self.is_former(node);

@@ -10,6 +10,7 @@ use crate::map::{ShardMap, ShardPlacement};
 use crate::placement::{Placement, ReplicaSet};
 use crate::state::{Member, MetadataState};
 use proto::ids::{GroupId, NodeId, ShardId, Slot, Term};
+use proto::versions::Versions;
 use std::collections::BTreeMap;
 
 /// The routing table of one node.
@@ -48,7 +49,7 @@ impl Routing {
             next_node_id: state.next_node_id,
             metadata_replicas: state.metadata_replicas(),
             committed_copies: committed_copies(state),
-            protocol: state.protocol(),
+            protocol: state.protocol().max(Versions::OURS.oldest),
             leaders: Vec::new(),
         }
     }
@@ -61,13 +62,13 @@ impl Routing {
         self.members = state.members.clone();
         self.metadata_replicas = state.metadata_replicas();
         self.committed_copies = committed_copies(state);
-        self.protocol = state.protocol();
+        self.protocol = state.protocol().max(Versions::OURS.oldest);
         for leader in &mut self.leaders {
             leader.take_if(|(_, node)| !state.members.contains_key(node));
         }
     }
 
-    /// The version of the protocol between nodes that the cluster uses.
+    /// The peer protocol version to use: the cluster's, and at least the oldest of this build.
     pub fn protocol(&self) -> u8 {
         self.protocol
     }

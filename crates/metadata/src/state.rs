@@ -272,6 +272,11 @@ impl MetadataState {
         if name == crate::settings::REPLICAS && self.protocol() >= Versions::SETTINGS {
             return self.set_replicas(value);
         }
+        // A delayed proposal must not lower the version. Up to 13, released replicas would apply
+        // it.
+        if name == PROTOCOL_SETTING && self.protocol() > 13 && value.parse().unwrap_or(0) < self.protocol() {
+            return ChangeOutcome::Unchanged;
+        }
         if value.is_empty() {
             return match self.settings.remove(name) {
                 Some(_) => ChangeOutcome::Applied,
@@ -288,7 +293,7 @@ impl MetadataState {
         }
         let former = self.settings.insert(name.to_owned(), value.to_owned());
         // Earlier versions may have left removed nodes in the member list.
-        if self.protocol() >= Versions::LEAVES_ITSELF {
+        if self.protocol() >= Versions::FORGETS_REMOVED {
             self.forget_removed();
         }
         if former.as_deref() == Some(value) { ChangeOutcome::Unchanged } else { ChangeOutcome::Applied }
@@ -527,6 +532,28 @@ pub(crate) mod tests {
         assert_eq!(state.apply(&set("one too many", "1")), rejected);
         assert_eq!(state.apply(&set("s0", "2")), ChangeOutcome::Applied);
         assert_eq!(MetadataState::decode(&state.encode()).unwrap(), state);
+    }
+
+    #[test]
+    fn a_delayed_proposal_does_not_lower_the_protocol_version() {
+        let mut state = state();
+        let set =
+            |version: u8| Change::Setting { name: PROTOCOL_SETTING.to_owned(), value: version.to_string() };
+        assert_eq!(state.apply(&set(14)), ChangeOutcome::Applied);
+        assert_eq!(state.apply(&set(13)), ChangeOutcome::Unchanged);
+        assert_eq!(state.protocol(), 14);
+    }
+
+    #[test]
+    fn a_removed_node_that_an_earlier_version_kept_as_a_member_is_dropped_by_the_upgrade() {
+        let mut state = MetadataState::genesis(&set(&[1, 2, 3, 4, 5, 6, 7, 8], 3));
+        let node = NodeId(8);
+        state.membership.groups.retain(|_, placement| placement.on(node).is_none());
+        state.membership.removed.insert(node);
+        for (version, is_member) in [(Versions::FORGETS_REMOVED - 1, true), (Versions::OURS.oldest, false)] {
+            state.apply(&Change::Setting { name: PROTOCOL_SETTING.to_owned(), value: version.to_string() });
+            assert_eq!(state.members.contains_key(&node), is_member, "version {version}");
+        }
     }
 
     #[test]

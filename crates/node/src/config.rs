@@ -4,9 +4,11 @@ use crate::consensus::RaftTimeouts;
 use crate::planted::Planted;
 use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
+use proto::ids::NodeId;
 use proto::limits::{DISK_RESERVE_BYTES, MAX_TAIL_BYTES_PER_GROUP, VALUE_CHUNK_BYTES};
 use proto::log_entry::RequestIdQuota;
 use proto::versions::Versions;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::identity::Identity;
 use storage::log::SegmentSizes;
@@ -79,6 +81,8 @@ pub struct Config {
     pub record_applied: bool,
     /// The newest peer protocol version that this node supports.
     pub speaks: u8,
+    /// The same for other initial members, as far as this process has learned it during bootstrap.
+    pub initial_versions: BTreeMap<NodeId, u8>,
     /// A bug that is planted to test a checker.
     pub planted: Planted,
 }
@@ -116,6 +120,7 @@ impl Config {
             watch_history_bytes: proto::limits::MAX_WATCH_HISTORY_BYTES as u64,
             record_applied: false,
             speaks: Versions::OURS.newest,
+            initial_versions: BTreeMap::new(),
             planted: Planted::Nothing,
         }
     }

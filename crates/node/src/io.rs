@@ -20,9 +20,8 @@
 //! 6. A failed fsync is not recoverable: the core emits `Output::Fatal`, and the driver stops the
 //!    process.
 //! 7. A node may have several workers, each with its own core (`siblings`). All inputs for one
-//!    connection go to the same worker. That is the first, unless `Core::may_spread_clients()`.
-//!    Only the first worker handles links, disks and `Input::Stop`: the others emit only worker
-//!    messages and outputs for their clients.
+//!    connection go to the same worker. Only the first worker handles links, disks and
+//!    `Input::Stop`: the others emit only worker messages and outputs for their clients.
 
 use bytes::Bytes;
 use metadata::state;
@@ -161,8 +160,7 @@ pub enum Input {
         is_on: bool,
     },
     /// Sends an administrative message to a member. Only the first worker receives this. It drops
-    /// the message if there is no route, and drops a request if the cluster's protocol version is
-    /// too old for it.
+    /// the message if there is no route.
     Admin {
         /// The member.
         to: NodeId,

@@ -81,21 +81,10 @@ marks! {
     RequestJoinsBatch: "a request within one shard went through the sequencer to keep its pipeline's order",
     ReadLooksAgain: "a read of several shards was repeated",
     ReadThroughSequencer: "a read of several shards went through the sequencer",
-    // cross-shard transactions without a sequencer
-    TransactionPrepared: "a shard prepared its part of a transaction over several shards",
-    TransactionCommitted: "a transaction over several shards was committed",
-    TransactionRefused: "a part of a transaction over several shards came too late, or had no room",
-    TransactionGivenUp: "a shard permanently aborted a cross-shard transaction",
-    CommandCrossesShards: "a cross-shard command ran optimistically",
+    // direct reads, and watermarks
     ReadAnsweredDirectly: "a read was served on the fast path",
-    ScriptBorrowsCopies: "a script fetched keys from another worker",
     SiblingReadSentBack: "another worker declined a read",
     RequestBehindSiblingRead: "a request waited for reads at another worker",
-    ScriptCrossesShards: "a cross-shard script ran optimistically",
-    CommandCrossesAgain: "a cross-shard command was retried because a key changed",
-    TransactionInOrder: "a transaction over several shards met another one, and prepared shard by shard",
-    OutcomeAsked: "a participant asked for the outcome of a transaction",
-    OutcomeToldAgain: "the outcome of a transaction was resent to a participant",
     WatermarkCompleted: "the watermark of an origin that was away was completed",
     // forwarded writes
     WriteAtFollower: "a write was forwarded to a replica that did not lead",

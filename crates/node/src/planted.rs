@@ -179,8 +179,6 @@ planted! {
     PreparesTooLate,
     /// The shard that decides forgets a commit before all participants have it.
     ForgottenEarly,
-    /// A client whose commit got no reply receives an error stating that nothing was applied.
-    UnknownReportedAsAbort,
     /// A commit may be earlier than the time at which a part was prepared.
     TimestampOfFirstPart,
     /// A participant applies its part at its own time, which may be before the commit.
@@ -196,16 +194,12 @@ planted! {
     /// A write derived from a key in another shard does not wait for the tentative writes that the
     /// key depends on.
     DotsStayInTheirShard,
-    /// Only the client's node compares the versions of what a script has read.
-    WatchCheckedByCoordinator,
     /// A shard in which a transaction only watches is free again as soon as it has compared.
     WatchedNotLocked,
     /// A command starts while an earlier transaction on its connection is in flight.
     PipelineOvertakes,
     /// A snapshot lacks prepared parts and commits.
     LocksNotInSnapshot,
-    /// A cross-shard script does not validate its read set.
-    ReadSetNotValidated,
     /// The entry that commits a batch does not record the replies in the dedup table.
     AnswersNotKept,
     /// The home shard applies its own part by a later entry than the commit.

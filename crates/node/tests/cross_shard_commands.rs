@@ -4,17 +4,13 @@ use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
-use proto::ids::{ConnectionId, GroupId};
+use proto::ids::ConnectionId;
 use proto::outcome::Outcome;
-use proto::peer::Message;
 use proto::reply::Reply;
-use proto::versions::Versions;
-use std::cell::Cell;
-use std::rc::Rc;
 
 /// A cluster in which `a`, `b`, `c` and `d` are in four shards.
-fn started(protocol: u8) -> Cluster {
-    Cluster::new(3, 16).speaking(protocol).upgraded()
+fn started() -> Cluster {
+    Cluster::new(3, 16).upgraded()
 }
 
 #[track_caller]
@@ -32,8 +28,9 @@ fn all(elements: &[&str]) -> Reply {
     Reply::Array(elements.iter().copied().map(text).collect())
 }
 
-fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type(protocol: u8) {
-    let mut cluster = started(protocol);
+#[test]
+fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type() {
+    let mut cluster = started();
     let gone = Reply::error("ERR no such key");
     answers(
         &mut cluster,
@@ -65,8 +62,9 @@ fn keys_are_renamed_and_copied_with_their_expiry_whatever_their_type(protocol: u
     );
 }
 
-fn elements_move_and_several_values_are_combined(protocol: u8) {
-    let mut cluster = started(protocol);
+#[test]
+fn elements_move_and_several_values_are_combined() {
+    let mut cluster = started();
     let wrong = Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value");
     answers(
         &mut cluster,
@@ -103,51 +101,9 @@ fn elements_move_and_several_values_are_combined(protocol: u8) {
     );
 }
 
-/// The result of COPY becomes visible only after all dependencies of its source.
 #[test]
-fn without_batches_copy_waits_for_the_dependencies_of_its_source() {
-    let mut cluster = started(Versions::BATCHES - 1);
-    // In one session, a write that no quorum can resolve yet, then one that can be resolved.
-    let hold = |message: &Message, group: GroupId| match message {
-        Message::Consensus { group: of, .. } => *of == group,
-        _ => false,
-    };
-    let of = |cluster: &Cluster, key: &str| {
-        let slot = proto::slots::slot_of(key.as_bytes());
-        cluster.cores[0].as_ref().expect("the node is running").routing().shard_of(slot).group()
-    };
-    let held = of(&cluster, "a");
-    let is_held = Rc::new(Cell::new(true));
-    let seen = is_held.clone();
-    cluster.lost = Some(Box::new(move |message| seen.get() && hold(message, held)));
-    assert_eq!(cluster.call(0, "SET@causal a cause"), Reply::OK);
-    assert_eq!(cluster.call(0, "SET@causal b effect"), Reply::OK);
-    cluster.until("the effect is resolved", |cluster| {
-        cluster.cores[1]
-            .as_ref()
-            .expect("the node is running")
-            .locate_key(b"b")
-            .local
-            .is_some_and(|local| local.present)
-    });
-    let copy = cluster.send(1, "COPY b c");
-    cluster.pass(600);
-    let is_there = |cluster: &Cluster| {
-        cluster
-            .cores
-            .iter()
-            .flatten()
-            .any(|core| core.locate_key(b"c").local.is_some_and(|local| local.present))
-    };
-    assert!(!is_there(&cluster), "its cause is not resolved");
-    is_held.set(false);
-    let Outcome::Done { reply, .. } = cluster.outcome_of(1, copy, "COPY") else { panic!("COPY completes") };
-    assert_eq!(reply, Reply::Int(1));
-    assert!(is_there(&cluster));
-}
-
-fn a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected(protocol: u8) {
-    let mut cluster = started(protocol);
+fn large_values_are_transferred_whole() {
+    let mut cluster = started();
     let members: Vec<String> = (0..4_000).map(|number| format!("{number:060}")).collect();
     assert_eq!(cluster.call(0, &format!("SADD a {}", members.join(" "))), Reply::Int(4_000));
     assert_eq!(cluster.call(0, "RENAME a b"), Reply::OK);
@@ -157,9 +113,8 @@ fn a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected(protocol:
         assert_eq!(cluster.call(0, &format!("SETRANGE {key} 8000000 v")), Reply::Int(8_000_001));
     }
     // The sequencer shares the values with its replicas, and transfers only the result.
-    let fits = protocol >= Versions::BATCHES;
-    assert_eq!(cluster.call(0, "BITOP OR to c1 c2 c3 c4 c5").is_error(), !fits);
-    assert_eq!(cluster.call(0, "EXISTS to"), Reply::Int(fits.into()));
+    assert_eq!(cluster.call(0, "BITOP OR to c1 c2 c3 c4 c5"), Reply::Int(8_000_001));
+    assert_eq!(cluster.call(0, "EXISTS to"), Reply::Int(1));
 }
 
 fn number(reply: &Reply) -> usize {
@@ -167,8 +122,9 @@ fn number(reply: &Reply) -> usize {
 }
 
 /// Two clients move the elements of one list, while nodes die.
-fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die(protocol: u8) {
-    let mut cluster = started(protocol);
+#[test]
+fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die() {
+    let mut cluster = started();
     let elements: Vec<String> = (0..30).map(|number| number.to_string()).collect();
     assert_eq!(cluster.call(0, &format!("RPUSH a {}", elements.join(" "))), Reply::Int(30));
     let (mut moved, mut unknown) = (0, 0);
@@ -213,8 +169,9 @@ fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die(
     assert!((moved..=moved + unknown).contains(&arrived) && moved > 10, "{moved} and {unknown}: {arrived}");
 }
 
-fn blmove_moves_an_element_into_another_shard(protocol: u8) {
-    let mut cluster = started(protocol);
+#[test]
+fn blmove_moves_an_element_into_another_shard() {
+    let mut cluster = started();
     let waiting = cluster.send(0, "BLMOVE a b LEFT RIGHT 0");
     cluster.pass(300);
     assert_eq!(cluster.call(1, "RPUSH a v"), Reply::Int(1));
@@ -222,25 +179,4 @@ fn blmove_moves_an_element_into_another_shard(protocol: u8) {
     assert_eq!(reply, text("v"));
     assert_eq!(cluster.call(1, "LRANGE b 0 -1"), all(&["v"]));
     assert_eq!(cluster.call(1, "BRPOPLPUSH a b 0.05"), Reply::NilArray);
-}
-
-#[test]
-fn a_cluster_with_an_older_node_returns_an_error() {
-    let mut cluster = Cluster::new(3, 16);
-    cluster.speaks[2] = Versions::ACROSS - 1;
-    cluster.kill(2);
-    cluster.start(2);
-    cluster.ready();
-    let Outcome::Failed(failure) = cluster.outcome(0, "RENAME a b") else {
-        panic!("an older node could not read it")
-    };
-    assert!(failure.kind == ErrorKind::Retry && failure.message.contains("earlier version"), "{failure:?}");
-}
-
-with_and_without_batches! {
-    keys_are_renamed_and_copied_with_their_expiry_whatever_their_type,
-    elements_move_and_several_values_are_combined,
-    a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected,
-    no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die,
-    blmove_moves_an_element_into_another_shard,
 }

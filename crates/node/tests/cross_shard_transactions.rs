@@ -18,7 +18,6 @@ use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,8 +26,8 @@ use storage::state::Value;
 /// Keys of four shards, the first ones of a cluster with four.
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
-fn started(protocol: u8, nodes: u16, shards: u32) -> Cluster {
-    Cluster::new(nodes, shards).speaking(protocol).upgraded()
+fn started(nodes: u16, shards: u32) -> Cluster {
+    Cluster::new(nodes, shards).upgraded()
 }
 
 fn exec(cluster: &mut Cluster, at: usize, lines: &[&str]) -> Outcome {
@@ -82,8 +81,9 @@ fn watched(cluster: &mut Cluster) -> Reply {
 
 const ADD: [&str; 4] = ["INCR a", "INCR b", "INCR c", "INCR d"];
 
-fn replies_are_in_command_order_across_shards(protocol: u8) {
-    let mut cluster = started(protocol, 3, 16);
+#[test]
+fn replies_are_in_command_order_across_shards() {
+    let mut cluster = started(3, 16);
     let lines =
         ["SET a 1", "MSET b 2 c 3 d x", "INCR d", "MGET d c b a", "DEL a b none", "DBSIZE", "EXISTS a c"];
     let found = replies(exec(&mut cluster, 1, &lines));
@@ -97,9 +97,10 @@ fn replies_are_in_command_order_across_shards(protocol: u8) {
     );
 }
 
-fn flushall_leaves_the_scripts_alone_or_in_a_transaction(protocol: u8) {
+#[test]
+fn flushall_leaves_the_scripts_alone_or_in_a_transaction() {
     for lines in [&["FLUSHALL"][..], &["SET a 1", "FLUSHALL", "DBSIZE"]] {
-        let mut cluster = started(protocol, 3, 4);
+        let mut cluster = started(3, 4);
         let on_scripts = |line| parse_in(Database::SCRIPTS, &words(line)).expect(line);
         for command in
             [on_scripts("SET script text"), parse(&words("SET b 2")).expect("it has the expected type")]
@@ -119,20 +120,8 @@ fn flushall_leaves_the_scripts_alone_or_in_a_transaction(protocol: u8) {
 }
 
 #[test]
-fn a_cluster_with_an_older_node_returns_an_error() {
-    let mut cluster = Cluster::new(3, 16);
-    cluster.speaks[2] = Versions::TWO_PHASE - 1;
-    cluster.kill(2);
-    cluster.start(2);
-    cluster.ready();
-    let Outcome::Failed(failure) = exec(&mut cluster, 0, &ADD) else {
-        panic!("an older node could not read it")
-    };
-    assert!(failure.kind == ErrorKind::Retry && failure.message.contains("earlier version"), "{failure:?}");
-}
-
-fn a_changed_watched_key_in_any_shard_aborts_the_transaction(protocol: u8) {
-    let mut cluster = started(protocol, 3, 16);
+fn a_changed_watched_key_in_any_shard_aborts_the_transaction() {
+    let mut cluster = started(3, 16);
     for changed in KEYS {
         let Reply::Array(seen) = watched(&mut cluster) else { panic!("an array") };
         let one = |(key, seen): (&str, &Reply)| {
@@ -155,9 +144,10 @@ fn a_changed_watched_key_in_any_shard_aborts_the_transaction(protocol: u8) {
     assert_eq!(cluster.call(0, "MGET done x y"), Reply::Array(vec![text("4"), Reply::Nil, Reply::Nil]));
 }
 
-fn wherever_the_clients_node_dies_all_or_nothing_happens(protocol: u8) {
+#[test]
+fn wherever_the_clients_node_dies_all_or_nothing_happens() {
     for moment in 0..24 {
-        let mut cluster = started(protocol, 4, 4);
+        let mut cluster = started(4, 4);
         // The other nodes can take over everything that it leads.
         cluster.send_request(3, transaction(vec![], &ADD));
         cluster.pass(moment);
@@ -168,10 +158,11 @@ fn wherever_the_clients_node_dies_all_or_nothing_happens(protocol: u8) {
     }
 }
 
-fn a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply(protocol: u8) {
+#[test]
+fn a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply() {
     for moment in 0..24 {
         for victim in 1..3 {
-            let mut cluster = started(protocol, 3, 4);
+            let mut cluster = started(3, 4);
             let request = cluster.send_request(0, transaction(vec![], &ADD));
             cluster.pass(moment);
             cluster.kill(victim);
@@ -187,9 +178,10 @@ fn a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply(protocol:
     }
 }
 
-fn lost_messages_delay_the_outcome_and_change_nothing(protocol: u8) {
+#[test]
+fn lost_messages_delay_the_outcome_and_change_nothing() {
     for every in 2..6 {
-        let mut cluster = started(protocol, 3, 4);
+        let mut cluster = started(3, 4);
         let count = Rc::new(Cell::new(0_u32));
         let seen = count.clone();
         cluster.lost = Some(Box::new(move |message| {
@@ -213,9 +205,10 @@ fn lost_messages_delay_the_outcome_and_change_nothing(protocol: u8) {
 }
 
 /// Participants abort an attempt that takes too long. That is no reason to fail the request.
-fn a_transaction_outlasts_a_slow_network_within_its_deadline(protocol: u8) {
+#[test]
+fn a_transaction_outlasts_a_slow_network_within_its_deadline() {
     for delay_ms in [60, 100, 140] {
-        let mut cluster = started(protocol, 3, 4);
+        let mut cluster = started(3, 4);
         cluster.delay_ms = delay_ms;
         let body = Request { deadline_ms: Some(30_000), ..transaction(vec![], &ADD) };
         let request = cluster.send_request(0, body);
@@ -227,8 +220,9 @@ fn a_transaction_outlasts_a_slow_network_within_its_deadline(protocol: u8) {
 }
 
 /// Preparing 32 shards one after the other takes longer than the first participant waits.
-fn a_transaction_over_many_shards_commits_on_a_slow_network(protocol: u8) {
-    let mut cluster = started(protocol, 3, 32);
+#[test]
+fn a_transaction_over_many_shards_commits_on_a_slow_network() {
+    let mut cluster = started(3, 32);
     cluster.delay_ms = 30;
     let lines: Vec<String> = (0..100).map(|key| format!("INCR key{key}")).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
@@ -240,8 +234,9 @@ fn a_transaction_over_many_shards_commits_on_a_slow_network(protocol: u8) {
 }
 
 /// Clients move amounts between accounts, each in another order, and others read all of them.
-fn concurrent_transfers_lose_nothing_and_are_never_seen_partially(protocol: u8) {
-    let mut cluster = started(protocol, 3, 4);
+#[test]
+fn concurrent_transfers_lose_nothing_and_are_never_seen_partially() {
+    let mut cluster = started(3, 4);
     let mut requests = Vec::new();
     for round in 0..40_usize {
         for client in 0..9_u64 {
@@ -268,8 +263,9 @@ fn concurrent_transfers_lose_nothing_and_are_never_seen_partially(protocol: u8) 
 }
 
 /// A session that has seen one shard's part sees the others', at any replica and at every level.
-fn a_session_that_has_seen_one_part_sees_them_all(protocol: u8) {
-    let mut cluster = started(protocol, 3, 4);
+#[test]
+fn a_session_that_has_seen_one_part_sees_them_all() {
+    let mut cluster = started(3, 4);
     for round in 1..=30 {
         let request = cluster.send_request(0, transaction(vec![], &ADD));
         for level in ["sequential", "causal"] {
@@ -302,10 +298,11 @@ fn kept(core: &Core, key: &str, at: Timestamp) -> i64 {
     }
 }
 
-fn a_backup_holds_whole_transactions(protocol: u8) {
+#[test]
+fn a_backup_holds_whole_transactions() {
     let mut halves = 0;
     for delay in 0..12 {
-        let mut cluster = started(protocol, 3, 4);
+        let mut cluster = started(3, 4);
         let at = cluster.cores[0]
             .as_ref()
             .expect("the node is running")
@@ -332,11 +329,12 @@ fn a_backup_holds_whole_transactions(protocol: u8) {
 
 /// Nodes die and come back, links are cut, and messages of all kinds get lost, while clients move
 /// amounts and raise all counters together.
-fn transactions_are_atomic_under_random_faults(protocol: u8) {
-    (0..25).for_each(|seed| storm(protocol, seed));
+#[test]
+fn transactions_are_atomic_under_random_faults() {
+    (0..25).for_each(storm);
 }
 
-fn storm(protocol: u8, seed: u64) {
+fn storm(seed: u64) {
     let state = Rc::new(Cell::new(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1));
     let draws = state.clone();
     let draw = move |below: u64| {
@@ -345,7 +343,7 @@ fn storm(protocol: u8, seed: u64) {
         draws.set(next);
         (next >> 33) % below
     };
-    let mut cluster = started(protocol, 3, 4);
+    let mut cluster = started(3, 4);
     let lossy = draw.clone();
     cluster.lost = Some(Box::new(move |_| lossy(100) == 0));
     let (mut requests, mut dead) = (Vec::new(), None);
@@ -413,19 +411,4 @@ fn storm(protocol: u8, seed: u64) {
         (done..=done + unknown).contains(&values[0]),
         "seed {seed}: {values:?}, {done}, perhaps {unknown}"
     );
-}
-
-with_and_without_batches! {
-    replies_are_in_command_order_across_shards,
-    flushall_leaves_the_scripts_alone_or_in_a_transaction,
-    a_changed_watched_key_in_any_shard_aborts_the_transaction,
-    wherever_the_clients_node_dies_all_or_nothing_happens,
-    a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply,
-    lost_messages_delay_the_outcome_and_change_nothing,
-    a_transaction_outlasts_a_slow_network_within_its_deadline,
-    a_transaction_over_many_shards_commits_on_a_slow_network,
-    concurrent_transfers_lose_nothing_and_are_never_seen_partially,
-    a_session_that_has_seen_one_part_sees_them_all,
-    a_backup_holds_whole_transactions,
-    transactions_are_atomic_under_random_faults,
 }

@@ -1,13 +1,8 @@
 //! Expiry of hash fields in a small cluster.
 
-use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
-use proto::command::Request;
-use proto::error::ErrorKind;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
-use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::versions::Versions;
 
 fn numbers(numbers: &[i64]) -> Reply {
     Reply::Array(numbers.iter().copied().map(Reply::Int).collect())
@@ -64,20 +59,4 @@ fn no_tentative_write_loses_to_the_expiry_of_a_field() {
     cluster.part(&[]);
     cluster.pass(2_000);
     assert_eq!(cluster.call(0, "HGETALL h"), Reply::Map(vec![(text("other"), text("new"))]));
-}
-
-#[test]
-fn field_expiry_is_rejected_while_an_older_node_is_a_member() {
-    let mut cluster = Cluster::new(3, 1);
-    cluster.speaks[2] = Versions::FIELD_EXPIRY - 1;
-    cluster.kill(2);
-    cluster.start(2);
-    cluster.ready();
-    cluster.pass(2_000);
-    let line = "HEXPIRE h 1 FIELDS 1 f";
-    assert_eq!(cluster.fails(0, line), ErrorKind::Retry);
-    let request = cluster.send_request(0, transaction(vec![], &[line]));
-    assert!(matches!(cluster.outcome_of(0, request, line), Outcome::Failed(_)));
-    let request = cluster.send_request(0, Request::new(script("h", line)));
-    assert!(matches!(cluster.reply_to(0, request), Reply::Error(text) if text.contains("earlier version")));
 }

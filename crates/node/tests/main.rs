@@ -1,17 +1,5 @@
 //! All integration tests of this crate in one binary, which builds much faster than one per file.
 
-/// Makes two tests of each function, which takes the cluster's protocol version.
-macro_rules! with_and_without_batches {
-    ($($test:ident,)*) => {
-        mod with_batches {
-            $(#[test] fn $test() { super::$test(proto::versions::Versions::OURS.newest) })*
-        }
-        mod without_batches {
-            $(#[test] fn $test() { super::$test(proto::versions::Versions::BATCHES - 1) })*
-        }
-    };
-}
-
 mod cluster;
 
 mod arbitration;

@@ -21,18 +21,24 @@ fn files(cluster: &mut Cluster, prefix: &str) -> (Vec<String>, u64) {
 fn filled(mib: u64) -> Cluster {
     let mut cluster = Cluster::new(1, 2);
     cluster.ready();
+    fill(&mut cluster, mib);
+    cluster
+}
+
+fn fill(cluster: &mut Cluster, mib: u64) {
     let value = "x".repeat(MIB as usize);
     for key in 0..mib {
         assert_eq!(cluster.call(0, &format!("SET k{key} {value}")), Reply::OK);
     }
     cluster.pass(5_000);
-    cluster
 }
 
 #[test]
 fn snapshots_of_deleted_values_are_replaced_once_also_after_a_restart() {
     for restarts in [false, true] {
         let mut cluster = filled(12);
+        // A snapshot is due once the log is larger than the data.
+        fill(&mut cluster, 12);
         assert!(files(&mut cluster, "snapshot-").1 > 4 * MIB);
         assert_eq!(cluster.call(0, "FLUSHALL"), Reply::OK);
         if restarts {

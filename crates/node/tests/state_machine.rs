@@ -4,7 +4,8 @@
 //! A script is a `goldenscript` file. `at 5000` sets the clock to this many milliseconds. Each
 //! command then passes through the real parser, and is applied or read one tick later. `empty`
 //! applies an empty entry. `due` shows whether a read of the key would need one.
-//! `protocol 12` sets the cluster's protocol version.
+//! `forms original` leaves operations in the form that earlier releases logged, until
+//! `forms revised`.
 //! `UPDATE_GOLDENFILES=1 cargo test -p node` rewrites the expected output; review the diff.
 
 use bytes::Bytes;
@@ -26,16 +27,12 @@ use storage::state::ShardState;
 struct StateMachine {
     state: ShardState,
     now: Timestamp,
-    protocol: u8,
+    revises: bool,
 }
 
 impl StateMachine {
     fn new() -> StateMachine {
-        StateMachine {
-            state: ShardState::new(Slot(0), SLOT_COUNT),
-            now: Timestamp::ZERO,
-            protocol: proto::versions::Versions::OURS.newest,
-        }
+        StateMachine { state: ShardState::new(Slot(0), SLOT_COUNT), now: Timestamp::ZERO, revises: true }
     }
 
     fn write(&mut self, write: &Write) -> String {
@@ -57,7 +54,9 @@ impl StateMachine {
     /// Carries out a command. Those over several shards become plain ones, because one shard has
     /// every slot.
     fn run(&mut self, mut command: DataCommand) -> String {
-        command.revise(self.protocol);
+        if self.revises {
+            command.revise();
+        }
         let key = |read| Read::Key(read);
         match command {
             DataCommand::Read { read, .. } => self.read(&read),
@@ -138,8 +137,8 @@ impl goldenscript::Runner for StateMachine {
                 self.now = self.now.max(Timestamp::from_wall_ms(ms.parse()?));
                 Ok(String::new())
             }
-            ("protocol", [version]) => {
-                self.protocol = version.parse()?;
+            ("forms", [forms]) if forms == "original" || forms == "revised" => {
+                self.revises = *forms == "revised";
                 Ok(String::new())
             }
             ("empty", []) => {
@@ -190,7 +189,7 @@ scenarios! {
     a_digest_stands_for_the_value_in_set_and_delex
     msetex_delex_and_move_change_nothing_unless_their_condition_holds
     object_reports_encodings_as_redis_would
-    operations_keep_their_released_behaviour_until_the_upgrade
+    operations_in_their_original_form_keep_their_released_behaviour
     scan_keys_and_randomkey_see_the_whole_key_space
     sets_change_only_when_members_are_added_or_removed
     sorted_sets_are_read_by_rank_score_and_name

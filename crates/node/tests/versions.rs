@@ -1,11 +1,15 @@
 //! Rolling upgrades. The next version is simulated: nodes announce it, but it adds nothing.
 
+use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
-use metadata::placement::PlannedReplica;
 use metadata::state::{Change, MetadataState};
 use node::core::Core;
 use node::io::Input;
-use proto::ids::{GroupId, NodeId};
+use proto::command::Request;
+use proto::commands::parse_request;
+use proto::error::ErrorKind;
+use proto::ids::{ConnectionId, NodeId};
+use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::versions::Versions;
 
@@ -46,18 +50,6 @@ fn metadata(cluster: &Cluster) -> &MetadataState {
     cluster.cores[0].as_ref().expect("the node is running").metadata()
 }
 
-/// Restarts the running nodes together, with a build whose newest protocol version is `version`.
-fn restart_with(cluster: &mut Cluster, version: u8) {
-    let running: Vec<usize> = (0..cluster.cores.len()).filter(|at| cluster.cores[*at].is_some()).collect();
-    running.iter().for_each(|at| cluster.kill(*at));
-    cluster.inputs.clear();
-    cluster.speaks.fill(version);
-    running.iter().for_each(|at| cluster.start(*at));
-    cluster.ready();
-}
-
-/// Before `Versions::COMPLETED`, a removed node stays a member if a move to it is abandoned. It is
-/// gone, so it never reports which versions it speaks.
 #[test]
 fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
     // The metadata group has seven replicas and the shard three, so the eighth node has none.
@@ -79,30 +71,57 @@ fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
     cluster.until("the others use the next version", |cluster| protocols(cluster) == [NEXT; 7]);
 }
 
-#[test]
-fn a_removed_node_that_is_still_a_member_does_not_block_an_upgrade() {
-    let old = Versions::COMPLETED - 1;
-    // The metadata group has seven replicas and the shard three, so the eighth node has none.
-    let (mut cluster, node, group) = (Cluster::new(8, 1), NodeId(8), GroupId(1));
-    restart_with(&mut cluster, old);
-    cluster.until("all use the old version", |cluster| protocols(cluster) == [old; 8]);
-    cluster.kill(7);
-    let from = metadata(&cluster).membership.groups[&group].now.clone();
-    let voters = vec![
-        PlannedReplica::Kept(from.voters[0]),
-        PlannedReplica::Kept(from.voters[1]),
-        PlannedReplica::New(node),
-    ];
-    let changes =
-        [Change::Move { group, from, voters, learners: Vec::new() }, Change::Remove { node, force: true }];
-    cluster.inputs.extend(changes.map(|change| (0, Input::Change { change })));
-    cluster.until("the node is removed and the move is abandoned", |cluster| {
-        let membership = &metadata(cluster).membership;
-        membership.removed.contains(&node) && !membership.has_replicas(node)
-    });
+/// Commands that a cluster below protocol 13 could not execute.
+fn send_newer_commands(cluster: &mut Cluster, at: usize) -> Vec<u64> {
+    let lines = ["HSETEX h FIELDS 1 f v", "XADD s * f v", "PUBLISH c m", "MSETEX 2 a 1 b 1"];
+    let plain = lines.map(|line| parse_request(&words(line)).expect(line).request);
+    let bodies = plain
+        .into_iter()
+        .chain([transaction(vec![], &["INCR c", "INCR d"]), Request::new(script("e f", "INCR e;INCR f"))]);
+    bodies.zip(1..).map(|(body, client)| cluster.send_by(at, ConnectionId(client), body)).collect()
+}
 
-    assert!(metadata(&cluster).members.contains_key(&node), "the old version keeps the member");
-    restart_with(&mut cluster, Versions::OURS.newest);
-    cluster.until("all use the newest version", |cluster| protocols(cluster) == [Versions::OURS.newest; 7]);
-    assert!(!metadata(&cluster).members.contains_key(&node), "the upgrade drops the member");
+#[test]
+fn a_new_cluster_serves_every_command_although_an_initial_member_died_at_once() {
+    let mut cluster = Cluster::new(3, 4);
+    cluster.kill(2);
+    for request in send_newer_commands(&mut cluster, 0) {
+        let reply = cluster.reply_to(0, request);
+        assert!(!reply.is_error(), "{reply:?}");
+    }
+    cluster.ready();
+    cluster.pass(2_000);
+    assert_eq!(protocols(&cluster), [Versions::OURS.oldest; 2], "the third node's version is unknown");
+    cluster.start(2);
+    cluster.until("all use the newest version", |cluster| protocols(cluster) == [Versions::OURS.newest; 3]);
+}
+
+#[test]
+fn requests_wait_until_a_quorum_has_enabled_the_oldest_supported_version() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.kill(1);
+    cluster.kill(2);
+    let Outcome::Failed(failure) = cluster.outcome(0, "GET@eventual k") else { panic!("it was not held") };
+    assert!(
+        failure.kind == ErrorKind::NoQuorum && failure.message.contains("start a majority"),
+        "{failure:?}"
+    );
+    let request = cluster.send(0, "SET@eventual k v");
+    cluster.pass(200);
+    assert!(cluster.answers.is_empty());
+    cluster.start(1);
+    assert_eq!(cluster.reply_to(0, request), Reply::OK);
+}
+
+#[test]
+fn a_setting_is_never_applied_under_an_unsupported_version() {
+    let mut cluster = Cluster::new(1, 1);
+    let change = Change::Setting { name: metadata::settings::REPLICAS.to_owned(), value: "5".to_owned() };
+    while cluster.cores[0].as_ref().is_some_and(Core::awaits_protocol) {
+        cluster.inputs.push_back((0, Input::Change { change: change.clone() }));
+        cluster.round();
+    }
+    cluster.pass(100);
+    let state = metadata(&cluster);
+    assert_eq!((state.map.replication_factor, state.settings.get(metadata::settings::REPLICAS)), (5, None));
 }

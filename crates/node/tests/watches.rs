@@ -15,7 +15,6 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use proto::stream_id::StreamId;
-use proto::versions::Versions;
 use proto::watch::{TOO_OLD, WatchRequest, position};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -245,13 +244,11 @@ fn a_thousand_watchers_share_their_pulls_and_write_nothing_at_rest() {
 }
 
 #[test]
-fn a_stored_stream_takes_precedence_and_an_old_cluster_has_no_watches() {
-    let mut cluster = Cluster::new(3, 4).speaking(Versions::WATCHES - 1).upgraded();
+fn a_stored_stream_takes_precedence() {
+    let mut cluster = cluster();
     cluster.call(0, "XADD __changes__:own 1-1 field value");
     assert_eq!(entries(call(&mut cluster, 1, "XREAD BLOCK 0 STREAMS __changes__:own 0")).1, ["value"]);
     assert_eq!(call(&mut cluster, 1, "XGROUP CREATE __changes__:own group 0"), Reply::OK);
-    let request = send(&mut cluster, 1, "XREAD STREAMS __changes__: $");
-    assert_eq!(failure(&mut cluster, 1, request), ErrorKind::Retry);
 }
 
 #[test]

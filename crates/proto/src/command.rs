@@ -13,8 +13,8 @@ use crate::ids::Slot;
 use crate::level::{Ladder, Level};
 use crate::log_entry::ClientRequestId;
 use crate::ops::{
-    HashRead, HashWrite, ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StreamWrite, StringRead,
-    StringWrite, TypeFilter, Watch, Write,
+    ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StreamWrite, StringRead, StringWrite, TypeFilter,
+    Watch, Write,
 };
 use crate::script::Script;
 use crate::slots::slot_of;
@@ -97,8 +97,7 @@ pub enum Command {
         /// The keys.
         keys: Vec<Bytes>,
     },
-    /// The versions of these keys and a part of their values, over any shards: DESCRIBE. Before
-    /// `Versions::BATCHES`, commands over several shards begin with it (`node::coordinator`).
+    /// The versions of these keys and a part of their values, over any shards: DESCRIBE.
     Items {
         /// The keys.
         keys: Vec<Bytes>,
@@ -278,63 +277,16 @@ impl Command {
         })
     }
 
-    /// The first peer protocol version that supports the command. Nodes on an earlier version could
-    /// not decode it in a message or a log entry.
+    /// The oldest of this build's peer protocol versions that supports the command. Nodes on an
+    /// earlier version could not decode it in a message or a log entry.
     pub fn protocol(&self) -> u8 {
-        let is_later_read = |read: &Read| {
-            matches!(
-                read,
-                Read::Stream(_)
-                    | Read::Bitmap(_)
-                    | Read::Selection(_)
-                    | Read::Key(KeyRead::Database { .. } | KeyRead::Versions { .. })
-            )
-        };
-        let is_later_write = |write: &Write| {
-            matches!(
-                write,
-                Write::Stream(_)
-                    | Write::Bitmap(_)
-                    | Write::Selection(_)
-                    | Write::Key(KeyWrite::FlushDatabase { .. })
-            )
-        };
-        let is_later = match self {
-            Command::Write { write, .. } if write.needs_redis_8() => return Versions::REDIS_8,
-            Command::Read { read, .. } if read.needs_redis_8() => return Versions::REDIS_8,
-            Command::Blocking(blocking) if blocking.tries.iter().any(|(_, step)| step.needs_redis_8()) => {
-                return Versions::REDIS_8;
-            }
-            Command::Across(across) if across.step.needs_redis_8() => {
-                return Versions::REDIS_8;
-            }
-            Command::Read { read: Read::Hash(HashRead::Ttl { .. } | HashRead::ScanNames { .. }), .. }
-            | Command::Write {
-                write: Write::Hash(HashWrite::Expire { .. } | HashWrite::Persist { .. }),
-                ..
-            } => return Versions::FIELD_EXPIRY,
-            Command::Items { part: ItemPart::Summary, .. } => return Versions::WATCHES,
-            Command::Across(across) if across.reads_any_key() => return Versions::BATCHES,
+        let oldest = Versions::OURS.oldest;
+        match self {
             Command::Transaction { commands, .. } => {
-                return commands.iter().map(Command::protocol).fold(Versions::TOGETHER, u8::max);
+                commands.iter().map(Command::protocol).fold(oldest, u8::max)
             }
-            Command::Read { read, .. } => is_later_read(read),
-            Command::Write { write, .. } => is_later_write(write),
-            Command::Across(across) => match &across.step {
-                Step::Read(read) => is_later_read(read),
-                Step::Write(write) => is_later_write(write),
-                Step::Publish(_) => true,
-            },
-            other => matches!(
-                other,
-                Command::FlushMain
-                    | Command::Watch { .. }
-                    | Command::Script(_)
-                    | Command::Blocking(_)
-                    | Command::ToSubscribers(_)
-            ),
-        };
-        if is_later { Versions::TOGETHER } else { Versions::FIRST }
+            _ => oldest,
+        }
     }
 
     /// The levels that the command supports, strongest first.

@@ -16,7 +16,7 @@ use crate::ids::{CoreId, GroupId, NodeId, ReplicaId};
 use crate::limits::MAX_FRAME_BYTES;
 use crate::peer::{ConsensusEntry, ConsensusMessage, Message};
 use crate::versions::Versions;
-use crate::wire::{self, MessageRuns, Reader, Wire};
+use crate::wire::{self, MessageRuns, Reader};
 use bytes::{Buf, Bytes};
 use std::fmt;
 
@@ -147,14 +147,11 @@ impl FrameBuilder {
         self.bytes.len().saturating_sub(FrameBuilder::HEAD_BYTES)
     }
 
-    /// Adds a message, for a frame of at least this version.
+    /// Adds a message.
     #[inline]
-    pub fn push(&mut self, message: &Message, version: u8) {
+    pub fn push(&mut self, message: &Message) {
         self.next();
-        match version >= Versions::RUNS {
-            true => self.runs.put(message, &mut self.bytes),
-            false => message.put(&mut self.bytes),
-        }
+        self.runs.put(message, &mut self.bytes);
     }
 
     /// Adds a `Message::Consensus` that has these entries in place of the message's own.
@@ -249,7 +246,7 @@ impl Frame {
     /// Encodes the frame. The caller keeps the messages within `MAX_FRAME_BYTES`.
     pub fn encode(&self) -> Bytes {
         let mut builder = FrameBuilder::default();
-        self.messages.iter().for_each(|message| builder.push(message, self.version));
+        self.messages.iter().for_each(|message| builder.push(message));
         builder.finish(self)
     }
 
@@ -294,7 +291,9 @@ impl Frame {
         if buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
-        if !Versions::OURS.contains(buffer[4]) {
+        // The previous release labels its frames with the cluster's version, which starts at
+        // `FIRST`.
+        if !(Versions::FIRST..=Versions::OURS.newest).contains(&buffer[4]) {
             return Err(FrameError::Version(buffer[4]));
         }
         let length = u32::from_le_bytes(buffer[32..36].try_into().expect("four bytes")) as usize;

@@ -38,8 +38,6 @@ pub const MAX_PATTERN_BYTES: usize = 1024;
 pub const MAX_LCS_CELLS: usize = 16 * 1024 * 1024;
 /// How deep arrays may nest in a reply.
 pub const MAX_NESTING: usize = 256;
-/// The nesting limit until the cluster uses protocol version `Versions::SCRIPT_REPLIES`.
-pub const MAX_EARLY_NESTING: usize = 16;
 /// Elements of one reply, all levels together.
 pub const MAX_REPLY_ELEMENTS: usize = 16 * 1024 * 1024;
 
@@ -62,15 +60,12 @@ pub const MAX_FIELD_EXPIRY_MS: u64 = (1 << 46) - 1;
 /// the semantics of entries and cannot be changed.
 pub const MAX_FIELDS_EXPIRED_AT_ONCE: usize = 1_024;
 
-/// Keys that a script over several shards uses, until the cluster uses `Versions::BATCHES`.
-pub const MAX_COPIED_KEYS: usize = 4_096;
 /// Scripts for which a node records whether they stay in the shard of their declared keys. Beyond
 /// that it clears all records.
 pub const MAX_OBSERVED_SCRIPTS: usize = 16_384;
 /// Keys of recent cross-shard scripts that a worker remembers. A new key replaces an older one.
 pub const MAX_HOT_SCRIPT_KEYS: usize = 1_024;
-/// Bytes of memory of a value that is encoded whole: for DUMP, and for a cross-shard request until
-/// the cluster uses `Versions::BATCHES`.
+/// Bytes of memory of a value that is encoded whole, as for DUMP.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;
 /// Bytes of the writes that store the results of one request's cross-shard commands, without the
 /// values that are sent in chunks.
@@ -349,9 +344,6 @@ pub const MAX_CLIENT_PAUSE_MS: u64 = 24 * 60 * 60 * 1_000;
 /// keeps its leaderships, and default deadlines are extended. Afterwards the worker counts as
 /// stuck.
 pub const MAX_BUSY_MS: u64 = 20_000;
-/// The longest extension of the default deadline of a script or command over several shards, in
-/// milliseconds. It runs again whenever its keys have changed, so its limit is lower.
-pub const MAX_CROSS_SHARD_EXTENSION_MS: u64 = 8_000;
 /// Leaders that may die while they hold one script. After that it is not sent to another one.
 pub const MAX_LEADERS_LOST_PER_SCRIPT: usize = 2;
 /// How far ahead of the node's own time a timestamp from one node or one session may be, in

@@ -104,10 +104,10 @@ pub enum EntryAction {
     /// Scripts that are forwarded to the leader, which runs them. The log records only their
     /// effects (`Together`).
     Run(Box<Program>),
-    /// Before `Versions::BATCHES`: prepares this shard's part of a cross-shard transaction. Nothing
+    /// Before protocol 13: prepares this shard's part of a cross-shard transaction. Nothing
     /// else is applied until the entry with its outcome.
     Prepare(Box<Prepare>),
-    /// Before `Versions::BATCHES`: commits a cross-shard transaction, and applies its part in this
+    /// Before protocol 13: commits a cross-shard transaction, and applies its part in this
     /// shard.
     Commit(Box<Commit>),
     /// Rejects the write: one of its keys is locked by a batch whose outcome is overdue.
@@ -324,14 +324,14 @@ pub enum LogEntry {
         /// Its commit time; `None` if it will never commit.
         committed: Option<Timestamp>,
     },
-    /// Evicts keys (`Versions::EVICTION`).
+    /// Evicts keys.
     Evict {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The keys.
         victims: Victims,
     },
-    /// Starts or renews the recording of changes for a watch (`Versions::WATCHES`).
+    /// Starts or renews the recording of changes for a watch.
     RecordChanges {
         /// The leader's clock when it proposed.
         proposed: Timestamp,

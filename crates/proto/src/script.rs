@@ -68,7 +68,7 @@ pub enum Part {
     Script(Script),
 }
 
-/// The encoding of a [`Part`]. Only a script with rights needs `Versions::USERS`.
+/// The encoding of a [`Part`]. A script without rights keeps the form that earlier releases stored.
 #[derive(Serialize, Deserialize)]
 enum EncodedPart<Step, Script, Rights> {
     Step(Step),

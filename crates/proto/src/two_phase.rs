@@ -1,5 +1,5 @@
-//! Two-phase commit of one cross-shard transaction, before `Versions::BATCHES`
-//! (`docs/internals/transactions.md`, *Upgrades*).
+//! Two-phase commit of one cross-shard transaction, before protocol 13
+//! (`docs/internals/transactions.md`, *Transactions of earlier releases*).
 //!
 //! One shard *decides*: the entry that applies its part is the commit. The other shards, the
 //! *participants*, have prepared before that. A prepared shard appends nothing else to its log

@@ -344,7 +344,7 @@ fn samples() -> Vec<(String, LogEntry)> {
     all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
     for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5"] {
         let mut command = proto::command::Command::of_keys(vec![b("s")], Step::Write(parsed(line)));
-        command.revise(13);
+        command.revise();
         let Some(Step::Write(revised)) = command.into_step() else { panic!("{line} is a write") };
         all.push((format!("revised {line}"), write(None, EntryAction::Apply(revised))));
     }

@@ -198,7 +198,7 @@ proptest! {
             fields[kind].get_mut(changed).into_iter().for_each(|field| *field += 1);
             [forward, reply][kind](fields[kind])
         });
-        let frame = frame(Versions::RUNS, messages.collect());
+        let frame = frame(Versions::OURS.newest, messages.collect());
         prop_assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
     }
 }
@@ -248,14 +248,20 @@ fn reply([number, group, incarnation, later, older, node, dot, hits]: [u64; 8]) 
 }
 
 #[test]
-fn only_frames_of_a_version_with_runs_share_headers() {
+fn consecutive_messages_share_headers_and_frames_without_that_still_decode() {
     for message in [forward, reply] {
         let messages: Vec<Message> = (1..4).map(|number| message([number, 1, 1, 1, 1, 1, 1, 1])).collect();
         let plain = postcard::to_stdvec(&messages).unwrap();
-        let payload =
-            |version| frame(version, messages.clone()).encode().split_off(proto::frame::HEADER_BYTES);
-        assert_eq!(payload(Versions::RUNS - 1), plain);
-        assert!(payload(Versions::RUNS).len() <= plain.len() - 2 * 7);
+        let shared = frame(Versions::OURS.newest, messages.clone()).encode();
+        assert!(shared.len() - proto::frame::HEADER_BYTES <= plain.len() - 2 * 7);
+
+        // The previous release sends this until its cluster has reached version 13.
+        let early = frame(Versions::FIRST, messages);
+        let mut bytes = [&early.encode()[..proto::frame::HEADER_BYTES], &plain].concat();
+        bytes[32..36].copy_from_slice(&(plain.len() as u32).to_le_bytes());
+        let checksum = crc32c::crc32c_append(crc32c::crc32c(&bytes[..36]), &plain);
+        bytes[36..40].copy_from_slice(&checksum.to_le_bytes());
+        assert_eq!(Frame::decode(&bytes.into()), Ok(early));
     }
 }
 

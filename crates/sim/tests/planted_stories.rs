@@ -85,7 +85,7 @@ macro_rules! caught {
             let rules = concat!(
                 include_str!("../../node/tests/rules/batches.rs"),
                 include_str!("../../node/tests/rules/blocked_clients.rs"),
-                include_str!("../../node/tests/rules/legacy_transactions.rs"),
+                include_str!("../../node/tests/rules/stored_transactions.rs"),
                 include_str!("../../node/tests/rules/locks.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {

@@ -72,7 +72,11 @@ fn release_binary() -> Vec<Step> {
         Step {
             name: "upgrade",
             tools: &[PYTHON, Tool::Program("git")],
-            commands: &["python3 tests/upgrade/run.py", "python3 tests/upgrade/run.py --nodes 5"],
+            commands: &[
+                "python3 tests/upgrade/run.py",
+                "python3 tests/upgrade/run.py --nodes 5",
+                "python3 tests/upgrade/below_13.py",
+            ],
             ..RELEASE
         },
         Step {

@@ -1,12 +1,11 @@
 //! `doctor`: reports current problems, risks in case of a node failure, and how to fix them.
 //!
-//! A node runs the checks (`server::doctor`). During an upgrade it may be too old for that, or
-//! unable to query the other nodes. This command then collects the statuses itself and runs the
-//! same checks. It changes nothing.
+//! A node runs the checks (`server::doctor`). If it cannot query all other nodes, this command
+//! collects the statuses itself and runs the same checks. It changes nothing.
 
 use crate::arguments::Doctor;
 use crate::connect::access::Access;
-use crate::connect::reply::{json_of, text_of};
+use crate::connect::reply::json_of;
 use crate::connect::view::View;
 use crate::connect::{self, Member, Retry};
 use crate::terminal::exit::{Exit, Failure};
@@ -76,20 +75,5 @@ fn survey(access: &Access) -> Result<Survey, Failure> {
             Ok(reply) => survey.add(node, json_of(&reply).map(str::as_bytes)),
         }
     }
-    let unknown = survey.unknown_passwords();
-    for member in members.iter_mut().filter(|member| unknown.contains(&member.id)) {
-        if let Some(has_password) = has_password(member, limit) {
-            survey.set_password(member.id, has_password);
-        }
-    }
     Ok(survey)
-}
-
-/// Queries a node that is too old to report this in its status. The setting is empty or a
-/// placeholder.
-fn has_password(member: &mut Member, limit: Duration) -> Option<bool> {
-    match member.call(&[b"CONFIG", b"GET", b"requirepass"], limit).ok()? {
-        Reply::Map(settings) => Some(!text_of(&settings.first()?.1)?.is_empty()),
-        _ => None,
-    }
 }

@@ -3,7 +3,7 @@
 //! The metadata group does the work, and continues if this process exits. The command only submits
 //! the request and reports progress.
 
-use crate::admin::request::{self, AdminRequest, Moves, POLL_INTERVAL, Progress};
+use crate::admin::request::{self, AdminRequest, Moves, Progress};
 use crate::arguments::{Drain, Leave, Plan, SafetyChecks};
 use crate::connect::access::Access;
 use crate::connect::view::{NodeView, View};
@@ -11,7 +11,6 @@ use crate::connect::{self, Retry};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use metadata::Address;
-use proto::versions::Versions;
 use std::net::IpAddr;
 
 pub(crate) fn drain(arguments: &Drain) -> Result<Exit, Failure> {
@@ -29,9 +28,7 @@ pub(crate) fn drain(arguments: &Drain) -> Result<Exit, Failure> {
 
 fn drain_node(access: &Access, node: u64, checks: SafetyChecks, no_wait: bool) -> Result<Exit, Failure> {
     let mut change = AdminRequest::new(&["MEMBER", "DRAIN", &node.to_string()]);
-    if !change.check(access, checks)? && !checks.allow_unsafe {
-        check_at_old_node(&view(access)?, node)?;
-    }
+    change.check(access, checks)?;
     if checks.dry_run {
         return Ok(Exit::Done);
     }
@@ -63,9 +60,6 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
     }
     if !force {
         check_still_reachable(&view(access)?, node)?;
-        if before.protocol < Versions::LEAVES_ITSELF {
-            hand_over(access, node)?;
-        }
     }
     // A node exits when it is removed, so another member must confirm that.
     let is_contact_node = before.node == node;
@@ -146,10 +140,6 @@ fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failur
     if is_unreachable(member) {
         return Err(failed(None));
     }
-    // Without the relay, a running node may be unreachable from this machine.
-    if view.protocol < Versions::ADMIN_RELAY {
-        return Ok(());
-    }
     match connect::Member::new(access, view, member)?.view(access.deadline) {
         Ok(_) => Ok(()),
         Err(error) => Err(failed(Some(&error))),
@@ -178,22 +168,6 @@ fn unreachable_member(node: u64, cause: Option<&quartet_client::Error>, state: &
             "node {node} is unreachable{cause} and may hold writes that no other node has; start it, or use --force to discard them. {state}"
         ),
     )
-}
-
-/// Waits until the node has dropped its replicas and holds no unresolved writes. From
-/// `Versions::LEAVES_ITSELF` on, the node waits for this itself.
-fn hand_over(access: &Access, node: u64) -> Result<(), Failure> {
-    loop {
-        let all = view(access)?;
-        check_still_reachable(&all, node)?;
-        let Some(member) = member(&all, node) else { return Ok(()) };
-        let own = connect::Member::new(access, &all, member)?.view(access.deadline);
-        let own = own.map_err(|error| unreachable_after_drain(node, Some(&error)))?;
-        if own.unresolved == 0 && own.shards.iter().all(|shard| shard.local.is_none()) {
-            return Ok(());
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }
 
 pub(crate) fn plan(arguments: &Plan) -> Result<Exit, Failure> {
@@ -231,30 +205,6 @@ fn planned(moves: &Moves) -> Vec<String> {
 /// Describes how many replicas a node still has to hand over.
 fn left(member: &NodeView) -> String {
     format!("node {} has {} replicas left", member.id, member.replicas)
-}
-
-/// Checks a drain on behalf of nodes that are too old to do so. It is rejected while another node
-/// is down, if shards would lose replicas.
-fn check_at_old_node(view: &View, node: u64) -> Result<(), Failure> {
-    let others = || view.nodes.iter().filter(|other| other.id != node && other.leaving == "no");
-    if member(view, node).is_some_and(|member| member.replicas == 0) {
-        return Ok(()); // already drained
-    }
-    let replicas = view.shards.iter().map(|shard| shard.replicas.len()).max().unwrap_or_default();
-    if others().filter(|other| other.state == "up").count() >= replicas {
-        return Ok(());
-    }
-    let Some(silent) = others().find(|other| other.state != "up") else {
-        output::eprint(format_args!("warning: shards will have fewer than {replicas} replicas"));
-        return Ok(());
-    };
-    Err(Failure::new(
-        Exit::Rejected,
-        format!(
-            "node {id} is unreachable, and draining node {node} would leave shards with fewer replicas; start node {id}, add a node, or remove node {id} first (`quartet remove {id} --force`)",
-            id = silent.id
-        ),
-    ))
 }
 
 fn view(access: &Access) -> Result<View, Failure> {

@@ -205,20 +205,9 @@ impl Cluster {
     }
 
     fn is_metadata_lost(&self) -> bool {
-        let mut views = self.views.values();
-        match self.views.values().find_map(|view| view.metadata_placement.as_ref()) {
-            Some(placement) => self.lost_voters(&placement.replicas, &placement.learners).is_some(),
-            // Older nodes do not list its replicas.
-            None => {
-                let has_leader = views.any(|view| {
-                    view.metadata
-                        .as_ref()
-                        .and_then(|here| here.leader)
-                        .is_some_and(|leader| !self.unreachable.contains(&leader))
-                });
-                !has_leader && !self.unreachable.is_empty()
-            }
-        }
+        let placement = self.views.values().find_map(|view| view.metadata_placement.as_ref());
+        placement
+            .is_some_and(|placement| self.lost_voters(&placement.replicas, &placement.learners).is_some())
     }
 
     fn plan(&self, targets: &Targets) -> Plan {
@@ -437,13 +426,7 @@ fn repeat_until_done(
 fn send(member: &mut Member, (name, numbers): &Request) -> Result<Reply, quartet_client::Error> {
     let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
     let words = ["QUARTET", "RECOVER", name].into_iter().chain(numbers.iter().map(String::as_str));
-    match member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), ATTEMPT_TIMEOUT)? {
-        // Older nodes do not have this subcommand.
-        Reply::Error(text) if *name == "REMOVE" && text.starts_with("ERR use QUARTET RECOVER") => {
-            member.call(&[b"QUARTET", b"MEMBER", b"REMOVE", numbers[0].as_bytes(), b"FORCE"], ATTEMPT_TIMEOUT)
-        }
-        reply => Ok(reply),
-    }
+    member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), ATTEMPT_TIMEOUT)
 }
 
 #[cfg(test)]
@@ -491,7 +474,7 @@ mod tests {
     fn lost_shards_continue_from_the_longest_log() {
         let all = Targets::read(&[]).expect("all");
         let plan = cluster().plan(&all);
-        assert!(!plan.metadata, "it has a leader");
+        assert!(!plan.metadata);
         assert_eq!(plan.shards, [(0, Some(1)), (1, Some(2))].into());
         assert_eq!(plan.lost, [4, 5].into());
         let text = plan.lines(&cluster(), false).join("\n");

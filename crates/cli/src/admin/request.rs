@@ -14,7 +14,7 @@ use serde::Deserialize;
 use std::time::{Duration, Instant};
 
 /// The interval between status polls.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval at which the request is resent.
 const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// After this long without progress, the command reports what blocks the change.
@@ -43,8 +43,6 @@ struct DryRun {
 pub(crate) struct Moves {
     pub(crate) now: Vec<String>,
     pub(crate) next: Vec<String>,
-    /// Older nodes omit this.
-    #[serde(default)]
     pub(crate) blocked: Vec<String>,
     pub(crate) paused: bool,
 }
@@ -54,18 +52,11 @@ impl AdminRequest {
         AdminRequest(words.iter().map(|word| word.as_ref().to_owned()).collect())
     }
 
-    /// Has the node validate the request, and prints its warnings. Returns false if the node is too
-    /// old to validate requests.
-    pub(crate) fn check(&mut self, access: &Access, checks: SafetyChecks) -> Result<bool, Failure> {
+    /// Has the node validate the request, and prints its warnings.
+    pub(crate) fn check(&mut self, access: &Access, checks: SafetyChecks) -> Result<(), Failure> {
         let mut words = self.0.clone();
         words.extend(checks.allow_unsafe.then(|| "UNSAFE".to_owned()));
         let reply = send(access, &[&words[..], &["DRYRUN".to_owned()]].concat())?;
-        if matches!(&reply, Reply::Error(text) if text.starts_with("ERR use QUARTET MEMBER")) {
-            return match checks.dry_run {
-                true => Err(Failure::bad_input("this node is too old for --dry-run; upgrade it first")),
-                false => Ok(false),
-            };
-        }
         let DryRun { warnings } =
             serde_json::from_str(json_of(&accepted(reply)?).map_err(Failure::bad_input)?)
                 .map_err(|error| Failure::bad_input(format!("cannot parse the node's reply: {error}")))?;
@@ -74,7 +65,7 @@ impl AdminRequest {
             output::eprint(format_args!("dry run: the cluster would accept this; nothing was changed"));
         }
         self.0 = words;
-        Ok(true)
+        Ok(())
     }
 
     /// Resends the request periodically until `step` reports completion. Fails if it is still

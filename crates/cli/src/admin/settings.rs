@@ -8,7 +8,6 @@ use crate::connect::reply::json_of;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use metadata::settings::{REPLACE_AFTER, REPLICAS};
-use quartet_client::Reply;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -52,10 +51,6 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
 
 fn current(access: &Access) -> Result<Current, Failure> {
     let reply = request::send(access, &["SETTINGS".to_owned()])?;
-    if matches!(&reply, Reply::Error(text) if text.contains("unknown subcommand")) {
-        let why = "this node is too old to have cluster settings; upgrade the cluster first";
-        return Err(Failure::bad_input(why));
-    }
     serde_json::from_str(json_of(&request::accepted(reply)?).map_err(Failure::bad_input)?)
         .map_err(|error| Failure::bad_input(format!("cannot parse the node's settings: {error}")))
 }

@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let mut repository = repository::open(location)?;
     let earlier = repository.names()?;
     let mut source = Source::begin(access)?;
-    let mut manifest = source.manifest()?;
+    let mut manifest = source.manifest();
     let (name, at) = (repository::name_of(Timestamp(manifest.at)), Timestamp(manifest.at));
     if let Err(failure) = repository.remove_abandoned(at) {
         let why = failure.message.unwrap_or_default();
@@ -102,7 +102,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
 }
 
 /// Tells the nodes that a backup is stored, for their metrics. The backup is complete even if they
-/// are unreachable or too old for this.
+/// are unreachable.
 fn report_done(access: &Access, at: Timestamp) {
     let members = connect::status(access).and_then(|view| Member::all_up(access, &view));
     let at = at.0.to_string();

@@ -2,9 +2,6 @@
 //!
 //! A node releases a snapshot whose lease is not renewed. Reading a shard from another node,
 //! uploading and verifying can all outlast the lease, so a thread renews it until the backup ends.
-//!
-//! Earlier versions do not support KEEP. They hold one snapshot, and their commands take no time
-//! argument.
 
 use crate::connect::Member;
 use crate::connect::access::Access;
@@ -12,7 +9,6 @@ use crate::connect::reply::json_of;
 use crate::connect::view::View;
 use crate::terminal::exit::Failure;
 use proto::hlc::Timestamp;
-use proto::key_events;
 use proto::limits::BACKUP_LEASE_MS;
 use quartet_client::Reply;
 use serde::Deserialize;
@@ -35,14 +31,13 @@ pub(super) struct State {
     pub(super) hints_left_out: u64,
     pub(super) replicas: u32,
     pub(super) count: usize,
-    /// The cluster settings, and the index of this node's cluster metadata. Earlier versions send
-    /// neither.
-    pub(super) settings: Option<BTreeMap<String, String>>,
-    /// The stored users. Earlier versions have none.
+    /// The cluster settings, and the index of this node's cluster metadata.
+    pub(super) settings: BTreeMap<String, String>,
+    /// The stored users.
     #[serde(default)]
     pub(super) users: BTreeMap<String, metadata::users::Rules>,
     #[serde(rename = "directory_index")]
-    pub(super) metadata_index: Option<u64>,
+    pub(super) metadata_index: u64,
 }
 
 /// One shard in that reply.
@@ -76,8 +71,6 @@ pub(super) struct Node {
     lease_connection: Option<Arc<Mutex<Node>>>,
     /// Whether the latest command got a reply.
     pub(super) is_reachable: bool,
-    /// Whether it runs a version without KEEP.
-    pub(super) is_old: bool,
     /// The thread that renews the lease. Dropping the sender makes it end the backup at the node.
     renewal: Option<(SyncSender<()>, JoinHandle<()>)>,
 }
@@ -85,13 +78,8 @@ pub(super) struct Node {
 impl Node {
     /// All nodes that are up.
     pub(super) fn all_up(access: &Access, view: &View) -> Result<Vec<Node>, Failure> {
-        let node = |member, lease_connection| Node {
-            member,
-            lease_connection,
-            is_reachable: true,
-            is_old: false,
-            renewal: None,
-        };
+        let node =
+            |member, lease_connection| Node { member, lease_connection, is_reachable: true, renewal: None };
         let pairs = Member::all_up(access, view)?.into_iter().zip(Member::all_up(access, view)?);
         Ok(pairs
             .map(|(member, lease_connection)| {
@@ -108,11 +96,7 @@ impl Node {
     /// [`Node::release`]. Returns the time.
     pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, SnapshotError> {
         let time: Vec<u64> = at.iter().map(|at| at.0).collect();
-        let mut reply = self.command("KEEP", &time);
-        self.is_old = matches!(&reply, Ok(Reply::Error(text)) if text.starts_with("ERR use QUARTET BACKUP"));
-        if self.is_old {
-            reply = self.command("BEGIN", &time);
-        }
+        let reply = self.command("KEEP", &time);
         let with_node = |text: String| format!("node {}: {text}", self.id());
         let at = match reply {
             Ok(Reply::Int(at)) => Timestamp(at.unsigned_abs()),
@@ -122,32 +106,18 @@ impl Node {
             }
             Err(why) => return Err(SnapshotError::Unreachable(with_node(why))),
         };
-        let (lease_connection, is_old) =
-            (self.lease_connection.clone().expect("a lease connection starts no backup"), self.is_old);
+        let lease_connection = self.lease_connection.clone().expect("a lease connection starts no backup");
         let (stop, stopped) = sync_channel(0);
         let thread = std::thread::spawn(move || {
             let mut lease_connection = lease_connection.lock().expect("no thread has panicked");
-            lease_connection.is_old = is_old;
             while stopped.recv_timeout(RENEW_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                lease_connection.control_lease(at, false);
+                let _best_effort = lease_connection.command_at("KEEP", &[], at);
             }
-            lease_connection.control_lease(at, true);
+            // If this fails, the lease expires.
+            let _best_effort = lease_connection.command_at("END", &[], at);
         });
         self.renewal = Some((stop, thread));
         Ok(at)
-    }
-
-    /// Renews the lease or ends it. If that fails, the node releases the state by itself.
-    fn control_lease(&mut self, at: Timestamp, ends: bool) {
-        // An old node may have moved on to another backup, which either command would end.
-        if self.is_old && self.state(at).shards.is_empty() {
-            return;
-        }
-        let _best_effort = match (ends, self.is_old) {
-            (false, false) => self.command("KEEP", &[at.0]),
-            (false, true) => self.command("BEGIN", &[at.0]),
-            (true, _) => self.command_at("END", &[], at),
-        };
     }
 
     /// Releases the node's snapshot.
@@ -178,21 +148,9 @@ impl Node {
         }
     }
 
-    /// Reads the one cluster setting that an old node exposes, with CONFIG GET.
-    pub(super) fn settings_by_config(&mut self) -> Result<BTreeMap<String, String>, String> {
-        let value = match self.call(&[b"CONFIG", b"GET", key_events::SETTING.as_bytes()])? {
-            Reply::Array(mut pair) => pair.pop(),
-            Reply::Map(mut pairs) => pairs.pop().map(|(_, value)| value),
-            other => return Err(format!("unexpected reply {other:?}")),
-        };
-        let value = value.as_ref().map(json_of).transpose()?.filter(|value| !value.is_empty());
-        Ok(value.map(|value| (key_events::SETTING.to_owned(), value.to_owned())).into_iter().collect())
-    }
-
     /// Sends a command for the backup as of this time.
     fn command_at(&mut self, name: &str, numbers: &[u64], at: Timestamp) -> Result<Reply, String> {
-        let numbers: Vec<u64> = numbers.iter().copied().chain((!self.is_old).then_some(at.0)).collect();
-        self.command(name, &numbers)
+        self.command(name, &[numbers, &[at.0]].concat())
     }
 
     fn command(&mut self, name: &str, numbers: &[u64]) -> Result<Reply, String> {

@@ -119,25 +119,20 @@ impl Source {
     }
 
     /// The manifest, without its files.
-    pub(super) fn manifest(&mut self) -> Result<Manifest, Failure> {
+    pub(super) fn manifest(&self) -> Manifest {
         let unresolved = self.unresolved();
-        let answered = self.states.iter().zip(&mut self.nodes).filter(|(state, _)| state.count > 0);
-        let (newest, node) =
-            answered.max_by_key(|(state, _)| state.metadata_index).expect("some node has shards");
-        let settings =
-            newest.settings.clone().map_or_else(|| node.settings_by_config(), Ok).map_err(|why| {
-                Failure::new(Exit::Unreachable, format!("cannot read the cluster settings: {why}; try again"))
-            })?;
-        Ok(Manifest {
+        let answered = self.states.iter().filter(|state| state.count > 0);
+        let newest = answered.max_by_key(|state| state.metadata_index).expect("some node has shards");
+        Manifest {
             format: Manifest::format_for(&newest.users),
             cluster: self.cluster.clone(),
             at: self.at.0,
             replicas: newest.replicas,
             undecided: unresolved,
-            settings,
+            settings: newest.settings.clone(),
             users: newest.users.clone(),
             shards: Vec::new(),
-        })
+        }
     }
 
     /// Writes and verifies the file of a shard. Calls `progress` with the size of each chunk.
@@ -166,9 +161,7 @@ impl Source {
                 Ok(()) => return Ok(file),
                 Err(ReadError::Local(failure)) => return Err(failure),
                 Err(ReadError::Remote(text)) => {
-                    let hint =
-                        if node.is_old { " (its version serves only one backup at a time)" } else { "" };
-                    why = format!("node {}: {text}{hint}", node.id());
+                    why = format!("node {}: {text}", node.id());
                     let _best_effort = std::fs::remove_file(dir.join(file.name()));
                 }
             }

@@ -147,9 +147,6 @@ impl Link {
         let node = node.to_string();
         let relay: [&[u8]; 3] = [b"QUARTET", b"RELAY", node.as_bytes()];
         match self.connection.call(&[&relay[..], words].concat(), limit).map_err(|error| error.message)? {
-            Reply::Error(text) if text.starts_with("ERR unknown subcommand 'RELAY'") => {
-                Err("this node's version is too old to relay commands".to_owned())
-            }
             Reply::Error(text) => match text.strip_prefix("UNREACHABLE ") {
                 Some(why) => Err(why.to_owned()),
                 None => Ok(Reply::Error(text)),
@@ -227,9 +224,5 @@ mod tests {
         };
         assert_eq!(call("-ERR its own\r\n"), Ok(Reply::error("ERR its own")));
         assert!(call("-UNREACHABLE no route\r\n").is_err_and(|why| why.ends_with(": no route")));
-        assert!(
-            call("-ERR unknown subcommand 'RELAY'. Try QUARTET HELP.\r\n")
-                .is_err_and(|why| why.contains("too old"))
-        );
     }
 }

@@ -26,7 +26,7 @@ pub struct View {
     /// The responding node's replica of the metadata group, if it has one.
     #[serde(default, rename = "directory")]
     pub metadata: Option<GroupView>,
-    /// The nodes that replicate the metadata group. Older nodes omit this.
+    /// The nodes that replicate the metadata group.
     #[serde(default, rename = "directory_placement")]
     pub metadata_placement: Option<PlacementView>,
     /// Replicas on the responding node that are being rebuilt from a snapshot.
@@ -59,7 +59,7 @@ pub struct View {
     /// Whether an operator has paused replica moves.
     #[serde(default)]
     pub moves_paused: bool,
-    /// Injected faults. Older nodes omit this.
+    /// Injected faults.
     #[serde(default)]
     pub faults: FaultsView,
 }

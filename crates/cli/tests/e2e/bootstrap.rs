@@ -52,6 +52,41 @@ fn three_nodes_bootstrap_from_one_address_and_restart_without_it() {
 
 #[test]
 #[ignore = "ci: starts processes"]
+fn a_new_cluster_serves_every_command_from_its_first_reply_although_an_initial_member_died() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let ports = Ports::take();
+    let join = format!("127.0.0.1:{}", ports.base + 200);
+    let bootstrap = ["--join", &join, "--bootstrap-expect", "3", "--shards", "4"];
+    let data = |index: u16| dir.path().join(index.to_string());
+    let spawn = |index| Node(start(&data(index), ports.base + index, &bootstrap).spawn().expect("it starts"));
+    let mut nodes: Vec<Node> = (0..3).map(spawn).collect();
+    let end = Instant::now() + TIMEOUT;
+    while !(0..3).all(|index| data(index).join("identity").exists()) {
+        assert!(Instant::now() < end, "bootstrap has not completed");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    drop(nodes.pop());
+
+    let mut connection =
+        Connection::open(&format!("127.0.0.1:{}", ports.base), None, TIMEOUT).expect("it listens");
+    let mut call = |line: &str| {
+        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        connection.call(&words, TIMEOUT).expect(line)
+    };
+    let lines = "CONSISTENCY linearizable DEADLINE 20000;XADD s * f v;MULTI;INCR a;INCR b;EXEC;EVAL return(1) 0;\
+        BLPOP q 0.01;PUBLISH c m;HSETEX h FIELDS 1 f v;SELECT 1;ACL SETUSER ann on";
+    for line in lines.split(';') {
+        let reply = call(line);
+        assert!(!reply.is_error(), "{line}: {reply:?}");
+    }
+    // The version of the dead node is known from bootstrap.
+    let quartet_client::Reply::Bulk(status) = call("QUARTET STATUS") else { panic!("the status is text") };
+    let status: serde_json::Value = serde_json::from_slice(&status).expect("the status is JSON");
+    assert_eq!(status["protocol"], proto::versions::Versions::OURS.newest);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
 fn two_of_three_initial_members_do_not_bootstrap() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();

@@ -111,7 +111,8 @@ impl Stored {
         dir
     }
 
-    fn start(&self, dir: &Path, cores: [u8; 3]) -> Nodes {
+    /// Starts the first nodes, each with this number of workers.
+    fn start<const NODES: usize>(&self, dir: &Path, cores: [u8; NODES]) -> Nodes {
         let start = |node: usize| {
             let log = std::fs::File::create(dir.join(format!("{node}.log"))).expect("a log file");
             let data = dir.join(format!("node-{node}"));
@@ -128,7 +129,7 @@ impl Stored {
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
             command.spawn().expect("the node starts")
         };
-        Nodes((1..=3).map(start).collect())
+        Nodes((1..=NODES).map(start).collect())
     }
 
     /// Sends commands, one per line, on a new connection. Returns the last reply.
@@ -158,6 +159,14 @@ impl Stored {
             }
             std::thread::sleep(Duration::from_millis(50));
         }
+    }
+
+    /// Waits until a node is ready, which needs a protocol version that this build supports.
+    #[track_caller]
+    fn wait_until_ready(&self, node: usize) {
+        let status = self.wait_for(node, "QUARTET STATUS", |status| status.contains("\"ready\":true"));
+        let status: serde_json::Value = serde_json::from_str(&status).expect("the status is JSON");
+        assert!(status["ready"] == true && status["protocol"].as_u64() > Some(12), "{status}");
     }
 
     #[track_caller]
@@ -190,6 +199,15 @@ fn text(reply: &Reply) -> String {
 
 #[test]
 fn data_dirs_of_the_first_release_open_intact_and_accept_writes() {
+    let dir = FIRST.unpack();
+    let quorum = FIRST.start(dir.path(), [2, 1]);
+    FIRST.wait_until_ready(2);
+    assert_eq!(
+        FIRST.call(2, "MULTI\nGET string\nGET number\nXLEN absent\nEXEC").as_deref(),
+        Ok("value 42 0")
+    );
+    drop(quorum);
+
     let dir = FIRST.unpack();
     let nodes = FIRST.start(dir.path(), [1, 2, 3]);
     for (line, expected) in KEPT {
@@ -227,6 +245,13 @@ fn prepared_transactions_of_protocol_12_end_atomically_and_release_their_keys() 
     let first_reply = |node: usize, lines: &str| PREPARED.wait_for(node, lines, |_| true);
 
     // Reads wait for the outcomes of the parts, so the first successful one must be right.
+    let quorum = PREPARED.start(dir.path(), [1, 2]);
+    assert_eq!(first_reply(2, &read_all), values(""), "without node 3");
+    PREPARED.wait_until_ready(1);
+    assert_eq!(PREPARED.call(1, "HSETEX hash FIELDS 1 f v").as_deref(), Ok("1"));
+    drop(quorum);
+
+    let dir = PREPARED.unpack();
     let nodes = PREPARED.start(dir.path(), [1, 2, 1]);
     assert_eq!(first_reply(1, &read_all), values(""));
     for (key, value) in keys() {
@@ -235,12 +260,7 @@ fn prepared_transactions_of_protocol_12_end_atomically_and_release_their_keys() 
     assert_eq!(first_reply(3, "STRLEN committed-snapshot-padding:21"), "600000");
     assert_eq!(first_reply(3, "EXISTS aborted-snapshot-padding:63"), "0");
 
-    for node in 1..=3 {
-        PREPARED.wait_for(node, "QUARTET STATUS", |status| {
-            let status: serde_json::Value = serde_json::from_str(status).expect("the status is JSON");
-            status["ready"] == true && status["protocol"].as_u64() > Some(12)
-        });
-    }
+    (1..=3).for_each(|node| PREPARED.wait_until_ready(node));
     for (key, _) in keys() {
         PREPARED.call(3, &format!("APPEND {key} +plain")).expect("the key is writable");
     }

@@ -267,7 +267,6 @@ impl Coordinator {
 
     /// Queues a reply for the client, unless it belongs to a blocking attempt that may be retried.
     pub(super) fn answered(&mut self, answer: ClientReply) {
-        let Some(answer) = self.crossing_answered(answer) else { return };
         match self.blocked.of(answer.connection, answer.request) {
             Some(_) => self.blocked.tried.push(answer),
             None if self.watching.awaits(&answer) => self.watching.names_checked(answer),

@@ -74,6 +74,5 @@ impl Coordinator {
         {
             waiting.timeout = longest.min(waiting.timeout + span);
         }
-        self.crossings.extend_deadlines(span);
     }
 }

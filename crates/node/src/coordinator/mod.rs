@@ -54,8 +54,6 @@ use crate::coordinator::short_path::ShortRequest;
 use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
 use crate::coordinator::transactions::homes::Homes;
 use crate::coordinator::transactions::hot_keys::HotKeys;
-use crate::coordinator::transactions::legacy::optimistic::{Crossings, needs_copies};
-use crate::coordinator::transactions::legacy::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::watching::Watching;
@@ -79,7 +77,6 @@ use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
@@ -145,10 +142,8 @@ pub struct Coordinator {
     pub(crate) written_by_reply: Option<(Vec<GroupId>, Vec<WrittenKey>)>,
     /// The number of shards.
     pub(crate) shards: u32,
-    /// Cross-shard transactions without a sequencer.
-    pub(crate) two_phase: TwoPhaseCommits,
-    /// Other cross-shard requests without a sequencer.
-    pub(crate) crossings: Crossings,
+    /// Whether all requests wait, because the cluster's protocol version is too old for them.
+    awaits_protocol: bool,
     /// Parts of requests that wait for their sessions.
     parts_waiting: Vec<RequestPart>,
     /// Pub/Sub requests from clients, for the subscribers of all nodes.
@@ -203,8 +198,7 @@ impl Coordinator {
             postponed: Vec::new(),
             written_by_reply: None,
             shards: 0,
-            two_phase: TwoPhaseCommits::default(),
-            crossings: Crossings::default(),
+            awaits_protocol: false,
             parts_waiting: Vec::new(),
             orders: Vec::new(),
             wall_ms: 0,
@@ -269,7 +263,6 @@ impl Coordinator {
     pub fn close(&mut self, connection: ConnectionId) {
         self.close_blocked(connection);
         self.watching.close(connection);
-        self.close_crossing(connection);
         let Some(gone) = self.connections.swap_remove(&connection) else { return };
         if let Some(wake) = gone.wake {
             self.wakes.remove(&(wake, connection));
@@ -317,7 +310,6 @@ impl Coordinator {
     ) {
         self.next_seed();
         let connection = self.connections.entry(id).or_default();
-        let has_sequencer = routing.protocol() >= Versions::BATCHES;
         let mut program = None;
         match &body.command {
             Command::SessionToken => {
@@ -339,22 +331,11 @@ impl Coordinator {
             }
             Command::Changes(_) => return self.begin_watch((id, request), body, session, now, routing),
             // The shard of the declared keys tries it first.
-            _ if planned.may_cross_shards && has_sequencer => {
+            _ if planned.may_cross_shards => {
                 if let [(_, Operation::Together(EntryAction::Run(run)))] = &planned.operations[..] {
                     program = Some(run.clone());
                 }
                 planned.ordering = OrderingClass::Sequenced(SequencedKind::Exclusive);
-            }
-            command if planned.may_cross_shards || needs_copies(command, &planned) => {
-                let is_tried_at_home = !needs_copies(command, &planned);
-                let part = RequestPart {
-                    connection: id,
-                    request,
-                    body,
-                    session,
-                    until: planned.ladder_position.deadline(),
-                };
-                return self.begin_crossing(part, is_tried_at_home, now, routing);
             }
             Command::Wait { nodes, timeout_ms } => {
                 let until = now + Duration::from_millis(*timeout_ms);
@@ -397,9 +378,7 @@ impl Coordinator {
         }
         let later = if matches!(gather, Gather::Scan { .. }) { parts.split_off(1) } else { Vec::new() };
         let missing = parts.len();
-        let is_two_phase = matches!(gather, Gather::Each(_));
-        let atomic_read =
-            has_sequencer.then(|| AtomicRead::of(&body.command, &parts, &self.known_times)).flatten();
+        let atomic_read = AtomicRead::of(&body.command, &parts, &self.known_times);
         self.deadlines.insert((until, flight));
         self.in_flight.insert(
             flight,
@@ -432,9 +411,6 @@ impl Coordinator {
         );
         if missing == 0 {
             return self.finish(flight);
-        }
-        if is_two_phase {
-            return self.begin_two_phase(flight, writes, now);
         }
         if writes.is_empty() {
             self.begin_reads(flight, 0..missing)
@@ -550,7 +526,6 @@ impl Coordinator {
         }
         self.reads.send(self.incarnation, now, routing, outbox);
         self.tentative.send(self.incarnation, now, routing, outbox);
-        self.send_two_phase(routing, outbox);
         self.send_registrations(now, routing, outbox);
     }
 
@@ -571,7 +546,6 @@ impl Coordinator {
         self.retry_postponed(now);
         self.time_out_waits(now);
         self.time_out_blocked(now);
-        self.look_at_crossings(now);
         self.check_queued(now, routing);
     }
 }

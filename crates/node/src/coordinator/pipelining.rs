@@ -113,12 +113,7 @@ impl SequencedActivity {
 
 /// Whether the first queued request may start now, as far as other shards and the sequencer are
 /// concerned. It may change the plan so that the request joins the batches.
-pub(super) fn may_start(
-    connection: &mut Connection,
-    planned: &mut RequestPlan,
-    has_sequencer: bool,
-    planted: Planted,
-) -> bool {
+pub(super) fn may_start(connection: &mut Connection, planned: &mut RequestPlan, planted: Planted) -> bool {
     if let OrderingClass::Sequenced(kind) = planned.ordering {
         connection.sequenced.passengers = 0;
         return !connection.has_direct_requests() && connection.sequenced.admits(kind);
@@ -137,7 +132,7 @@ pub(super) fn may_start(
         connection.sequenced.has_waited |= must_wait;
         return !must_wait;
     }
-    if std::mem::take(&mut connection.sequenced.has_waited) && has_sequencer && will_wait_again(connection) {
+    if std::mem::take(&mut connection.sequenced.has_waited) && will_wait_again(connection) {
         join(&connection.waiting[0].body, planned);
     }
     true

@@ -17,7 +17,7 @@ use proto::ops::{KeyRead, KeyWrite, Read, Step, StringRead, StringWrite, Transac
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::slots::{slot_of, slot_of_pattern};
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use proto::versions::UPGRADE_INCOMPLETE;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::Cursor;
 
@@ -52,26 +52,12 @@ pub enum Gather {
     Draw(u64),
     /// The sequencer returns the replies of the steps of one or more commands.
     Steps(Box<StepReplies>),
-    /// A cross-shard transaction without a sequencer: each command has its own reply.
-    Each(Vec<AnswerFrom>),
-    /// A cross-shard program without a sequencer. No part is sent: the coordinator executes it
-    /// (`transactions::legacy`).
-    OnCopies,
     /// The coordinator sends the first part, then more parts until `count` keys have been examined
     /// (`scanning`).
     Scan {
         /// The COUNT of the command.
         count: u32,
     },
-}
-
-/// The source of the reply to one command of a transaction.
-#[derive(Clone, Debug, PartialEq)]
-pub struct AnswerFrom {
-    /// How its partial replies are combined.
-    pub how: Gather,
-    /// The index of each part, and the index within that part's reply.
-    pub places: Vec<(usize, usize)>,
 }
 
 /// Splits a command. Only a command with a single part may have a request ID.
@@ -81,10 +67,7 @@ pub fn plan(
     routing: &Routing,
     seed: u64,
 ) -> Result<(Gather, Vec<(GroupId, Operation)>), Failure> {
-    // The frontends handle the versions up to the one that added transactions.
-    if routing.protocol() < Versions::OURS.newest
-        && command.protocol() > routing.protocol().max(Versions::TOGETHER)
-    {
+    if command.protocol() > routing.protocol() {
         return Err(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
     }
     let group_of = |slot: Slot| routing.shard_of(slot).group();
@@ -174,9 +157,7 @@ pub fn plan(
         | Command::ToSubscribers(_) => (Gather::Single, Vec::new()),
         Command::FlushAll => {
             let mut parts = everywhere(Operation::Write(Write::Key(KeyWrite::Flush)));
-            if routing.protocol() >= Versions::TOGETHER {
-                keep_scripts(&mut parts, group_of);
-            }
+            keep_scripts(&mut parts, group_of);
             (Gather::AllOk, parts)
         }
         Command::FlushMain => {
@@ -229,7 +210,7 @@ pub fn plan(
         }
         Command::Transaction { .. } | Command::Script(_) => transactions::plan::plan(command, routing, seed)?,
     };
-    if client.is_some() && (parts.len() > 1 || gather == Gather::OnCopies || request_in(&parts).is_some()) {
+    if client.is_some() && (parts.len() > 1 || request_in(&parts).is_some()) {
         return Err(invalid(
             "a write with a request ID must stay within one shard; nothing was applied: give the keys the same {hash tag}, or write them separately",
         ));
@@ -267,9 +248,6 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
     if matches!(how, Gather::Scan { .. }) {
         outcomes = scanning::until_first_failure(outcomes);
     }
-    if let Gather::Each(commands) = how {
-        return each(commands, outcomes);
-    }
     if let Gather::Streams(merge) = &how {
         merge.keep_delivered(&mut outcomes);
     }
@@ -293,7 +271,7 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
         return plain(error.clone());
     }
     let reply = match how {
-        Gather::Single | Gather::Steps(_) | Gather::Each(_) | Gather::OnCopies => Reply::Nil,
+        Gather::Single | Gather::Steps(_) => Reply::Nil,
         Gather::AllOk => Reply::OK,
         Gather::Sum => {
             Reply::Int(replies.iter().map(|reply| if let Reply::Int(n) = reply { *n } else { 0 }).sum())
@@ -313,32 +291,6 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
         Gather::Scan { count } => scanning::gather(count, replies),
     };
     Outcome::Done { reply, certificate }
-}
-
-/// Combines the replies of a cross-shard transaction. The certificate is that of its first command.
-fn each(commands: Vec<AnswerFrom>, outcomes: Vec<Outcome>) -> Outcome {
-    let (mut parts, mut failures) = (Vec::with_capacity(outcomes.len()), Vec::new());
-    for outcome in outcomes {
-        match outcome {
-            Outcome::Done { reply: Reply::Array(replies), certificate } => parts.push((replies, certificate)),
-            // A watched key has changed.
-            Outcome::Done { reply, .. } => return plain(reply),
-            Outcome::Failed(failure) => failures.push(failure),
-        }
-    }
-    if let Some(failure) = worst(failures, false) {
-        return Outcome::Failed(failure);
-    }
-    let first = commands.first().and_then(|command| command.places.first());
-    let certificate = first.map_or_else(Certificate::default, |(part, _)| parts[*part].1);
-    let one = |AnswerFrom { how, places }| {
-        let answers = places.iter().map(|(part, place)| plain(parts[*part].0[*place].clone())).collect();
-        match gather(how, false, answers) {
-            Outcome::Done { reply, .. } => reply,
-            Outcome::Failed(failure) => Reply::error(failure.client_message().to_owned()),
-        }
-    };
-    Outcome::Done { reply: Reply::Array(commands.into_iter().map(one).collect()), certificate }
 }
 
 /// Selects the failure to report. *Unknown* takes precedence, and a partially applied command is

@@ -78,9 +78,7 @@ impl Coordinator {
                 Outcome::Failed(_) => {}
             }
         }
-        if !self.two_phase_answered(waiter, &outcome, now) {
-            self.part_done(waiter, outcome);
-        }
+        self.part_done(waiter, outcome);
     }
 
     /// Handles a reply to a read, from a leader or another replica.
@@ -353,8 +351,7 @@ impl Coordinator {
         }
         let mut outcome = plan::gather(flight.gather, writes, outcomes);
         if let Some(scripts) = flight.scripts {
-            let is_alone = self.crossings.are_at(flight.connection, flight.request);
-            self.homes.observe(scripts, &mut outcome, is_alone);
+            self.homes.observe(scripts, &mut outcome, false);
         }
         if let (Outcome::Done { certificate, .. }, false, Level::Sequential) = (&mut outcome, writes, level) {
             certificate.as_of = place;

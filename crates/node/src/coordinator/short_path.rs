@@ -29,7 +29,6 @@ use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::time::Duration;
 
 /// A request with a shorter deadline could miss it before it is promoted. The frontend leaves a
@@ -80,7 +79,7 @@ impl Coordinator {
             && (MIN_DEADLINE_MS..=MAX_DEADLINE_MS).contains(&deadline_ms)
             && body.client.is_none()
             && !body.wants_token
-            && needs_no_upgrade(&body.command, routing.protocol());
+            && body.command.protocol() <= routing.protocol();
         if !is_plain || self.is_held(connection) {
             return false;
         }
@@ -331,21 +330,4 @@ fn is_free(connection: &Connection, group: GroupId, ordering: OrderingClass) -> 
         && connection.sequenced.is_idle()
         && connection.session.dots.is_empty()
         && connection.allows(group, ordering)
-}
-
-/// Whether the cluster has a sequencer and can execute the command. Otherwise it needs a plan.
-fn needs_no_upgrade(command: &Command, protocol: u8) -> bool {
-    protocol >= Versions::OURS.newest || protocol >= Versions::BATCHES && command.protocol() <= protocol
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_short_path_stays_open_during_an_upgrade_from_the_previous_release() {
-        let command = proto::commands::parse(&["SET".into(), "k".into(), "v".into()]).expect("a command");
-        assert!(needs_no_upgrade(&command, Versions::PREVIOUS_RELEASE));
-        assert!(!needs_no_upgrade(&command, Versions::BATCHES - 1));
-    }
 }

@@ -18,10 +18,6 @@ impl Coordinator {
         if flight.missing == 0 {
             return self.fail_oversized_session(id);
         }
-        if self.two_phase_overdue(id, now) {
-            return;
-        }
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
         if now < flight.deadline && flight.ladder_position.has_next() {
             return self.step_down(id, now);
         }

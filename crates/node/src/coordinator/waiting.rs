@@ -6,8 +6,11 @@
 //! dots. If its ladder step ends first, it moves to the next step. A request also waits if its
 //! session could get more dots than fit in a token.
 //!
-//! Some requests consist of several sub-requests (`blocking`, `transactions::legacy`). Each
-//! waits for its session in the same way, so it depends on what the previous one observed.
+//! A blocking command consists of several sub-requests (`blocking`). Each waits for its session in
+//! the same way, so it depends on what the previous one observed.
+//!
+//! All requests wait while the cluster is below the oldest protocol version of this build. That
+//! ends as soon as the metadata group has a quorum.
 //!
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
@@ -17,7 +20,6 @@ use crate::coordinator::pipelining;
 use crate::coordinator::plan::{self, Gather, Operation};
 use crate::coordinator::transactions::cross_shard;
 use crate::coordinator::transactions::homes::{Homes, ScriptHash};
-use crate::coordinator::transactions::legacy::optimistic::needs_copies;
 use crate::coordinator::write_channel::no_quorum;
 use crate::coordinator::{ClientReply, Coordinator, invalid};
 use crate::marks::{Mark, reached};
@@ -34,7 +36,6 @@ use proto::outcome::Outcome;
 use proto::session::{Session, TokenKey};
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
-use proto::versions::Versions;
 
 /// Whether a request's session allows it to start.
 enum Readiness {
@@ -71,9 +72,6 @@ impl Coordinator {
         let of_connection = part.body.session == InSession::Connection;
         let session = if of_connection { &mut connection.session } else { &mut part.session };
         self.watermarks.fold_session(session);
-        if self.planted.is(Planted::DotsStayInTheirShard) {
-            session.dots = Dots::NONE;
-        }
         if let Some(failure) = blocker(session, planned.ordering, planned.ladder_position.level()) {
             match now >= part.until {
                 true => self.reject_part(&part, failure),
@@ -95,7 +93,7 @@ impl Coordinator {
     fn check_waiting_parts(&mut self, now: Mono, routing: &Routing) {
         for part in std::mem::take(&mut self.parts_waiting) {
             let (connection, request) = (part.connection, part.request);
-            if self.blocked.of(connection, request).is_some() || self.crossings.are_at(connection, request) {
+            if self.blocked.of(connection, request).is_some() {
                 self.start_part(part, now, routing);
             }
         }
@@ -118,10 +116,27 @@ impl Coordinator {
         }
     }
 
-    /// Whether a request in progress blocks all later requests of this connection.
+    /// Holds all requests, or starts those that were held.
+    pub(crate) fn await_protocol(&mut self, is_awaited: bool, now: Mono, routing: &Routing) {
+        if std::mem::replace(&mut self.awaits_protocol, is_awaited) && !is_awaited {
+            for planned in self.connections.values_mut().filter_map(|connection| connection.planned.as_mut())
+            {
+                planned.blocker = None;
+            }
+            for id in self.connections.keys().copied().collect::<Vec<_>>() {
+                self.advance(id, now, routing);
+            }
+        }
+    }
+
+    /// Whether no request of this connection may start now.
     pub(super) fn is_held(&self, id: ConnectionId) -> bool {
-        let is_transacting = self.two_phase.have(id) && !self.planted.is(Planted::PipelineOvertakes);
-        self.blocked.has(id) || self.watching.has(id) || is_transacting || self.crossings.have(id)
+        self.awaits_protocol || self.is_blocked(id)
+    }
+
+    /// Whether a request in progress blocks all later requests of this connection.
+    fn is_blocked(&self, id: ConnectionId) -> bool {
+        self.blocked.has(id) || self.watching.has(id)
     }
 
     /// The session time of a connection, if a read of this group can start without waiting.
@@ -138,7 +153,7 @@ impl Coordinator {
     /// Starts the queued requests of a connection that are ready.
     pub(crate) fn advance(&mut self, id: ConnectionId, now: Mono, routing: &Routing) {
         loop {
-            if self.is_held(id) {
+            if self.is_blocked(id) {
                 return;
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
@@ -164,6 +179,12 @@ impl Coordinator {
                     self.reject_first(id, planned.blocker.unwrap_or_else(no_quorum));
                     continue;
                 }
+                Ok(planned) if self.awaits_protocol => {
+                    // `check_queued` returns to this request at its deadline.
+                    connection.planned =
+                        Some(RequestPlan { blocker: Some(protocol_not_enabled()), ..planned });
+                    return;
+                }
                 Ok(planned) => planned,
                 Err(failure) => {
                     self.reject_first(id, failure);
@@ -175,12 +196,11 @@ impl Coordinator {
                 self.place_reads(id, &planned.operations);
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
-            let has_sequencer = routing.protocol() >= Versions::BATCHES;
             if let Some(scripts) = planned.scripts {
                 let is_contended = self.hot_keys.are_used_by(&connection.waiting[0].body.command, now);
-                route_scripts(connection, &mut planned, scripts, &self.homes, is_contended, has_sequencer);
+                route_scripts(connection, &mut planned, scripts, &self.homes, is_contended);
             }
-            let is_in_order = pipelining::may_start(connection, &mut planned, has_sequencer, self.planted);
+            let is_in_order = pipelining::may_start(connection, &mut planned, self.planted);
             let command = &connection.waiting[0].body.command;
             let may_begin = match command {
                 _ if !is_in_order => false,
@@ -191,8 +211,7 @@ impl Coordinator {
                 | Command::ToSubscribers(_) => connection.is_quiet(),
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
                 _ if matches!(planned.ordering, OrderingClass::Sequenced(_)) => true,
-                _ if planned.may_cross_shards || needs_copies(command, &planned) => connection.is_quiet(),
-                _ if matches!(planned.gather, Gather::Each(_)) => connection.is_quiet(),
+                _ if planned.may_cross_shards => connection.is_quiet(),
                 _ => connection.may_begin(&planned.operations, planned.ordering),
             };
             if !may_begin {
@@ -275,7 +294,6 @@ fn route_scripts(
     scripts: ScriptHash,
     homes: &Homes,
     is_contended: bool,
-    has_sequencer: bool,
 ) {
     let body = &connection.waiting[0].body;
     let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
@@ -287,7 +305,7 @@ fn route_scripts(
     planned.may_cross_shards = is_alone || !homes.stays(scripts);
     // A pipelined script that leaves its shard unexpectedly fails, which one server never does.
     let avoids_surprise = body.orders_writes && !is_alone;
-    if has_sequencer && (homes.has_left_before(scripts) || avoids_surprise || is_contended) {
+    if homes.has_left_before(scripts) || avoids_surprise || is_contended {
         let direct = (Gather::Single, planned.operations.clone());
         cross_shard::of_plan(&body.command, direct)
             .into_iter()
@@ -374,6 +392,14 @@ fn unresolved_dependencies() -> Failure {
     )
 }
 
+/// The error for a request that was held until its deadline.
+fn protocol_not_enabled() -> Failure {
+    Failure::new(
+        ErrorKind::NoQuorum,
+        "this node has not reached a quorum since the cluster was created or upgraded; nothing was applied: start a majority of the nodes, then retry",
+    )
+}
+
 /// Plans a request before it starts.
 fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<RequestPlan, Failure> {
     let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
@@ -382,8 +408,7 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
     // `atomic_reads` handles the reads that can be split.
     let spans_shards = operations.len() > 1
         && (!only_reads || needs_all_keys)
-        && !matches!(body.command, Command::Blocking(_))
-        && routing.protocol() >= Versions::BATCHES;
+        && !matches!(body.command, Command::Blocking(_));
     let is_read = only_reads && !spans_shards;
     let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())
         .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;

@@ -13,7 +13,6 @@ use crate::watch::{Finished, WatchContext, Watches};
 use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::command::{Command, InSession, Request};
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::{Ladder, Level};
@@ -22,7 +21,6 @@ use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::session::{NEW_SESSION, Session};
 use proto::time::Mono;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use proto::watch::{PullId, Pulled, WatchRequest};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -161,9 +159,6 @@ impl Coordinator {
                 return self.run_on_stored_keys(connection, command, now, routing);
             }
             (.., Err(error)) => plain(error),
-            _ if routing.protocol() < Versions::WATCHES => {
-                Outcome::Failed(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE))
-            }
             (.., Ok(streams)) => {
                 let (session, blocks) = (client.session.hlc, client.blocks);
                 let until = timeout_ms.filter(|_| blocks).map(|ms| now + Duration::from_millis(ms));
@@ -186,7 +181,7 @@ impl Coordinator {
         else {
             return;
         };
-        command.revise(routing.protocol());
+        command.revise();
         let timeout = Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
         let mut body = Request { command, ..body };
         if !blocks {

@@ -11,7 +11,6 @@ use proto::ids::{CoreId, GroupId, NodeId};
 use proto::limits::MAX_CHANGES_OF_SIBLING;
 use proto::peer::Message;
 use proto::slots::slot_of;
-use proto::versions::Versions;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -152,7 +151,7 @@ impl Core {
                 self.outbox.send(leader, Message::TimeWanted { group: *id, at });
             }
         }
-        if !self.changed.is_followed() || self.routing.protocol() < Versions::COMPLETED {
+        if !self.changed.is_followed() {
             return;
         }
         let shards = self.routing.map().shards.iter().map(|placement| placement.shard.group());

@@ -3,8 +3,6 @@
 //! No component sees the core itself. Its context lists the state that it may use, and is defined
 //! next to the component (`GroupContext` in `group`, for example).
 
-use crate::coordinator::Coordinator;
-use crate::coordinator::transactions::legacy::optimistic::ProgramContext;
 use crate::core::Core;
 use crate::eviction::{Eviction, EvictionContext};
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
@@ -48,23 +46,6 @@ impl Core {
             stepped_at: self.stepped_at,
         };
         Some(body(group, &mut ctx))
-    }
-
-    /// Runs `body` on the coordinator with the context of its scripts.
-    pub(super) fn with_coordinator<R>(
-        &mut self,
-        body: impl FnOnce(&mut Coordinator, &mut ProgramContext<'_>) -> R,
-    ) -> R {
-        let mut ctx = ProgramContext {
-            now: self.now,
-            layout: self.layout,
-            outbox: &mut self.outbox,
-            routing: &self.routing,
-            groups: &self.groups,
-            scripts: &mut self.scripts,
-            subscribers: &self.subscriber_counts,
-        };
-        body(&mut self.coordinator, &mut ctx)
     }
 
     /// Runs `body` on the sequencer with its context.

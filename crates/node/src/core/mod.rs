@@ -378,7 +378,6 @@ impl Core {
             }
             self.begin_received_snapshots();
             moved |= self.coordinator.accept_ready_reads();
-            moved |= self.with_coordinator(Coordinator::go_on_crossing);
             moved |= self.coordinator.resume_blocked(self.now.mono, &self.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;

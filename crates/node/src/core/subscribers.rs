@@ -9,7 +9,6 @@ use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{CountReport, SubscribersStep, Subscription, ToSubscribers};
-use proto::versions::Versions;
 
 impl Core {
     /// Subscribes or unsubscribes a client of this worker.
@@ -58,8 +57,7 @@ impl Core {
         while let Some(node) = self.count_exchange.take_expired(now) {
             self.update_counts(node, CountReport { replaces_all: true, counts: Vec::new() });
         }
-        let is_understood = self.metadata.protocol() >= Versions::SUBSCRIBER_COUNTS;
-        let others = self.metadata.members.keys().copied().filter(|node| is_understood && *node != self.me);
+        let others = self.metadata.members.keys().copied().filter(|node| *node != self.me);
         for (to, number, report) in
             self.count_exchange.reports((self.me, &self.subscriber_counts), others, now)
         {
@@ -96,9 +94,7 @@ impl Core {
         }
         let now = self.now.mono;
         let is_reached = |node: &&NodeId| {
-            **node != self.me
-                && self.peers.speaks(**node).is_some_and(|version| version >= Versions::TOGETHER)
-                && self.peers.get(**node, now).is_some_and(|(_, is_silent, _)| !is_silent)
+            **node != self.me && self.peers.get(**node, now).is_some_and(|(_, is_silent, _)| !is_silent)
         };
         let others = self.metadata.members.keys().filter(is_reached).copied().collect();
         let times = (self.config.identity.incarnation, now);

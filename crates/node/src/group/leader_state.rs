@@ -392,7 +392,6 @@ impl LeaderState {
     pub(super) fn next_batch(
         &mut self,
         now: Mono,
-        makes_runs: bool,
         mut stamp: impl FnMut() -> Timestamp,
         mut admit: impl FnMut(usize, &mut Proposal) -> Admission,
     ) -> EncodedBatch {
@@ -425,7 +424,7 @@ impl LeaderState {
                 if matches!(next, Proposal::Expire(_)) {
                     self.expiring = Expiring::Proposed(proposed);
                 }
-                let shares = makes_runs && next.may_share_entry();
+                let shares = next.may_share_entry();
                 if !(run.is_empty() || shares && run.has_room(entry_bytes)) {
                     batch.entries.push(run.finish());
                 }
@@ -507,9 +506,8 @@ mod tests {
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Gap { after: 0 });
         assert_eq!(leader_state.accept(forward(1, 0), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(forward(2, 1), None, 0, Mono(0)), Acceptance::Accepted);
-        let entries =
-            leader_state.next_batch(Mono(0), false, || Timestamp(1), |_, _| Admission::Propose).entries;
-        assert_eq!(entries.len(), 2);
+        let entries = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose).entries;
+        assert_eq!(proto::entry_run::entries(&entries[0]).count(), 2);
         assert_eq!(
             leader_state.accept(forward(2, 1), None, 0, Mono(0)),
             Acceptance::Accepted,
@@ -527,9 +525,9 @@ mod tests {
         assert_eq!(leader_state.accept(newer.clone(), None, 0, Mono(0)), Acceptance::Accepted);
         assert_eq!(leader_state.accept(delayed, None, 0, Mono(0)), Acceptance::Stale);
         assert_eq!(leader_state.accept(newer, None, 0, Mono(0)), Acceptance::Accepted);
-        let entries =
-            leader_state.next_batch(Mono(0), false, || Timestamp(1), |_, _| Admission::Propose).entries;
-        assert_eq!(entries.len(), 1, "the duplicate is not proposed again");
+        let entries = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose).entries;
+        let writes = entries.iter().flat_map(proto::entry_run::entries);
+        assert_eq!(writes.count(), 1, "the duplicate is not proposed again");
     }
 
     #[test]
@@ -537,9 +535,8 @@ mod tests {
         let mut leader_state = LeaderState::default();
         leader_state.want_time(Timestamp(5));
         leader_state.want_time(Timestamp(7));
-        let entries = leader_state
-            .next_batch(Mono(0), false, || panic!("no new time"), |_, _| Admission::Propose)
-            .entries;
+        let entries =
+            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose).entries;
         assert_eq!(entries.len(), 1);
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!(entry, LogEntry::Empty { proposed: Timestamp(7) });
@@ -555,7 +552,7 @@ mod tests {
         let mut leader_state = LeaderState::default();
         let mut entries_at = |at: Timestamp| -> Vec<LogEntry> {
             leader_state.keep_step(Step { from_ms: 1_000, to_ms: 9_000 }, before, at);
-            let batch = leader_state.next_batch(Mono(0), false, || at, |_, _| Admission::Propose);
+            let batch = leader_state.next_batch(Mono(0), || at, |_, _| Admission::Propose);
             batch.entries.iter().map(|entry| postcard::from_bytes(entry).unwrap()).collect()
         };
         assert_eq!(entries_at(before), []);
@@ -572,9 +569,8 @@ mod tests {
         leader_state.keep_up(Timestamp(5), Timestamp(8), Mono(109), interval);
         assert!(!leader_state.proposals_wait());
         leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(110), interval);
-        let entries = leader_state
-            .next_batch(Mono(0), false, || panic!("no new time"), |_, _| Admission::Propose)
-            .entries;
+        let entries =
+            leader_state.next_batch(Mono(0), || panic!("no new time"), |_, _| Admission::Propose).entries;
         assert_eq!(entries.len(), 1);
         for now in [111, 300, 900] {
             leader_state.keep_up(Timestamp(5), Timestamp(9), Mono(now), interval);
@@ -588,8 +584,7 @@ mod tests {
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         leader_state.expire(Timestamp(5), 7);
         leader_state.expire(Timestamp(5), 7);
-        let entries =
-            leader_state.next_batch(Mono(0), true, || Timestamp(9), |_, _| Admission::Propose).entries;
+        let entries = leader_state.next_batch(Mono(0), || Timestamp(9), |_, _| Admission::Propose).entries;
         let first: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert_eq!((entries.len(), first), (2, LogEntry::Expire { proposed: Timestamp(9), most: 7 }));
         leader_state.expire(Timestamp(8), 7);
@@ -602,9 +597,8 @@ mod tests {
     fn a_write_past_its_deadline_is_proposed_as_nothing() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
-        let entries = leader_state
-            .next_batch(Mono(11_000_000), false, || Timestamp(1), |_, _| Admission::Propose)
-            .entries;
+        let entries =
+            leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| Admission::Propose).entries;
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
         assert!(matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. }));
     }
@@ -613,7 +607,7 @@ mod tests {
     fn a_rejected_write_is_proposed_as_its_rejection() {
         let mut leader_state = LeaderState::default();
         leader_state.accept(forward(1, 0), Some(GrowthRejection::ForMemory), 0, Mono(0));
-        let batch = leader_state.next_batch(Mono(0), true, || Timestamp(1), |_, _| Admission::Propose);
+        let batch = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
         let entry: LogEntry = postcard::from_bytes(&batch.entries[0]).unwrap();
         assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
     }
@@ -627,7 +621,7 @@ mod tests {
                 leader_state.want_time(Timestamp(5));
             }
         }
-        let batch = leader_state.next_batch(Mono(0), true, || Timestamp(1), |_, _| Admission::Propose);
+        let batch = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| Admission::Propose);
         let sizes: Vec<_> =
             batch.entries.iter().map(|data| proto::entry_run::entries(data).count()).collect();
         assert_eq!(sizes, [3, 1, MAX_RUN_ENTRIES, 2]);

@@ -34,7 +34,6 @@ mod persist;
 mod propose;
 pub(crate) mod reading;
 mod script_costs;
-mod script_replies;
 mod script_server_commands;
 pub(crate) mod scripts;
 mod transfer_backoff;

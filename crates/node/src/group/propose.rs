@@ -83,7 +83,6 @@ impl Group {
         }
         let EncodedBatch { entries, prepares } = self.leader_state.next_batch(
             now.mono,
-            ctx.protocol >= Versions::RUNS,
             || ctx.clock.next(now.wall_ms),
             |entries, next| {
                 admitter.as_mut().map_or(Admission::Propose, |admitter| admitter.admit(entries, next))

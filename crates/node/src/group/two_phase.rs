@@ -1,15 +1,15 @@
-//! The leader's role in cross-shard transactions without a sequencer, which clusters below
-//! `Versions::BATCHES` use. `batch` is its successor.
+//! The leader's role in the cross-shard transactions of protocol versions below 13. It finishes
+//! those in stored data, and serves nodes of the previous release whose cluster is still below 13.
+//! This build starts none: `batch` is the successor.
 //!
 //! Between the entry that prepares a part and the entry with its outcome, the leader proposes
 //! nothing else. Writes wait in order, and so do linearizable reads. If the outcome does not
 //! arrive, the leader asks the deciding shard. That shard's leader ensures that every participant
 //! has the outcome, and then lets its shard forget it.
 //!
-//! The state machine applies the entries, and the coordinator starts the transaction.
+//! The state machine applies the entries.
 
 use super::{Group, GroupContext};
-use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::two_phase::Fate;
 use bytes::Bytes;
@@ -113,7 +113,6 @@ impl Group {
         if let Some((id, since)) = leader.waits
             && now - since >= OUTCOME_TIMEOUT
         {
-            reached(Mark::OutcomeAsked);
             self.steps.push((id.decider, TwoPhaseStep::OutcomeWanted { id, participant: self.id }));
         }
         let committed = shard.two_phase.committed();
@@ -134,7 +133,6 @@ impl Group {
             for (id, known) in committed.iter().filter(|(_, known)| ctx.is_old(known.at)).take(TOLD_TOGETHER)
             {
                 for participant in known.participants.iter().filter(|one| lacks(leader, id, one)) {
-                    reached(Mark::OutcomeToldAgain);
                     let step = TwoPhaseStep::Decided { id: *id, committed: Some(known.at) };
                     self.steps.push((*participant, step));
                 }

@@ -71,7 +71,7 @@ pub struct Outbox {
 impl Outbox {
     /// The outbox of this node, which reaches no other node yet.
     pub fn new(me: NodeId) -> Outbox {
-        Outbox { me, version: Versions::FIRST, ..Outbox::default() }
+        Outbox { me, version: Versions::OURS.oldest, ..Outbox::default() }
     }
 
     /// The outbox of one of several workers.
@@ -108,9 +108,9 @@ impl Outbox {
         self.full.retain(|((node, _), _)| hops.contains_key(node));
     }
 
-    /// Sets the version in which frames are written from now on.
+    /// Follows the cluster's version, within the versions of this build.
     pub fn set_version(&mut self, version: u8) {
-        self.version = version;
+        self.version = version.clamp(Versions::OURS.oldest, Versions::OURS.newest);
     }
 
     /// Whether this node can be reached now.
@@ -241,7 +241,7 @@ impl Outbox {
     ) {
         let last = self.routes.last_cores.get(&to.node());
         let core = last.map(|last| Layout { last: *last, ..self.layout }.core_of(group));
-        self.encode((to.node(), core.unwrap_or_default()), |frame, _| {
+        self.encode((to.node(), core.unwrap_or_default()), |frame| {
             frame.push_consensus(group, (from, to), message, entries.clone())
         });
     }
@@ -258,7 +258,7 @@ impl Outbox {
     #[inline]
     fn queue(&mut self, to: NodeId, core: CoreId, message: Message) {
         if to != self.me {
-            self.encode((to, core), |frame, version| frame.push(&message, version));
+            self.encode((to, core), |frame| frame.push(&message));
         } else if core == self.layout.me {
             self.loopback.push_back(message);
         } else if core <= self.layout.last {
@@ -269,7 +269,7 @@ impl Outbox {
 
     /// Adds one message to the frame of a peer's worker, if the peer is reachable.
     #[inline]
-    fn encode(&mut self, to: (NodeId, CoreId), push: impl Fn(&mut FrameBuilder, u8)) {
+    fn encode(&mut self, to: (NodeId, CoreId), push: impl Fn(&mut FrameBuilder)) {
         let at = match self.frames.binary_search_by_key(&to, |(to, _)| *to) {
             Ok(at) => at,
             Err(_) if !self.routes.hops.contains_key(&to.0) => return,
@@ -281,7 +281,7 @@ impl Outbox {
         let frame = &mut self.frames[at].1;
         loop {
             let before = frame.len_bytes();
-            push(frame, self.version);
+            push(frame);
             if frame.len_bytes() <= FRAME_TARGET_BYTES || before == 0 {
                 return;
             }
@@ -328,9 +328,7 @@ impl Outbox {
             let first = (to, CoreId::FIRST);
             if self.routes.hops.get(&to) == Some(&to) {
                 // They join this flush's frame for the same link.
-                messages
-                    .iter()
-                    .for_each(|message| self.encode(first, |frame, version| frame.push(message, version)));
+                messages.iter().for_each(|message| self.encode(first, |frame| frame.push(message)));
             } else {
                 self.sent += messages.len() as u64;
                 out.push(Output::Send {
@@ -365,7 +363,7 @@ impl Outbox {
             }
         }
         for to in pings {
-            self.encode(to, |frame, version| frame.push(&Message::Ping { sent_ns: now.0 }, version));
+            self.encode(to, |frame| frame.push(&Message::Ping { sent_ns: now.0 }));
         }
     }
 

@@ -3,7 +3,6 @@
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
-use crate::coordinator::transactions::legacy::optimistic::ProgramLetter;
 use crate::io::{Input, Output};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::EvictionState;
@@ -74,8 +73,6 @@ pub(crate) enum WorkerMessage {
     ReadResults(Vec<Option<DirectReadResult>>),
     /// Between the sequencer and a worker whose replica it needs.
     Lending(LendingMessage),
-    /// About a script across shards, before `Versions::BATCHES`.
-    Program(ProgramLetter),
     /// An input for the receiver.
     Input(Box<Input>),
     /// This node leads this group in this term.

@@ -1,5 +1,5 @@
-//! A shard's side of two-phase commit without a sequencer. Clusters below `Versions::BATCHES` use
-//! it, and their logs and snapshots contain it. `batch` is its successor.
+//! A shard's side of two-phase commit without a sequencer, which protocol versions below 13 used.
+//! Their logs and snapshots contain it. `batch` is its successor.
 //!
 //! A shard that has prepared its part applies nothing else until the entry with the outcome,
 //! because its leader proposes nothing else (`group::two_phase`). No locks are needed, and the part
@@ -10,7 +10,6 @@
 //! deciding shard aborts it permanently.
 
 use super::ShardMachine;
-use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::Applied;
 use proto::error::{ErrorKind, Failure};
@@ -106,7 +105,6 @@ impl TwoPhase {
 }
 
 fn refused(why: &str) -> (Outcome, Dots) {
-    reached(Mark::TransactionRefused);
     (Outcome::Failed(Failure::new(ErrorKind::Retry, why)), Dots::NONE)
 }
 
@@ -137,7 +135,6 @@ impl ShardMachine {
         if !self.are_as_they_were(&part.transaction.watches, &mut dots) {
             return (done(Reply::NilArray, Timestamp::ZERO, at), dots);
         }
-        reached(Mark::TransactionPrepared);
         let transaction = Transaction { watches: Vec::new(), ..part.transaction };
         if !(transaction.steps.is_empty() && self.arbitration.planted.is(Planted::WatchedNotLocked)) {
             self.two_phase.prepared = Some(Box::new(Prepared { id: part.id, at, transaction }));
@@ -157,7 +154,6 @@ impl ShardMachine {
         }
         let (applied, dots) = self.apply_together(at, &part.transaction);
         if applied.reply != Reply::NilArray {
-            reached(Mark::TransactionCommitted);
             let committed = Committed { at, participants: part.participants.clone() };
             self.two_phase.committed.insert(part.id, committed);
         }
@@ -181,7 +177,6 @@ impl ShardMachine {
                 (outcome, dots) = (Some(done(applied.reply, applied.version, at)), seen);
             }
         } else if at <= id.latest && !self.two_phase.committed.contains_key(&id) {
-            reached(Mark::TransactionGivenUp);
             self.two_phase.refused.insert((id.latest, id));
         }
         Applied::Finished { id, outcome, dots }

@@ -28,7 +28,6 @@ use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::{MAX_UNRESOLVED_SHARDS, MAX_WATERMARKS_PER_ORIGIN};
 use proto::peer::Message;
 use proto::tentative::{Origin, PendingWatermark, Watermark};
-use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The incomplete watermarks that this node has received.
@@ -82,7 +81,7 @@ impl PendingWatermarks {
 impl Tentative {
     /// Sends this origin's pending watermark to the replicas of the shards with unresolved writes.
     pub(super) fn send_pending_watermark(ctx: &mut TentativeContext<'_>, pending: &PendingWatermark) {
-        if ctx.routing.protocol() < Versions::COMPLETED || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS {
+        if pending.unresolved.len() > MAX_UNRESOLVED_SHARDS {
             return;
         }
         let mut replicas: BTreeSet<NodeId> = BTreeSet::new();

@@ -9,7 +9,6 @@ use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::peer::Message;
 use proto::reply::Reply;
-use proto::versions::Versions;
 use proto::watch::WatchRequest;
 
 /// How many of the lists `a` and `b` are left, if this happens while a client waits at both.
@@ -61,7 +60,7 @@ fn blocked(cluster: &Cluster) -> usize {
 
 #[test]
 fn a_client_counts_as_blocked_once_every_leader_has_registered_it() {
-    let mut cluster = each_leads_its_shard(Planted::Nothing, Versions::OURS.newest);
+    let mut cluster = each_leads_its_shard(Planted::Nothing);
     cluster.lost =
         Some(Box::new(|message| matches!(message, Message::Waiting { group: id, .. } if *id == group(A))));
     let request = cluster.send(CLIENT, "BLPOP a b 0");
@@ -76,7 +75,7 @@ fn a_client_counts_as_blocked_once_every_leader_has_registered_it() {
 
 #[test]
 fn a_watch_that_counts_as_blocked_gets_the_next_change() {
-    let mut cluster = each_leads_its_shard(Planted::Nothing, Versions::OURS.newest);
+    let mut cluster = each_leads_its_shard(Planted::Nothing);
     cluster.lost = Some(Box::new(|message| matches!(message, Message::Pull { .. })));
     let read = parse(&words("XREAD BLOCK 0 STREAMS __change__:a $")).expect("a valid command");
     let watch = WatchRequest::of(&read).expect("it names a change stream");

@@ -17,7 +17,6 @@ use proto::ops::{KeyWrite, Write};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
-use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
 use storage::disk::Disk;
@@ -38,7 +37,7 @@ fn fill(cluster: &mut Cluster, line: &str, count: i64) {
 }
 
 fn with_list(elements: i64) -> Cluster {
-    let mut cluster = each_leads_its_shard(Planted::Nothing, Versions::OURS.newest);
+    let mut cluster = each_leads_its_shard(Planted::Nothing);
     fill(&mut cluster, "RPUSH c ?", elements);
     cluster
 }

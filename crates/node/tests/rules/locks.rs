@@ -62,7 +62,7 @@ fn linearizable_reads_of_it_wait_too() {
 
 #[test]
 fn requests_for_other_keys_do_not_wait() {
-    let mut cluster = super::each_leads_its_shard(Planted::Nothing, proto::versions::Versions::OURS.newest);
+    let mut cluster = super::each_leads_its_shard(Planted::Nothing);
     commit_without_outcome(&mut cluster);
     for (count, level) in (1..).zip(["linearizable", "sequential", "causal", "eventual"]) {
         assert_eq!(cluster.call(CLIENT, &format!("INCR@{level} {{a}}other")), Reply::Int(count));

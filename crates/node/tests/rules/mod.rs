@@ -6,8 +6,8 @@
 mod batches;
 mod blocked_clients;
 mod large_values;
-mod legacy_transactions;
 mod locks;
+mod stored_transactions;
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::words;
@@ -20,7 +20,6 @@ use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
-use proto::versions::Versions;
 
 /// The nodes, and the shards that they lead.
 const B: usize = 0;
@@ -39,11 +38,11 @@ fn only_without(bug: Planted, ends_well: impl Fn(Planted) -> bool) {
 
 #[track_caller]
 fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
-    only_without(bug, |planted| ends_well(&mut each_leads_its_shard(planted, Versions::OURS.newest)));
+    only_without(bug, |planted| ends_well(&mut each_leads_its_shard(planted)));
 }
 
-fn each_leads_its_shard(planted: Planted, protocol: u8) -> Cluster {
-    let mut cluster = Cluster::with_bug(3, 3, planted).speaking(protocol).upgraded();
+fn each_leads_its_shard(planted: Planted) -> Cluster {
+    let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
     cluster.until("each leads its shard", |cluster| {
         let routing = cluster.cores[CLIENT].as_ref().expect("the node is running").routing();
         (0..3).all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))

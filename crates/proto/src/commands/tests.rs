@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::ops::{Condition, SetExpiry, StringWrite, Write};
-use crate::versions::Versions;
 
 fn argv(line: &str) -> Vec<Bytes> {
     line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
@@ -396,52 +395,6 @@ fn collection_commands_return_the_errors_of_redis() {
 }
 
 #[test]
-fn newer_commands_require_a_newer_protocol_version() {
-    for line in [
-        "xadd s * a 1",
-        "xlen s",
-        "setbit b 1 1",
-        "bitcount b",
-        "pfadd h a",
-        "geopos g a",
-        "geosearchstore {g}d {g} fromlonlat 1 1 byradius 1 m",
-        "sort l",
-        "blpop l 0",
-        "eval x 0",
-        "watch k",
-        "publish c m",
-        "flushdb",
-    ] {
-        assert_eq!(command(line).protocol(), Versions::TOGETHER, "{line}");
-    }
-    for line in ["set k v", "get k", "lmpop 1 l left", "geoadd g 1 1 a", "dbsize", "scan 0", "flushall"] {
-        assert_eq!(command(line).protocol(), Versions::FIRST, "{line}");
-    }
-}
-
-#[test]
-fn operations_that_protocol_12_lacks_wait_for_the_upgrade() {
-    for line in [
-        "hsetex h fields 1 f v",
-        "hgetex h persist fields 1 f",
-        "hgetdel h fields 1 f",
-        "msetex 1 a 1",
-        "msetex 2 a 1 b 2",
-        "delex k ifne v",
-        "set k v ifdeq 0123456789abcdef",
-        "digest k",
-        "xdelex s ids 1 1",
-        "xackdel s g ids 1 1",
-        "move k 1",
-        "xread streams s +",
-        "xread streams a b 0 +",
-        "xread block 1 streams s +",
-    ] {
-        assert_eq!(command(line).protocol(), 13, "{line}");
-    }
-}
-
-#[test]
 fn a_key_must_fit_the_database_that_it_goes_to() {
     let key = "k".repeat(MAX_KEY_BYTES);
     for line in [format!("move {key} 1"), format!("copy a {key} db 1")] {
@@ -451,13 +404,11 @@ fn a_key_must_fit_the_database_that_it_goes_to() {
 }
 
 #[test]
-fn operations_are_revised_only_after_the_upgrade() {
+fn the_operations_of_a_transaction_are_revised() {
     for line in ["zscan z 0", "xtrim s maxlen ~ 1", "xreadgroup group g c block 1 streams s >"] {
         let original = Command::Transaction { watches: Vec::new(), commands: vec![command(line)] };
         let mut revised = original.clone();
-        revised.revise(12);
-        assert_eq!(revised, original);
-        revised.revise(13);
+        revised.revise();
         assert_ne!(revised, original);
     }
 }

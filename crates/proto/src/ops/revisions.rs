@@ -1,16 +1,14 @@
-//! The operations that need `Versions::REDIS_8`: new ones, and revised forms of older ones.
+//! Revised forms of released operations.
 //!
 //! A released operation must keep its effect and its reply, because logs are replayed and replicas
 //! of two releases apply the same entries. That includes reads, whose replies a transaction stores.
 //! Where Redis has changed since 7.0, an operation therefore has a second, *revised* form. Parsers
-//! produce the original, and [`Command::revise`] converts it if the cluster's protocol allows that.
+//! produce the original, and [`Command::revise`] converts it before it runs.
 
 use super::{
-    Condition, HashWrite, KeyRead, KeyWrite, Read, SelectionRead, SelectionWrite, SortedSetRead, Step,
-    StreamCursor, StreamRead, StreamWrite, StringRead, StringWrite, Write,
+    KeyRead, Read, SelectionRead, SelectionWrite, SortedSetRead, Step, StreamRead, StreamWrite, Write,
 };
 use crate::command::Command;
-use crate::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::mem::take;
 
@@ -51,16 +49,15 @@ impl From<bool> for Flag {
 }
 
 impl Command {
-    /// Converts its operations to their revised forms, if a cluster on this protocol has them.
+    /// Converts its operations to their revised forms.
     #[inline]
-    pub fn revise(&mut self, protocol: u8) {
+    pub fn revise(&mut self) {
         match self {
-            _ if protocol < Versions::REDIS_8 => {}
             Command::Read { read, .. } => read.revise(),
             Command::Write { write, .. } => write.revise(),
             Command::Across(across) => across.step.revise(),
             Command::Blocking(blocking) => blocking.tries.iter_mut().for_each(|(_, step)| step.revise()),
-            Command::Transaction { commands, .. } => commands.iter_mut().for_each(|one| one.revise(protocol)),
+            Command::Transaction { commands, .. } => commands.iter_mut().for_each(Command::revise),
             _ => {}
         }
     }
@@ -72,15 +69,6 @@ impl Step {
             Step::Read(read) => read.revise(),
             Step::Write(write) => write.revise(),
             Step::Publish(_) => {}
-        }
-    }
-
-    /// Whether earlier protocol versions lack this operation in any form.
-    pub(crate) fn needs_redis_8(&self) -> bool {
-        match self {
-            Step::Read(read) => read.needs_redis_8(),
-            Step::Write(write) => write.needs_redis_8(),
-            Step::Publish(_) => false,
         }
     }
 }
@@ -107,12 +95,6 @@ impl Read {
             _ => return,
         };
     }
-
-    /// Whether earlier protocol versions lack this read in any form.
-    pub(crate) fn needs_redis_8(&self) -> bool {
-        matches!(self, Read::Stream(StreamRead::Read { after, .. }) if after.contains(&StreamCursor::Last))
-            || matches!(self, Read::String(StringRead::Digest { .. }))
-    }
 }
 
 impl Write {
@@ -130,17 +112,5 @@ impl Write {
             Write::Selection(SelectionWrite::GeoSearch { query, .. }) => query.any.revise(),
             _ => {}
         }
-    }
-
-    /// Whether earlier protocol versions lack this write in any form.
-    pub(crate) fn needs_redis_8(&self) -> bool {
-        matches!(
-            self,
-            Write::String(StringWrite::MSetEx { .. } | StringWrite::DelEx { .. })
-                | Write::String(StringWrite::Set { condition: Condition::Digest { .. }, .. })
-                | Write::Hash(HashWrite::SetEx { .. } | HashWrite::GetEx { .. } | HashWrite::GetDel { .. })
-                | Write::Key(KeyWrite::Move { .. })
-                | Write::Stream(StreamWrite::DeleteEx { .. })
-        )
     }
 }

@@ -41,7 +41,7 @@ pub enum ReadRequirement {
         /// As above.
         max_staleness_ms: Option<u64>,
     },
-    /// Like `Everything`, for one part of a read of several shards. From `Versions::BATCHES` on.
+    /// Like `Everything`, for one part of a read of several shards.
     EverythingAt {
         /// As above.
         after_write: u64,

@@ -367,7 +367,7 @@ pub enum Message {
         /// The request or the reply.
         step: SubscribersStep,
     },
-    /// A step of a cross-shard transaction, before `Versions::BATCHES`.
+    /// A step of a cross-shard transaction, before protocol 13.
     TwoPhase {
         /// The shard to whose leader it goes; for the coordinator, the one that decides.
         group: GroupId,
@@ -402,7 +402,7 @@ pub enum Message {
         /// The step.
         step: ChangedKeysStep,
     },
-    /// An administrative command for the receiver, or its reply (`Versions::ADMIN_RELAY`).
+    /// An administrative command for the receiver, or its reply.
     Admin(AdminMessage),
     /// The sender's limits and the sizes of the shards that it leads. Sent with each announcement.
     Usage(Usage),
@@ -420,7 +420,7 @@ pub enum Message {
         /// The replies, in the order of the write channel.
         replies: Vec<SequencerReply>,
     },
-    /// Asks a shard's leader to evict keys (`Versions::EVICTION`).
+    /// Asks a shard's leader to evict keys.
     Evict {
         /// The shard.
         group: GroupId,
@@ -434,7 +434,7 @@ pub enum Message {
         /// The key's hash for each access.
         hashes: Vec<u32>,
     },
-    /// Asks a shard's leader for the changes of a watch (`Versions::WATCHES`).
+    /// Asks a shard's leader for the changes of a watch.
     Pull {
         /// The shard.
         group: GroupId,

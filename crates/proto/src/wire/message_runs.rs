@@ -1,4 +1,4 @@
-//! Runs of forwarded writes and of their replies within one frame (`Versions::RUNS`).
+//! Runs of forwarded writes and of their replies within one frame.
 //!
 //! A message that continues the previous one of its kind omits the header that they share:
 //!

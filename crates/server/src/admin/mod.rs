@@ -27,7 +27,6 @@ use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::limits::{MAX_ADMIN_MESSAGES, MAX_DOCTOR_REQUESTS, MAX_RELAY_WAIT_MS, MAX_RELAYED_COMMANDS};
 use proto::reply::Reply;
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -56,8 +55,6 @@ pub(crate) enum Client {
 /// The node on which [`Admin`] works.
 trait Host {
     fn me(&self) -> NodeId;
-    /// The cluster's protocol version.
-    fn protocol(&self) -> u8;
     /// Whether a member is reachable. `None` if the node is not a member.
     fn is_reachable(&self, node: NodeId) -> Option<bool>;
     /// Runs a command that the policy allows.
@@ -260,9 +257,6 @@ fn check_route(to: NodeId, host: &impl Host) -> Result<(), Reply> {
     let why = match host.is_reachable(to) {
         None => format!("the cluster has no node {to}"),
         Some(false) => format!("node {} cannot reach node {to}", host.me()),
-        Some(true) if host.protocol() < Versions::ADMIN_RELAY => {
-            "nodes relay commands only after all of them have been upgraded".to_owned()
-        }
         Some(true) => return Ok(()),
     };
     Err(Reply::error(format!("UNREACHABLE {why}")))

@@ -6,7 +6,6 @@ use crate::doctor::tests::Cluster;
 
 /// Node 1. It reaches nodes 2 and 3, but not node 4.
 struct Fake {
-    protocol: u8,
     ran: Vec<&'static str>,
     sent: Vec<(NodeId, AdminMessage)>,
     replies: Vec<Reply>,
@@ -15,10 +14,6 @@ struct Fake {
 impl Host for Fake {
     fn me(&self) -> NodeId {
         NodeId(1)
-    }
-
-    fn protocol(&self) -> u8 {
-        self.protocol
     }
 
     fn is_reachable(&self, node: NodeId) -> Option<bool> {
@@ -51,8 +46,7 @@ fn words(line: &str) -> Vec<Bytes> {
 
 impl Test {
     fn new() -> Test {
-        let host =
-            Fake { protocol: Versions::ADMIN_RELAY, ran: Vec::new(), sent: Vec::new(), replies: Vec::new() };
+        let host = Fake { ran: Vec::new(), sent: Vec::new(), replies: Vec::new() };
         Test { admin: Admin::new(u64::MAX), host, now: Mono(0) }
     }
 
@@ -123,17 +117,12 @@ fn a_reply_counts_once_and_only_from_the_node_that_was_asked() {
 }
 
 #[test]
-fn nothing_is_sent_to_an_unknown_node_a_silent_member_or_an_old_cluster() {
+fn nothing_is_sent_to_an_unknown_node_or_a_silent_member() {
     let mut test = Test::new();
     test.relay(9, "QUARTET STATUS");
     test.fails_with("UNREACHABLE the cluster has no node 9");
     test.relay(4, "QUARTET STATUS");
     test.fails_with("UNREACHABLE node 1 cannot reach node 4");
-    test.host.protocol -= 1;
-    test.relay(2, "QUARTET STATUS");
-    test.fails_with("UNREACHABLE nodes relay commands only after");
-    test.ask(Request::Doctor);
-    assert_eq!(test.reports(), ["node_not_inspected node_not_inspected"]);
     assert_eq!(test.requests(), []);
 }
 

@@ -34,10 +34,6 @@ impl Host for NodeHost<'_, '_> {
         self.workers[0].core.node()
     }
 
-    fn protocol(&self) -> u8 {
-        self.workers[0].core.metadata().protocol()
-    }
-
     fn is_reachable(&self, node: NodeId) -> Option<bool> {
         let core = &self.workers[0].core;
         core.metadata().members.contains_key(&node).then(|| core.answers(node))

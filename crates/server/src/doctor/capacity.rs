@@ -16,7 +16,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
         replicas.map(|replica| replica.data_bytes).max().unwrap_or(0)
     };
     let sizes: Vec<u64> = (0..first.shards.len()).map(size_of).collect();
-    let has_no_spare_node = first.replication_factor.is_some_and(|factor| first.hosts().count() <= factor);
+    let has_no_spare_node = first.hosts().count() <= first.replication_factor;
     for status in survey.statuses.values() {
         let gets_all = has_no_spare_node && first.hosts().any(|host| host.id == status.node);
         let is_due = |shard: &usize| gets_all || first.shards[*shard].is_placed_on(status.node);

@@ -61,7 +61,7 @@ fn quorums(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
         };
         let (live, missing): (Vec<u64>, Vec<u64>) = group.voters.iter().copied().partition(can_vote);
         let is_led = group.leader.is_some_and(|leader| first.is_up(leader));
-        if live.len() < quorum(group) && (group.is_exact || !is_led) {
+        if live.len() < quorum(group) {
             let lost = if group.id == GroupId::Metadata { &mut metadata_lost } else { &mut shards_lost };
             lost.add(group.id, missing);
         } else if !is_led {
@@ -136,13 +136,13 @@ fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
         return found.push(Kind::TooFewNodes.finding([], message, action));
     }
     let hosts = first.hosts().count();
-    let wanted = first.replication_factor.filter(|wanted| *wanted <= hosts).unwrap_or(0);
+    let wanted = if first.replication_factor <= hosts { first.replication_factor } else { 0 };
     let [mut single, mut two, mut even, mut short]: [Affected; 4] = Default::default();
     for group in groups {
         match group.voters.len() {
             0 => {}
             1 => single.add(group.id, [group.voters[0]]),
-            2 if group.is_exact => two.add(group.id, group.voters.iter().copied()),
+            2 => two.add(group.id, group.voters.iter().copied()),
             count if count % 2 == 0 && group.id != GroupId::Metadata => even.add(group.id, []),
             count if count < wanted && group.id != GroupId::Metadata => short.add(group.id, []),
             _ => {}
@@ -150,9 +150,7 @@ fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     }
     let planned = "`quartet plan` shows whether replicas are being added";
     let action = match first.nodes.iter().find(|member| member.leaving == "drains") {
-        _ if first.replication_factor.is_some_and(|factor| factor < 3) => {
-            "use three replicas for each shard".to_owned()
-        }
+        _ if first.replication_factor < 3 => "use three replicas for each shard".to_owned(),
         Some(drained) if hosts < 3 => {
             format!("run `quartet drain {} --undo`, or add a node with --join", drained.id)
         }

@@ -1,8 +1,8 @@
 //! The health checks behind `quartet doctor`, `QUARTET DOCTOR` and `GET /admin/doctor`.
 //!
 //! The checks are a pure function of a [`Survey`], which holds the statuses of the members. A node
-//! fills it over its peer links (`crate::admin`). The command line fills it itself while the
-//! cluster has nodes that are too old for that, so both give the same findings.
+//! fills it over its peer links (`crate::admin`). The command line fills it itself if that node
+//! does not reach all others, so both give the same findings.
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
 //! * `nodes`, `groups`, `capacity`, `request_ids`, `security`: the checks.

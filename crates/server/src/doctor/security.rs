@@ -34,9 +34,8 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
 }
 
 fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
-    let with = |has_password| {
-        survey.statuses.values().filter(move |status| status.has_password == Some(has_password))
-    };
+    let with =
+        |has_password| survey.statuses.values().filter(move |status| status.has_password == has_password);
     let open: Vec<u64> = with(false).map(|status| status.node).collect();
     let peers = with(false).flat_map(|status| status.protected_peers.iter().copied());
     let protected: BTreeSet<u64> = with(true).map(|status| status.node).chain(peers).collect();

@@ -17,9 +17,9 @@ pub(super) struct Status {
     #[serde(rename = "directory")]
     pub metadata: Option<Replica>,
     #[serde(rename = "directory_placement")]
-    pub metadata_placement: Option<Placement>,
-    pub replication_factor: Option<usize>,
-    pub has_password: Option<bool>,
+    pub metadata_placement: Placement,
+    pub replication_factor: usize,
+    pub has_password: bool,
     #[serde(default)]
     pub exposed: bool,
     #[serde(default)]
@@ -92,7 +92,6 @@ pub(super) struct Placement {
 
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Replica {
-    pub leader: Option<u64>,
     #[serde(rename = "decided")]
     pub committed: u64,
     pub applied: u64,

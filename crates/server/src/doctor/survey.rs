@@ -27,8 +27,6 @@ pub(super) struct Group {
     pub id: GroupId,
     pub voters: Vec<u64>,
     pub leader: Option<u64>,
-    /// False if the voters are inferred, and may include replicas that do not vote.
-    pub is_exact: bool,
 }
 
 impl Survey {
@@ -56,18 +54,6 @@ impl Survey {
             }
             Ok(_) => drop(self.errors.insert(node, "a different node replied".to_owned())),
             Err(why) => drop(self.errors.insert(node, why)),
-        }
-    }
-
-    /// The inspected nodes whose status does not show whether clients need a password.
-    pub fn unknown_passwords(&self) -> Vec<u64> {
-        self.statuses.values().filter(|status| status.has_password.is_none()).map(|s| s.node).collect()
-    }
-
-    /// Records whether the clients of an inspected node need a password.
-    pub fn set_password(&mut self, node: u64, has_password: bool) {
-        if let Some(status) = self.statuses.get_mut(&node) {
-            status.has_password = Some(has_password);
         }
     }
 
@@ -116,23 +102,14 @@ impl Survey {
             id: GroupId::Shard(number),
             voters: voters(&shard.replicas, &shard.learners),
             leader: shard.leader,
-            is_exact: true,
         });
         shards.chain([self.metadata_group()]).collect()
     }
 
     fn metadata_group(&self) -> Group {
-        let (id, first) = (GroupId::Metadata, self.first());
-        let mut all = std::iter::once(first).chain(self.statuses.values());
-        if let Some(placement) = all.find_map(|status| status.metadata_placement.as_ref()) {
-            let voters = voters(&placement.replicas, &placement.learners);
-            return Group { id, voters, leader: placement.leader, is_exact: true };
-        }
-        // Older nodes do not list its replicas, but count them among those of each member.
-        let shards_on = |node| first.shards.iter().filter(|shard| shard.is_placed_on(node)).count();
-        let members = first.nodes.iter().filter(|member| member.replicas > shards_on(member.id));
-        let leader = self.statuses.values().find_map(|status| status.metadata.as_ref()?.leader);
-        Group { id, voters: members.map(|member| member.id).collect(), leader, is_exact: false }
+        let placement = &self.first().metadata_placement;
+        let voters = voters(&placement.replicas, &placement.learners);
+        Group { id: GroupId::Metadata, voters, leader: placement.leader }
     }
 }
 

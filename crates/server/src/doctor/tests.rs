@@ -93,16 +93,6 @@ fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "{text}");
 }
 
-/// Leaves out the fields that the previous release does not have.
-fn make_old(status: &mut Value) {
-    for field in ["directory_placement", "replication_factor", "has_password"] {
-        status.as_object_mut().expect("an object").remove(field);
-    }
-    for member in status["nodes"].as_array_mut().expect("members") {
-        member.as_object_mut().expect("an object").remove("newest_protocol");
-    }
-}
-
 fn rebuild_shards(status: &mut Value) {
     for shard in 0..2 {
         status["shards"][shard]["rebuilding"] = json!(true);
@@ -123,7 +113,7 @@ fn a_healthy_cluster_has_no_findings() {
     Cluster::of(3).finds(&[]);
     Cluster::of(3).zones("abc").finds(&[]);
     Cluster::of(4).member(4, "leaving", json!("drains")).finds(&[]);
-    Cluster::of(5).all(make_old).finds(&[]);
+    Cluster::of(5).finds(&[]);
     Cluster::of(3).all(|status| status["has_password"] = json!(true)).finds(&[]);
 }
 
@@ -183,18 +173,7 @@ fn the_metadata_group_can_lose_its_quorum_while_all_shards_serve() {
     let cluster = Cluster::placed(5, [&[1, 2, 3], &[1, 2, 3]], &[1, 4, 5]).down(4).down(5);
     let kinds = ["metadata_quorum_lost", "node_down", "node_down"];
     assert_contains(&cluster.finds(&kinds), "because nodes 4, 5 cannot vote");
-    assert_contains(
-        &cluster.all(lose_metadata_leader).all(make_old).finds(&kinds),
-        "because nodes 4, 5 cannot vote",
-    );
-}
-
-#[test]
-fn an_old_cluster_does_not_lose_its_metadata_quorum_with_a_learner() {
-    let cluster = Cluster::of(2).down(2).all(make_old).all(|status| {
-        (0..2).for_each(|shard| status["shards"][shard]["followers"] = json!([2]));
-    });
-    cluster.finds(&["too_few_nodes", "node_down"]);
+    assert_contains(&cluster.all(lose_metadata_leader).finds(&kinds), "because nodes 4, 5 cannot vote");
 }
 
 #[test]
@@ -218,7 +197,6 @@ fn a_node_that_rebuilds_cannot_vote() {
         &cluster.finds(&["quorum_at_risk", "node_rebuilding"]),
         "node 3 is rebuilding its replicas of 2 shards;",
     );
-    cluster.clone().all(make_old).finds(&["quorum_at_risk", "node_rebuilding"]);
     cluster.down(2).finds(&["shard_quorum_lost", "quorum_at_risk", "node_rebuilding", "node_down"]);
     let metadata =
         Cluster::of(3).at(3, |status| (status["rebuilding"], status["directory"]) = (json!(1), Value::Null));
@@ -324,7 +302,6 @@ fn a_zone_must_not_hold_a_majority() {
         &crowded.finds(&["metadata_zone_risk"]),
         "zone a (nodes 1, 4) would stop the metadata group",
     );
-    crowded.all(make_old).finds(&["metadata_zone_risk"]);
     Cluster::placed(6, spread, &[1, 2, 3, 4, 5]).zones("abcabc").finds(&[]);
 }
 
@@ -383,23 +360,15 @@ fn a_node_without_the_password_of_the_others_exposes_all_keys() {
         &cluster.finds(&["password_missing"]),
         "through node 3: a password is set only on nodes 1, 2",
     );
-    let mut survey = cluster.at(3, make_old).survey();
-    finds(&survey, &[]);
-    assert_eq!(survey.unknown_passwords(), [3]);
-    survey.set_password(3, false);
-    finds(&survey, &["password_missing"]);
 }
 
 #[test]
 fn a_rolling_upgrade_shows_nothing_but_mixed_versions() {
     let numbers = Cluster::of(3).at(2, |status| status["version"] = json!("1.1"));
     assert_contains(&numbers.finds(&["mixed_versions"]), "1.1 (protocol 13) on node 2");
-    for old in [1, 2] {
-        let cluster = Cluster::of(3).member(old, "newest_protocol", json!(12)).at(old, make_old);
-        assert_contains(
-            &cluster.finds(&["mixed_versions"]),
-            &format!("info: versions are mixed: 1.0 (protocol 12) on node {old}"),
-        );
+    for new in [1, 2] {
+        let cluster = Cluster::of(3).member(new, "newest_protocol", json!(14));
+        assert_contains(&cluster.finds(&["mixed_versions"]), &format!("1.0 (protocol 14) on node {new}"));
     }
 }
 

@@ -56,7 +56,7 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(30);
 const DISK_WARNING_DELAY: Duration = Duration::from_secs(1);
 /// How long a node that has just started may hold back clients while the cluster upgrades to the
 /// newest protocol version that all members support. A new cluster upgrades almost immediately, and
-/// would reject transactions until then.
+/// would reject the commands of that version until then.
 const MAX_SETTLING: Duration = Duration::from_secs(2);
 /// How often a stopping node checks whether the disk threads have finished.
 const DISK_POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -297,7 +297,7 @@ impl Driver {
                     self.worker.resp.trace().received(&bytes);
                     self.worker.core.step(now, Input::Frame { from, bytes });
                 }
-                LinkEvent::Bootstrap(message) => match (&message.stage, &mut self.bootstrap) {
+                LinkEvent::Bootstrap { message, .. } => match (&message.stage, &mut self.bootstrap) {
                     (Stage::Joining, _) => {
                         self.discovery.handle_join(&message.sender, &mut self.worker.core, links, now);
                     }

@@ -7,6 +7,7 @@
 use node::core::Core;
 use node::resources::status::Status;
 use proto::time::{Mono, Now};
+use proto::versions::Versions;
 use std::time::Duration;
 
 /// How often readiness is checked.
@@ -71,6 +72,9 @@ pub(crate) fn log_reasons(status: &Status) {
     tracing::warn!("{}", waits_for(status));
 }
 
+/// Why a node is not ready while the cluster's protocol version is too old.
+const AWAITS_PROTOCOL: &str = "it has not reached a quorum since the cluster was created or upgraded";
+
 /// Why a node that is not yet a voter in this many groups is not ready.
 fn taking_over(groups: usize) -> String {
     format!("it is not yet a voter in {groups} of the groups that it is taking over (see `quartet plan`)")
@@ -84,6 +88,7 @@ fn catching_up(groups: usize) -> String {
 /// Why a node fails a readiness probe.
 pub(crate) fn reason(core: &Core) -> String {
     match (core.taking_over(), core.catching_up()) {
+        (0, 0) if core.awaits_protocol() => format!("this node is not ready: {AWAITS_PROTOCOL}"),
         (0, 0) => "a shard has no known leader, or this node has not caught up".to_owned(),
         (0, groups) => format!("this node is not ready: {}", catching_up(groups)),
         (groups, _) => format!("this node is not ready: {}", taking_over(groups)),
@@ -116,6 +121,9 @@ fn waits_for(status: &Status) -> String {
         reasons.push(taking_over(status.taking_over));
     } else if status.catching_up > 0 {
         reasons.push(catching_up(status.catching_up));
+    }
+    if status.protocol < Versions::OURS.oldest {
+        reasons.push(AWAITS_PROTOCOL.to_owned());
     }
     if reasons.is_empty() {
         reasons.push("a failover is in progress".to_owned());

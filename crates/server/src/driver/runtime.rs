@@ -23,6 +23,7 @@ use mio::{Events, Interest, Poll, Token, Waker};
 use observe::metrics::Metrics;
 use proto::commands::consistency::Consistency;
 use socket2::{Domain, Socket, Type};
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -49,6 +50,9 @@ pub(crate) struct Runtime {
     pub clock: Clock,
     pub signals: Signals,
     pub links: Links,
+    /// The newest peer protocol version of the nodes that took part in bootstrap, by data directory
+    /// id.
+    pub bootstrap_versions: BTreeMap<u128, u8>,
     pub resp_listener: Option<TcpListener>,
     /// The level ports and the standalone port.
     pub more_listeners: Vec<Listener>,
@@ -142,6 +146,7 @@ impl Runtime {
                 clock: Clock::start(),
                 signals,
                 links,
+                bootstrap_versions: BTreeMap::new(),
                 resp_listener: Some(mio_listener(resp_std)?),
                 more_listeners: more_std
                     .into_iter()

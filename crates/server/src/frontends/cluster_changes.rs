@@ -10,7 +10,6 @@ use metadata::moves::{self, Situation, impact};
 use metadata::settings;
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use proto::ids::NodeId;
-use proto::versions::Versions;
 
 const MEMBER: &str = "use QUARTET MEMBER DRAIN node, KEEP node, REMOVE node [FORCE] or ZONE node name; UNSAFE or DRYRUN may follow DRAIN and REMOVE";
 const PLAN: &str = "use QUARTET PLAN, QUARTET PLAN PAUSE or QUARTET PLAN RESUME";
@@ -40,8 +39,6 @@ pub(crate) enum Rejected {
     Invalid(String),
     /// It would lose a quorum or data, or cannot finish.
     Unsafe(String),
-    /// Not all nodes run a version that supports it.
-    NeedsUpgrade(String),
 }
 
 /// Checks QUARTET MEMBER, QUARTET PLAN or QUARTET SETTINGS with these arguments.
@@ -63,10 +60,6 @@ pub(crate) fn check(
         words.pop();
     }
     let mut changes = parse(&words, argv).map_err(Rejected::Invalid)?;
-    if words[0] == "settings" && metadata.protocol() < Versions::SETTINGS {
-        let why = "cluster settings can be changed only when all nodes run this version; finish the upgrade";
-        return Err(Rejected::NeedsUpgrade(why.to_owned()));
-    }
     let mut warnings = Vec::new();
     for change in &changes {
         if let ChangeOutcome::Rejected(why) = metadata.clone().apply(change) {
@@ -125,7 +118,7 @@ mod tests {
     use proto::ids::ClusterId;
 
     /// Checks `line` against a cluster of three nodes, of which the third is unreachable.
-    fn checked(line: &str, protocol: u8) -> Result<Accepted, Rejected> {
+    fn checked(line: &str) -> Result<Accepted, Rejected> {
         let member = |id: u16| {
             let at = |port| Address::new("127.0.0.1", port);
             BootstrapNode { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
@@ -138,17 +131,19 @@ mod tests {
             shards: 2,
         };
         let mut metadata = MetadataState::genesis(&set);
-        metadata.settings.insert(PROTOCOL_SETTING.to_owned(), protocol.to_string());
+        metadata
+            .settings
+            .insert(PROTOCOL_SETTING.to_owned(), proto::versions::Versions::OURS.newest.to_string());
         let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         check(&argv, &metadata, &Situation { silent: [NodeId(3)].into(), ..Situation::default() })
     }
 
     fn changes(line: &str) -> Vec<Change> {
-        checked(line, Versions::OURS.newest).expect(line).changes
+        checked(line).expect(line).changes
     }
 
     fn invalid(line: &str) -> String {
-        match checked(line, Versions::OURS.newest) {
+        match checked(line) {
             Err(Rejected::Invalid(why)) => why,
             other => panic!("{line}: {other:?}"),
         }
@@ -178,18 +173,12 @@ mod tests {
     fn an_unsafe_change_needs_force_and_a_dry_run_changes_nothing() {
         for order in ["QUARTET MEMBER DRAIN 2", "QUARTET MEMBER REMOVE 2 FORCE"] {
             for line in [order.to_owned(), format!("{order} DRYRUN")] {
-                let answer = checked(&line, Versions::OURS.newest);
+                let answer = checked(&line);
                 assert!(matches!(answer, Err(Rejected::Unsafe(_))), "{line}: {answer:?}");
             }
-            let forced = checked(&format!("{order} UNSAFE"), Versions::OURS.newest).expect(order);
+            let forced = checked(&format!("{order} UNSAFE")).expect(order);
             assert!(forced.changes.len() == 1 && forced.warnings[0].contains("no quorum"), "{forced:?}");
             assert_eq!(changes(&format!("{order} UNSAFE DRYRUN")), []);
         }
-    }
-
-    #[test]
-    fn settings_wait_for_the_end_of_an_upgrade() {
-        let answer = checked("QUARTET SETTINGS REPLICAS 5", Versions::SETTINGS - 1);
-        assert!(matches!(answer, Err(Rejected::NeedsUpgrade(_))), "{answer:?}");
     }
 }

@@ -88,6 +88,7 @@ impl Links {
         let Some(mut link) = self.accepted[at].take() else { return };
         let mut joined = None;
         let mut from = link.peer.as_ref().map(|hello| hello.node);
+        let mut speaks = link.peer.as_ref().map(|hello| hello.speaks.newest);
         let linked = if link.peer.is_some() { Vec::new() } else { self.linked() };
         let me = self.me.node;
         let admission = Admission { me: &self.me, members: &self.members, linked };
@@ -107,6 +108,7 @@ impl Links {
                 |faults, incoming| match incoming {
                     Incoming::Authenticated(hello) => {
                         from = Some(hello.node);
+                        speaks = Some(hello.speaks.newest);
                         joined = Some(hello);
                     }
                     Incoming::Frame(bytes) => {
@@ -118,7 +120,12 @@ impl Links {
                     Incoming::PartOfFrame => {
                         events.push(LinkEvent::Receiving(from.expect("frames follow the handshake")));
                     }
-                    Incoming::Bootstrap(message) => events.push(LinkEvent::Bootstrap(message)),
+                    Incoming::Bootstrap(message) => {
+                        events.push(LinkEvent::Bootstrap {
+                            message,
+                            speaks: speaks.expect("it follows the handshake"),
+                        });
+                    }
                     Incoming::Playground(message) => {
                         events.push(LinkEvent::Playground {
                             from: from.expect("it follows the handshake"),

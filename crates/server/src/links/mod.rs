@@ -104,7 +104,11 @@ pub(crate) enum LinkEvent {
         bytes: Bytes,
     },
     /// A bootstrap message, from any node that has the secret.
-    Bootstrap(Box<BootstrapMessage>),
+    Bootstrap {
+        message: Box<BootstrapMessage>,
+        /// The newest peer protocol version of its sender.
+        speaks: u8,
+    },
     /// A node replied to a fault request.
     FaultReplied {
         /// The node.
@@ -249,14 +253,6 @@ impl Links {
     pub(crate) fn follow(&mut self, metadata: &MetadataState, now: Mono) {
         self.members.set_newest(NodeId(metadata.next_node_id.0.saturating_sub(1)));
         self.set_members(metadata.members.values(), now);
-        self.security.requires_tls = metadata.protocol() >= Versions::ENCRYPTED_LINKS;
-        if self.security.requires_tls {
-            for slot in &mut self.accepted {
-                slot.take_if(|link| {
-                    link.claims().is_some_and(|peer| peer.has_secret && !peer.supports_tls())
-                });
-            }
-        }
     }
 
     fn linked_members(&self) -> impl Iterator<Item = &Hello> {

@@ -20,8 +20,6 @@ const EXPORTER_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 pub(crate) struct LinkSecurity {
     pub(super) secret: Option<Secret>,
     certificates: Arc<Certificates>,
-    /// Whether all members support TLS, so that links without it are rejected.
-    pub(super) requires_tls: bool,
     /// Whether the node was started with a client password.
     pub(super) has_password: bool,
     /// The advertised address of its standalone port.
@@ -34,7 +32,6 @@ impl LinkSecurity {
         LinkSecurity {
             secret,
             certificates,
-            requires_tls: false,
             has_password: config.password.is_some(),
             standalone: config.advertised_standalone(),
         }
@@ -43,8 +40,7 @@ impl LinkSecurity {
     /// Begins one side of a handshake.
     pub(super) fn open(&self, role: Role, hello: Hello, is_loopback: bool) -> Opening {
         let (tls, mut out) = (self.certificates.for_peers(), BytesMut::new());
-        let mut handshake = Handshake::new(role, hello, self.secret.clone(), is_loopback, &mut out);
-        handshake.requires_tls = self.requires_tls || tls.as_ref().is_some_and(|tls| tls.has_ca);
+        let handshake = Handshake::new(role, hello, self.secret.clone(), is_loopback, &mut out);
         Opening { role, handshake, tls, out }
     }
 }

@@ -18,6 +18,7 @@ use metadata::bootstrap::{
 };
 use mio::{Interest, Token};
 use proto::ids::ClusterId;
+use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
 use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::{Disk, DiskError};
@@ -205,7 +206,11 @@ pub(crate) fn before_serving<T>(
         let mut actions = Vec::new();
         for event in link_events.drain(..) {
             match event {
-                LinkEvent::Bootstrap(message) => {
+                LinkEvent::Bootstrap { message, speaks } => {
+                    let versions = &mut runtime.bootstrap_versions;
+                    if versions.len() < MAX_BOOTSTRAP_ADDRESSES || versions.contains_key(&message.sender.id) {
+                        versions.insert(message.sender.id, speaks);
+                    }
                     actions.extend(step(&mut runtime.links, now, Some(*message))?)
                 }
                 LinkEvent::Outdated(message) | LinkEvent::Removed(message) => {

@@ -225,6 +225,11 @@ fn start_cores(
     member: Member,
 ) -> Result<Vec<Core>, ServerError> {
     let mut settings = node::config::Config::new(identity, set, member, crate::os::random::number());
+    // The initial members have the node ids from 1, in the order of the set.
+    settings.initial_versions = (1..)
+        .zip(&settings.bootstrap_set.members)
+        .filter_map(|(node, member)| Some((NodeId(node), *runtime.bootstrap_versions.get(&member.id)?)))
+        .collect();
     settings.memory_limit_bytes = config.memory_limit_bytes;
     settings.cores = config.wanted_cores(settings.bootstrap_set.shards);
     Core::start_all(&settings, disk, runtime.clock.now()).map_err(|error| ServerError::new(error.to_string()))

@@ -114,23 +114,12 @@ impl Contents {
                 shard.together(client.as_ref(), &transaction);
                 Ok(())
             }
-            (Some(LogEntry::Write { action: EntryAction::Commit(part), .. }), _) if entry.fresh => {
-                shard.together(None, &part.transaction);
-                Ok(())
-            }
-            (Some(LogEntry::Write { action: EntryAction::Prepare(part), .. }), _) if entry.fresh => {
-                shard.prepared = Some(part.transaction);
-                Ok(())
-            }
             (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh && part.chunk.is_none() => {
                 let steps = part.writes().cloned().map(Step::Write).collect();
                 shard.prepared = Some(Transaction { steps, ..Transaction::default() });
                 Ok(())
             }
-            (
-                Some(LogEntry::Decided { .. } | LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }),
-                _,
-            ) if entry.fresh => {
+            (Some(LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }), _) if entry.fresh => {
                 shard.outcomes.insert(entry.index);
                 let transaction = shard.prepared.take().unwrap_or_default();
                 shard.together(None, &transaction);

@@ -150,6 +150,11 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
         "no client uses client-side caching; `node/tests/changed_keys.rs` has it",
     ),
     (Family::Messages, "transferring", "all values are small; `node/tests/rules/large_values.rs` has it"),
+    (
+        Family::Messages,
+        "two-phase",
+        "only earlier releases begin one; `node/tests/rules/stored_transactions.rs` has it",
+    ),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
     (Family::Replies, "Invalid", "the workload sends no invalid request"),

@@ -1,7 +1,4 @@
-//! Worlds whose nodes start with an earlier protocol, and the rolling upgrade in some of them.
-//!
-//! Below `Versions::BATCHES`, the client's node drives each cross-shard transaction. During an
-//! upgrade, such transactions overlap with batches.
+//! Worlds whose nodes start with the previous release's protocol, and their rolling upgrade.
 
 use crate::params::Params;
 use crate::world::random::Random;
@@ -13,34 +10,25 @@ use std::fmt;
 /// The time between the restarts of two nodes, and how long each is down.
 const RESTART_INTERVAL_NS: u64 = 250 * MILLISECOND;
 const DOWNTIME_NS: u64 = 50 * MILLISECOND;
-/// The last protocol without a sequencer.
-const LEGACY: u8 = Versions::BATCHES - 1;
 
 /// The peer protocol that the nodes of a world support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// The newest one.
     Newest,
-    /// The last one without a sequencer.
-    Legacy,
-    /// An earlier one at first.
+    /// The previous release's at first.
     Upgraded {
-        /// The earlier version.
-        from: u8,
         /// The upgrade begins after this percentage of the safety phase.
         at_percent: u64,
     },
 }
 
 impl Protocol {
-    /// Draws it, given the world's other parameters. Membership changes need the newest protocol,
-    /// and the traffic checker needs it at the end.
+    /// Draws it. A node that joins or leaves would not take part in the upgrade.
     pub fn draw(random: &mut Random, params: &Params) -> Protocol {
         match random.below(10) {
             _ if params.members.newcomers + params.members.leavers > 0 => Protocol::Newest,
-            0 if !params.checks_traffic => Protocol::Legacy,
-            1 | 2 => Protocol::Upgraded { from: LEGACY, at_percent: random.between(20, 50) },
-            3 => Protocol::Upgraded { from: Versions::PREVIOUS_RELEASE, at_percent: random.between(20, 50) },
+            1..=3 => Protocol::Upgraded { at_percent: random.between(20, 50) },
             _ => Protocol::Newest,
         }
     }
@@ -50,8 +38,7 @@ impl fmt::Display for Protocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Protocol::Newest => Ok(()),
-            Protocol::Legacy => write!(f, ", protocol {LEGACY}"),
-            Protocol::Upgraded { from, .. } => write!(f, ", upgraded from protocol {from}"),
+            Protocol::Upgraded { .. } => write!(f, ", upgraded from protocol {}", Versions::OURS.oldest),
         }
     }
 }
@@ -61,18 +48,13 @@ impl World {
     fn upgrade_begins(&self) -> Instant {
         Instant(match self.params.protocol {
             Protocol::Newest => 0,
-            Protocol::Legacy => u64::MAX,
-            Protocol::Upgraded { at_percent, .. } => self.params.safety_ns / 100 * at_percent,
+            Protocol::Upgraded { at_percent } => self.params.safety_ns / 100 * at_percent,
         })
     }
 
     /// The newest protocol of a node that starts now.
     pub(crate) fn supported_protocol(&self) -> u8 {
-        match self.params.protocol {
-            Protocol::Legacy => LEGACY,
-            Protocol::Upgraded { from, .. } if self.now() < self.upgrade_begins() => from,
-            Protocol::Upgraded { .. } | Protocol::Newest => Versions::OURS.newest,
-        }
+        if self.now() < self.upgrade_begins() { Versions::OURS.oldest } else { Versions::OURS.newest }
     }
 
     /// Schedules the restarts of the upgrade, if the world has one.

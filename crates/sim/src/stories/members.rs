@@ -95,10 +95,8 @@ impl Cluster {
         let mut next = self.schedule.now();
         let is_applied = self.wait(|cluster| {
             let Ok((node, core)) = cluster.asked() else { return false };
-            // The number of replicas is a plain setting before the cluster has the newest version.
-            let is_upgraded = !core.may_raise_version();
             let outcome = core.metadata().clone().apply(change);
-            if is_upgraded && cluster.schedule.now() >= next {
+            if cluster.schedule.now() >= next {
                 next = cluster.schedule.now().after(200 * MILLISECOND);
                 cluster.enqueue(node, Input::Change { change: change.clone() });
             }

@@ -115,17 +115,10 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
             let writes: Vec<String> = transaction.writes().map(write).collect();
             Some(format!("together: {}", writes.join(", ")))
         }
-        LogEntry::Write { action: EntryAction::Prepare(part), .. } => {
-            let writes: Vec<String> = part.transaction.writes().map(write).collect();
-            Some(format!("prepares {}", writes.join(", ")))
-        }
-        LogEntry::Write { action: EntryAction::Commit(part), .. } => {
-            let writes: Vec<String> = part.transaction.writes().map(write).collect();
-            Some(format!("commits {}", writes.join(", ")))
-        }
-        LogEntry::Decided { committed: Some(_), .. } => Some("applies the prepared writes".to_owned()),
-        LogEntry::Decided { committed: None, .. } => Some("drops the prepared writes".to_owned()),
-        LogEntry::Finished { .. } => None,
+        // Only earlier releases begin these transactions.
+        LogEntry::Write { action: EntryAction::Prepare(_) | EntryAction::Commit(_), .. }
+        | LogEntry::Decided { .. }
+        | LogEntry::Finished { .. } => None,
         LogEntry::BatchPrepare { part, .. } => {
             Some(format!("prepares {}", part.writes().map(write).collect::<Vec<_>>().join(", ")))
         }

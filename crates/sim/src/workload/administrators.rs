@@ -17,7 +17,6 @@ use metadata::state::Change;
 use metadata::users::{Edit, Progress, Proposal};
 use node::io::Input;
 use proto::acl::{DEFAULT_USER, User};
-use proto::versions::Versions;
 
 /// How often the server proposes a pending change again, and when it replies UNKNOWN.
 const REPEAT_INTERVAL_NS: u64 = 500 * MILLISECOND;
@@ -108,9 +107,6 @@ impl World {
         }
         let Administrators { random, proposed, .. } = &mut self.administrators;
         let core = random.index(cores.len());
-        if cores[core].metadata().protocol() < Versions::USERS {
-            return;
-        }
         if !proposed.is_empty() && random.chance(1, 4) {
             let change = random.pick(proposed).clone();
             self.note(node, "old-change", || format!("{change:?}"));

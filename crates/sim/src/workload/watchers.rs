@@ -4,7 +4,6 @@
 //! events at the end.
 
 use crate::checkers::watches::Received;
-use crate::faults::upgrade::Protocol;
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -40,7 +39,7 @@ struct Watcher {
 impl World {
     /// Starts the watchers, if the world has some.
     pub(crate) fn begin_watchers(&mut self) {
-        if self.params.watch_history_bytes.is_none() || self.params.protocol == Protocol::Legacy {
+        if self.params.watch_history_bytes.is_none() {
             return;
         }
         let prefix = |text: &'static str| (WatchTarget::Prefix(text.into()), Scope::Prefix(text.into()));

@@ -67,8 +67,7 @@ impl Cores {
     }
 
     fn home(&mut self, connection: ConnectionId) -> usize {
-        let choices = if self.node.cores().all(Core::may_spread_clients) { self.threads.len() } else { 1 };
-        *self.homes.entry(connection).or_insert_with(|| self.random.index(choices))
+        *self.homes.entry(connection).or_insert_with(|| self.random.index(self.threads.len()))
     }
 
     fn wake(&mut self, core: usize, now: Mono) {

@@ -71,7 +71,7 @@ pub(super) fn of_transaction(
 }
 
 /// Appends the steps of one command of a transaction. Returns how their replies are combined.
-pub(super) fn split(
+fn split(
     command: &Command,
     routing: &Routing,
     seed: u64,

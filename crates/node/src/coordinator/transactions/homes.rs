@@ -19,7 +19,6 @@ use proto::limits::MAX_OBSERVED_SCRIPTS;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::script::Script;
-use proto::versions::Versions;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -48,7 +47,6 @@ impl ScriptHash {
             match script.database {
                 Database::MAIN => has_main = true,
                 Database::SCRIPTS => continue,
-                _ if routing.protocol() < Versions::BATCHES => continue,
                 _ if may_leave_its_database(script) => return Some(ScriptHash::Leaving),
                 _ => {}
             }

@@ -5,11 +5,9 @@
 //!   handles the reply.
 //! * `homes` tracks which scripts stay in the shard of their declared keys.
 //! * `hot_keys` tracks the keys that cross-shard scripts are using.
-//! * `legacy` executes cross-shard requests while the cluster is below `Versions::BATCHES`.
 
 pub(super) mod cross_shard;
 pub(super) mod homes;
 pub(super) mod hot_keys;
-pub(crate) mod legacy;
 pub(super) mod plan;
 pub(super) mod sequenced;

@@ -5,7 +5,6 @@
 //! (`cross_shard`).
 
 use super::cross_shard::{self, ONLY_KEY_COMMANDS};
-use super::legacy;
 use crate::coordinator::invalid;
 use crate::coordinator::plan::{Gather, Operation};
 use metadata::routing::Routing;
@@ -16,7 +15,6 @@ use proto::log_entry::EntryAction;
 use proto::ops::{Read, SelectionRead, SelectionWrite, Step, Transaction, Write};
 use proto::script::{Part, Program, Script};
 use proto::slots::slot_of;
-use proto::versions::Versions;
 
 /// The groups to which a transaction or a script goes, and what it does there.
 pub(in crate::coordinator) fn plan(
@@ -28,12 +26,11 @@ pub(in crate::coordinator) fn plan(
     let is_one_group = |slots: &[Slot]| slots.iter().all(|slot| group_of(*slot) == group_of(slots[0]));
     let watches = if let Command::Transaction { watches, .. } = command { &watches[..] } else { &[] };
     let mut slots: Vec<Slot> = watches.iter().map(|watch| slot_of(&watch.key)).collect();
-    let has_sequencer = routing.protocol() >= Versions::BATCHES;
-    let (mut needs_copies, mut is_of_key_space) = (false, false);
+    let mut needs_copies = false;
     for command in commands(command) {
         match command {
             Command::Read { slot, .. } | Command::Write { slot, .. } => {
-                needs_copies |= has_sequencer && sorts_by_other_keys(command);
+                needs_copies |= sorts_by_other_keys(command);
                 slots.push(*slot);
             }
             Command::Script(script) => {
@@ -50,8 +47,7 @@ pub(in crate::coordinator) fn plan(
                 slots.extend(own);
             }
             _ => {
-                needs_copies |= has_sequencer && matches!(command, Command::Scan { .. } | Command::Across(_));
-                is_of_key_space = true;
+                needs_copies |= matches!(command, Command::Scan { .. } | Command::Across(_));
                 slots.extend(routing.map().shards.iter().map(|placement| placement.first_slot));
             }
         }
@@ -60,10 +56,7 @@ pub(in crate::coordinator) fn plan(
     if is_one_group(&slots) {
         return Ok((Gather::Single, vec![(group, Operation::Together(action(program(command, seed)?)))]));
     }
-    match has_sequencer {
-        true => cross_shard::of_transaction(command, needs_copies, routing, seed),
-        false => legacy::plan::plan(command, group, (needs_copies, is_of_key_space), routing, seed),
-    }
+    cross_shard::of_transaction(command, needs_copies, routing, seed)
 }
 
 /// Whether a command is a SORT whose keys are known only when it runs.

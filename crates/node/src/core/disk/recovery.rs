@@ -57,7 +57,6 @@ use proto::ids::{CoreId, GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Sl
 use proto::peer::SnapshotPoint;
 use proto::session::TokenKey;
 use proto::time::Now;
-use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -185,7 +184,7 @@ impl Core {
         let (me, incarnation) = (config.identity.node, config.identity.incarnation);
         let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
         let mut outbox = Outbox::of_core(me, layout);
-        outbox.set_version(metadata.1.protocol().min(Versions::OURS.newest));
+        outbox.set_version(metadata.1.protocol());
         let seed = config.seed.wrapping_add(layout.me.0.into());
         let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
         coordinator.planted = config.planted;
@@ -264,6 +263,7 @@ impl Core {
             config,
         };
         core.configure_eviction();
+        core.coordinator.await_protocol(core.awaits_protocol(), now.mono, &core.routing);
         core
     }
 }

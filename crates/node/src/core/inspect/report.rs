@@ -112,13 +112,14 @@ impl Core {
 
     /// Whether no local replica is being rebuilt, the node votes in the groups that it takes over
     /// (`takeover`), and every group has a known, reachable leader. A local leader must also be
-    /// serving.
+    /// serving, and the cluster must use a protocol version of this build.
     pub(in crate::core) fn serves_every_shard(&self) -> bool {
         let led = |group: GroupId| {
             self.routing.group_leader(group).is_some_and(|(_, leader)| leader == self.me)
                 || self.announced_leader(group).is_some()
         };
-        self.are_replicas_ready()
+        !self.awaits_protocol()
+            && self.are_replicas_ready()
             && self.cores[1..].iter().all(|core| core.report.is_ready)
             && self.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
     }

@@ -196,7 +196,8 @@ impl Core {
         };
         let group = GroupId(id as u32);
         if !self.layout.has(group) {
-            // Before `Versions::CORES`, all replies reach the first worker.
+            // The previous release replies to the first worker until its cluster has reached
+            // version 12.
             return self.outbox.post(self.layout.core_of(group), WorkerMessage::Message(sender, reply));
         }
         let catch_up = &mut self.replica_changes.catch_up;

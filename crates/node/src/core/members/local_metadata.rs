@@ -16,7 +16,6 @@ use proto::eviction::EvictionSettings;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::key_events::{self, KeyEvents};
 use proto::peer::Message;
-use proto::versions::Versions;
 use storage::metadata_copy;
 
 impl Core {
@@ -81,7 +80,7 @@ impl Core {
             let message = outdated(used, spoken);
             return self.out.push(Output::Fatal { message });
         }
-        self.outbox.set_version(used.min(Versions::OURS.newest));
+        self.outbox.set_version(used);
         if self.layout.is_first() {
             self.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone())));
         }
@@ -93,6 +92,7 @@ impl Core {
             self.key_events = key_events(&state);
             self.metadata = state;
             self.configure_eviction();
+            self.coordinator.await_protocol(self.awaits_protocol(), self.now.mono, &self.routing);
             if self.layout.is_first() {
                 self.housekeeping(metadata_copy::store_ops(index, &self.metadata.encode()));
                 self.out.push(Output::MembersChanged);
@@ -100,18 +100,15 @@ impl Core {
         }
     }
 
-    /// Applies the metadata's memory limit and eviction policy. A restored cluster has the settings
-    /// before it has the protocol version for them.
+    /// Applies the metadata's memory limit and eviction policy.
     pub(in crate::core) fn configure_eviction(&mut self) {
-        if self.metadata.protocol() >= Versions::EVICTION {
-            let (settings, own_limit) =
-                (EvictionSettings::of(&self.metadata.settings), self.config.memory_limit_bytes);
-            let old_limit = self.memory.limit_bytes();
-            self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx));
-            if self.memory.limit_bytes() != old_limit && self.has_oversized_history() {
-                self.resize_histories();
-                self.eviction.postpone(self.now.mono);
-            }
+        let (settings, own_limit) =
+            (EvictionSettings::of(&self.metadata.settings), self.config.memory_limit_bytes);
+        let old_limit = self.memory.limit_bytes();
+        self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx));
+        if self.memory.limit_bytes() != old_limit && self.has_oversized_history() {
+            self.resize_histories();
+            self.eviction.postpone(self.now.mono);
         }
     }
 

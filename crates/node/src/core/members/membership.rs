@@ -17,6 +17,7 @@
 use crate::core::disk::recovery::empty_machine;
 use crate::core::members::catch_up::CatchUp;
 use crate::core::members::forced_recovery;
+use crate::core::members::protocol_version::VersionProposer;
 use crate::core::members::takeover::Takeover;
 use crate::core::{Core, Purpose};
 use crate::event::Event;
@@ -29,7 +30,7 @@ use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::StateMachine;
 use metadata::capacity::Capacities;
 use metadata::moves::{Planned, Situation, plan};
-use metadata::state::{Change, MetadataState, PROTOCOL_SETTING};
+use metadata::state::{Change, MetadataState};
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::peer::Message;
 use proto::time::Mono;
@@ -39,8 +40,6 @@ use storage::log::Record;
 
 /// How often the metadata leader plans moves.
 const PLAN_INTERVAL: Duration = Duration::from_millis(500);
-/// How often the metadata leader proposes the next protocol version.
-const RAISE_VERSION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a node waits before it restarts for a forced recovery.
 const FORCED_RECOVERY_DELAY: Duration = Duration::from_secs(1);
 
@@ -54,8 +53,7 @@ pub(in crate::core) struct ReplicaChanges {
     planned: Mono,
     /// Whether this node was asked to leave the cluster (`self_removal`).
     pub(in crate::core) is_to_leave: bool,
-    /// When this node last proposed the next protocol version.
-    raised: Mono,
+    pub(in crate::core) version_proposer: VersionProposer,
     /// Since when each silent node has been silent.
     silent_since: BTreeMap<NodeId, Mono>,
     /// Since when a forced recovery has been pending on this node.
@@ -85,6 +83,7 @@ impl Core {
     pub(in crate::core) fn reconcile_cluster(&mut self) {
         self.restart_for_forced_recovery();
         self.leave_if_empty();
+        self.raise_version();
         self.plan_members();
     }
 
@@ -271,10 +270,6 @@ impl Core {
         let now = self.now.mono;
         let leads = self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves);
         self.note_silence();
-        if leads && now - self.replica_changes.raised >= RAISE_VERSION_INTERVAL {
-            self.replica_changes.raised = now;
-            self.raise_version();
-        }
         if !leads || now - self.replica_changes.planned < PLAN_INTERVAL || !self.config.moves_replicas {
             return;
         }
@@ -283,40 +278,6 @@ impl Core {
             self.events.push(Event::MovePlanned { why: planned.why });
             self.propose_to_metadata(&planned.change);
         }
-    }
-
-    /// Proposes the next protocol version, if every member supports it.
-    fn raise_version(&mut self) {
-        if self.can_raise_version() {
-            let (name, value) = (PROTOCOL_SETTING.to_owned(), (self.metadata.protocol() + 1).to_string());
-            self.propose_to_metadata(&Change::Setting { name, value });
-        }
-    }
-
-    /// Whether every member supports a newer protocol version than the cluster uses.
-    fn can_raise_version(&self) -> bool {
-        // Earlier versions may keep a removed node as a member. It will never announce its version,
-        // and neither will a replaced node.
-        let membership = &self.metadata.membership;
-        let is_gone = |node: NodeId| {
-            membership.removed.contains(&node) && !membership.has_replicas(node)
-                || self.metadata.is_replaced(node)
-        };
-        let mut members = self.metadata.members.keys();
-        self.may_raise_version() && members.all(|node| self.spoken_by(*node).is_some() || is_gone(*node))
-    }
-
-    /// Whether every member supports the next protocol version or has not announced its version.
-    pub fn may_raise_version(&self) -> bool {
-        let next = self.metadata.protocol() + 1;
-        let is_gone = |node: NodeId| self.metadata.is_replaced(node) && !self.answers(node);
-        let mut members = self.metadata.members.keys();
-        members.all(|node| self.spoken_by(*node).is_none_or(|newest| newest >= next) || is_gone(*node))
-    }
-
-    /// The newest protocol version that a member supports, if it has announced one.
-    fn spoken_by(&self, node: NodeId) -> Option<u8> {
-        if node == self.me { Some(self.config.speaks) } else { self.peers.speaks(node) }
     }
 
     /// Records which nodes are silent, and since when.

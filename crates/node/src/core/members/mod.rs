@@ -2,6 +2,7 @@
 //!
 //! * `local_metadata`: the local copy of the cluster metadata.
 //! * `membership`: adding and removing replicas to match the shard map.
+//! * `protocol_version`: raising the cluster's peer protocol version.
 //! * `replicas`: rebuilding replicas that have lost or diverged state.
 //! * `forced_recovery`: restarting a group after permanent quorum loss.
 //! * `self_removal`, `takeover`: removal of a drained node, and readiness of a replacement node.
@@ -12,6 +13,7 @@ pub(super) mod catch_up;
 pub(super) mod forced_recovery;
 pub(super) mod local_metadata;
 pub(super) mod membership;
+pub(super) mod protocol_version;
 mod replicas;
 mod self_removal;
 pub(super) mod takeover;

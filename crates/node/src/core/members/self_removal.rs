@@ -16,10 +16,13 @@ impl Core {
     /// Handles a metadata change requested on this node.
     pub(in crate::core) fn request_change(&mut self, change: &Change) {
         match *change {
-            Change::Remove { node, force: false }
-                if self.answers(node) && self.routing.protocol() >= Versions::LEAVES_ITSELF =>
-            {
+            Change::Remove { node, force: false } if self.answers(node) => {
                 self.outbox.send(node, Message::ProposeMetadata { change: change.encode() });
+            }
+            // The effect of a setting depends on the version under which it is applied.
+            Change::Setting { .. } | Change::Settings(_) | Change::Users(_) if self.awaits_protocol() => {
+                self.propose_version(Versions::OURS.oldest);
+                self.propose_to_metadata(change);
             }
             _ => self.propose_to_metadata(change),
         }

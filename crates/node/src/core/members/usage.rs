@@ -7,12 +7,11 @@ use crate::core::Core;
 use metadata::capacity::{Capacities, Capacity};
 use proto::ids::NodeId;
 use proto::peer::{Message, Usage};
-use proto::versions::Versions;
 
 impl Core {
     /// Sends this node's report to every peer.
     pub(in crate::core) fn report_usage(&mut self) {
-        if !self.config.reports_usage || self.metadata.protocol() < Versions::USAGE {
+        if !self.config.reports_usage {
             return;
         }
         let above_reserve = |free: u64| free.saturating_sub(self.config.disk_reserve_bytes);
@@ -47,11 +46,6 @@ impl Core {
 
     /// The last reports.
     pub(in crate::core) fn capacities(&self) -> Capacities {
-        // A new cluster reaches the protocol version with reports within a second.
-        let will_report = self.metadata.protocol() >= Versions::USAGE || self.may_raise_version();
-        Capacities {
-            needs_reports: self.config.reports_usage && will_report,
-            ..self.replica_changes.capacities.clone()
-        }
+        Capacities { needs_reports: self.config.reports_usage, ..self.replica_changes.capacities.clone() }
     }
 }

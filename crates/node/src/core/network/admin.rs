@@ -8,15 +8,10 @@ use crate::io::Output;
 use proto::admin::AdminMessage;
 use proto::ids::NodeId;
 use proto::peer::Message;
-use proto::versions::Versions;
 
 impl Core {
     pub(in crate::core) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
-        // A node of an earlier version would reject the whole frame. A node that sent a request is
-        // new enough, even if the local metadata does not show the new version yet.
-        let is_understood = self.metadata.protocol() >= Versions::ADMIN_RELAY
-            || matches!(message, AdminMessage::Reply { .. });
-        if is_understood && self.metadata.members.contains_key(&to) {
+        if self.metadata.members.contains_key(&to) {
             self.outbox.send(to, Message::Admin(message));
         }
     }

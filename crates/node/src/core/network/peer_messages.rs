@@ -273,14 +273,8 @@ impl Core {
         self.dirty.insert(id);
     }
 
-    /// A step of a cross-shard transaction without a sequencer.
+    /// A step of a cross-shard transaction that an earlier release began.
     fn two_phase_step(&mut self, from: NodeId, id: GroupId, step: TwoPhaseStep) {
-        if let TwoPhaseStep::Answered { id, participant, outcome, dots } = step {
-            if (id.coordinator, id.incarnation) == (self.coordinator.me, self.config.identity.incarnation) {
-                self.coordinator.participant_answered(&id, participant, outcome, &dots);
-            }
-            return;
-        }
         // The sender retries if it needs a reply.
         let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
         if let Some((to, answer)) = group.two_phase_step(from, step) {

@@ -6,7 +6,6 @@ use crate::siblings::Layout;
 use crate::siblings::messages::{NodeView, Report, WorkerBatch, WorkerMessage};
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::time::{Mono, Now};
-use proto::versions::Versions;
 
 /// Frames that the first worker holds back, and since when.
 pub(in crate::core) type HeldFrames = Option<(Mono, Vec<Output>)>;
@@ -24,12 +23,6 @@ impl Core {
         self.layout
     }
 
-    /// Whether workers other than the first may have clients. Earlier versions would treat all
-    /// coordinators of a node as one.
-    pub fn may_spread_clients(&self) -> bool {
-        self.routing.protocol() >= Versions::CORES
-    }
-
     pub(in crate::core) fn receive_worker_batch(
         &mut self,
         now: Now,
@@ -45,9 +38,6 @@ impl Core {
                 WorkerMessage::Message(sender, message) => self.message_of_peer(sender, message),
                 WorkerMessage::Reads(reads) => self.sibling_reads.arrived.push((from, reads)),
                 WorkerMessage::ReadResults(found) => self.found_at_sibling(from, found),
-                WorkerMessage::Program(worker_message) => self.with_coordinator(|coordinator, ctx| {
-                    coordinator.program_letter(from, worker_message, ctx)
-                }),
                 WorkerMessage::Lending(message) => self.lending_message(from, message),
                 WorkerMessage::Input(input) => self.step(now, *input),
                 WorkerMessage::Leader(group, term, node) if self.layout.is_first() => {

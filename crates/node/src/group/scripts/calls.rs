@@ -1,6 +1,6 @@
 //! Executes the commands that a script calls, with Redis's rules for scripts.
 
-use super::{ELSEWHERE, KEY_SPACE, Run};
+use super::{ELSEWHERE, Run};
 use crate::group::script_server_commands;
 use crate::restore::{self, Restore};
 use crate::state_machine::dump;
@@ -14,7 +14,7 @@ use proto::ops::Step;
 use proto::reply::Reply;
 use proto::script::{Budget, Data, Script};
 use proto::subscribers::ToSubscribers;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use proto::versions::UPGRADE_INCOMPLETE;
 
 /// The data as one script of a program sees it.
 pub(super) struct ScriptData<'a, 'b> {
@@ -57,22 +57,14 @@ impl<'a, 'b> ScriptData<'a, 'b> {
     }
 
     fn run_command(&mut self, mut command: Command) -> Reply {
-        if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
+        if command.protocol() > self.run.sandbox.protocol {
             return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
         if !self.run.has(command.slots()) {
-            // The coordinator must be prepared to send the script on to the sequencer.
-            let has_sequencer = self.run.sandbox.protocol >= Versions::BATCHES;
-            if command.slots().is_none() && !has_sequencer {
-                return Reply::error(format!("ERR {KEY_SPACE}"));
-            }
-            if self.script.database != Database::MAIN && !has_sequencer {
-                return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
-            }
             self.run.is_elsewhere = true;
             return Reply::error(ELSEWHERE);
         }
-        command.revise(self.run.sandbox.protocol);
+        command.revise();
         let Some(step) = command.into_step() else {
             return Reply::error(NOT_ALLOWED);
         };

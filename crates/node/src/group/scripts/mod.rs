@@ -14,7 +14,7 @@
 
 mod calls;
 
-use super::{script_costs, script_replies};
+use super::script_costs;
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::{Cause, apply_split};
 use crate::state_machine::types::keys::too_large;
@@ -38,7 +38,6 @@ use proto::ops::{
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::stream_id::StreamId;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::{Item, ShardState, Value};
@@ -216,7 +215,7 @@ impl Sandbox {
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
                         run.work = work;
-                        script_replies::for_protocol(reply, run.sandbox.protocol)
+                        reply
                     }
                     (Part::Script(_), None) => {
                         return Err(Reply::error("ERR scripting is not enabled on this node"));
@@ -397,9 +396,6 @@ impl Run<'_> {
                 let names = names.ok_or_else(|| self.exceed(MAX_SCRIPT_KEY_BYTES))?;
                 self.look_at(&names);
             }
-            None if is_on_numbered_database(step) && self.sandbox.protocol < Versions::BATCHES => {
-                return Err(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
-            }
             None => {
                 self.uses_numbered_database |= is_on_numbered_database(step);
                 self.uses_unnamed_keys = true;
@@ -522,7 +518,7 @@ mod tests {
         };
         let program =
             Program { watches: Vec::new(), parts: vec![Part::Script(script)], is_transaction: false };
-        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), Versions::OURS.newest);
+        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), proto::versions::Versions::OURS.newest);
         sandbox.run(&program, &mut Some(Box::new(interpreter)), &SubscriberCounts::default(), None);
         sandbox.is_after(1)
     }

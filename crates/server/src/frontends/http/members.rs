@@ -85,7 +85,6 @@ pub(super) async fn order(
             let detail = format!("{why}. Nothing was changed; `allow_unsafe` skips this check");
             Problem::new(StatusCode::CONFLICT, "unsafe", detail)
         }
-        Rejected::NeedsUpgrade(why) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "needs_upgrade", why),
     })?;
     let status = if accepted.is_dry_run { StatusCode::OK } else { StatusCode::ACCEPTED };
     Ok((status, [(header::CONTENT_TYPE, "application/json")], accepted.as_json().to_string()).into_response())

@@ -51,7 +51,7 @@ pub(super) async fn settings(Extension(caller): Extension<Caller>) -> Result<Res
     (status = 403, description = "The user may not do this, code `forbidden`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "The change would lose a quorum; code `unsafe`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "The node is starting or stopping (code `not_ready`), or some nodes run an earlier version (code `needs_upgrade`)", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn change_settings(
     Extension(caller): Extension<Caller>,

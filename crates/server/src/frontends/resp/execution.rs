@@ -8,7 +8,7 @@ use super::commands::transactions::Queued;
 use super::commands::{
     acl, cluster, cluster_settings, connection_commands, debug, pubsub, server_commands, standalone,
 };
-use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
+use super::connection::dispatch::{CommandMeta, Dispatch};
 use super::connection::pipeline::{Pending, ReplyTransform};
 use super::connection::rejected::Setting;
 use super::connection::{Awaited, Connection, ParsedCommand, ReplyMode};
@@ -22,12 +22,11 @@ use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
 use proto::commands::{
     AclCommand, ConnectionCommand, Family, Meta, ParsedRequest, Row, ScriptCommand, ServerCommand,
-    StoredCall, TransactionCommand, lookup, parse_request_in, resolve, table,
+    StoredCall, lookup, parse_request_in, resolve, table,
 };
 use proto::ids::RequestId;
 use proto::reply::Reply;
 use proto::time::Now;
-use proto::versions::Versions;
 use proto::watch::WatchRequest;
 use std::time::{Duration, Instant};
 
@@ -203,14 +202,6 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         let row = &table()[meta.row];
-        if is_new(row)
-            && let Some(rejection) = upgrade_required(core)
-        {
-            // Commands pipelined after a rejected MULTI must not run outside a transaction.
-            connection.session.transaction.begin(connection.session.database, is_multi(row));
-            connection.session.transaction.abort();
-            return Dispatch::Reply(rejection);
-        }
         if let Some(rejection) = connection.rejection.take() {
             // EXEC must not apply the other commands without this one.
             connection.session.transaction.abort();
@@ -345,15 +336,6 @@ impl RespFrontend {
                 return Dispatch::Reply(rejection);
             }
         };
-        if parsed.request.command.protocol() > Versions::FIRST
-            && let Some(rejection) = upgrade_required(core)
-        {
-            match &mut parsed.request.command {
-                // Only database 0 exists before the upgrade.
-                command @ Command::FlushMain => *command = Command::FlushAll,
-                _ => return Dispatch::Reply(rejection),
-            }
-        }
         if let Some(mut watch) = WatchRequest::of(&parsed.request.command) {
             connection.restrict_watch(&mut watch, &table()[meta.row], argv);
             parsed.request.command = Command::Changes(watch);
@@ -453,9 +435,9 @@ impl RespFrontend {
         now: Now,
     ) -> Result<RequestId, Reply> {
         if let Some(account) = &connection.session.account {
-            account.sign(&mut parsed.request, || core.metadata().protocol());
+            account.sign(&mut parsed.request);
         }
-        parsed.request.command.revise(core.routing().protocol());
+        parsed.request.command.revise();
         parsed.request.orders_writes = connection.port.standalone.is_some();
         parsed.request.touches = match table()[meta.row].name {
             "touch" => true,
@@ -528,14 +510,4 @@ impl Connection {
     pub(super) fn queue_known(&mut self, reply: Reply) -> Reply {
         self.session.transaction.queue(Queued::Known(reply), &[])
     }
-}
-
-/// Whether a command that reaches the core later, or never, needs a feature that earlier versions
-/// lack. EXEC and DISCARD do not: their reply depends on the result of MULTI.
-fn is_new(row: &Row) -> bool {
-    is_multi(row) || matches!(row.family, Family::Scripts(_) | Family::Subscription(_))
-}
-
-fn is_multi(row: &Row) -> bool {
-    matches!(row.family, Family::Transaction(TransactionCommand::Multi))
 }

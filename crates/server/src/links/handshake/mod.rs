@@ -8,7 +8,7 @@
 //!
 //! dialler  → Hello                   identity, purpose, a nonce
 //!          ← Hello      accepter
-//!          ⇄ TLS 1.3                 if both have a secret and support it
+//!          ⇄ TLS 1.3                 if both have a secret
 //!          → Verdict                 its proof; whether it accepts the other
 //!          ← Verdict    accepter     its proof; whether it accepts the other
 //! ```
@@ -17,6 +17,9 @@
 //! could test guesses of the secret. Without a secret the proofs are empty, and both sides require
 //! a loopback connection. A rejection carries a message that both sides log. Some kinds stop the
 //! rejected node, so they take effect only with a valid proof.
+//!
+//! A dialler of an unsupported older release gets a rejection, so that both logs name the ways to
+//! upgrade.
 //!
 //! Invariants:
 //!
@@ -88,11 +91,6 @@ impl Hello {
         postcard::to_stdvec(&(self, self.has_password, &self.standalone))
             .expect("writing to memory cannot fail")
     }
-
-    /// Whether the node encrypts its links with peers that do so too.
-    pub(super) fn supports_tls(&self) -> bool {
-        self.has_secret && self.speaks.newest >= Versions::ENCRYPTED_LINKS
-    }
 }
 
 /// Why one side rejects the other.
@@ -163,6 +161,13 @@ impl fmt::Display for HandshakeError {
             HandshakeError::Malformed(what) => {
                 write!(f, "{what}; check that no client connects to the peer port")
             }
+            HandshakeError::Version(version) if *version < Versions::OURS.oldest => {
+                let oldest = Versions::OURS.oldest;
+                write!(
+                    f,
+                    "incompatible peer protocol: the older node supports up to version {version}, and the newer one needs {oldest}; either stop all nodes and start the newer release on all of them, or first upgrade node by node to release e636056 and wait until `quartet status --json` shows \"protocol\":{oldest}"
+                )
+            }
             HandshakeError::Version(version) => {
                 write!(
                     f,
@@ -205,8 +210,6 @@ pub(crate) struct Handshake {
     theirs: Option<(Hello, Vec<u8>)>,
     secret: Option<Secret>,
     is_loopback: bool,
-    /// Whether a peer with a secret must use TLS.
-    pub(super) requires_tls: bool,
     channel: Channel,
 }
 
@@ -227,16 +230,7 @@ impl Handshake {
         out: &mut BytesMut,
     ) -> Handshake {
         let (our_bytes, channel) = (ours.encode(), Channel::Plain);
-        let handshake = Handshake {
-            role,
-            ours,
-            our_bytes,
-            theirs: None,
-            secret,
-            is_loopback,
-            requires_tls: false,
-            channel,
-        };
+        let handshake = Handshake { role, ours, our_bytes, theirs: None, secret, is_loopback, channel };
         if role == Role::Dialler {
             put(out, HELLO, &handshake.our_bytes);
         }
@@ -308,38 +302,44 @@ impl Handshake {
         let (theirs, rest): (Hello, _) = decode(&payload)?;
         let (has_password, standalone) = postcard::from_bytes(rest).unwrap_or_default();
         let theirs = Hello { has_password, standalone, ..theirs };
-        if !Versions::OURS.overlaps(theirs.speaks) {
+        let is_supported = Versions::OURS.overlaps(theirs.speaks);
+        let is_too_old = theirs.speaks.newest < Versions::OURS.oldest;
+        if !(is_supported || is_too_old && self.role == Role::Accepter) {
             return Err(HandshakeError::Version(theirs.speaks.newest));
         }
         if self.role == Role::Accepter {
             self.ours.purpose = theirs.purpose;
+            if is_too_old {
+                // The peer reads the rejection only after a hello with one of its own versions.
+                self.ours.speaks.oldest = theirs.speaks.newest;
+            }
             self.our_bytes = self.ours.encode();
             put(out, HELLO, &self.our_bytes);
         }
-        let (mismatch, uses_tls) =
-            (self.mismatch(&theirs), self.ours.supports_tls() && theirs.supports_tls());
+        let mismatch = self.mismatch(&theirs);
         self.theirs = Some((theirs, payload));
         if mismatch.is_some() {
             return self.send_verdict(mismatch, false, out);
         }
-        if uses_tls {
+        if self.secret.is_some() {
             self.channel = Channel::AwaitsTls;
             return Ok(());
         }
         self.send_first_verdict(wanted, out)
     }
 
-    /// The rejection if the connection cannot be protected as required.
+    /// The rejection if the peer is too old, or the connection cannot be protected as required.
     fn mismatch(&self, theirs: &Hello) -> Option<Rejection> {
+        if theirs.speaks.newest < Versions::OURS.oldest {
+            let message = HandshakeError::Version(theirs.speaks.newest).to_string();
+            return Some(Rejection { kind: RejectionKind::Retry, message });
+        }
         let message = match (self.secret.is_some(), theirs.has_secret) {
             (true, false) | (false, true) => {
                 "one of the two nodes has no cluster secret; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
             }
             (false, false) if !self.is_loopback => {
                 "without a cluster secret only peers on the same machine are accepted; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
-            }
-            (true, true) if self.requires_tls && !theirs.supports_tls() => {
-                "this cluster requires encrypted links, which one of the two nodes does not support; upgrade the older node"
             }
             _ => return None,
         };
@@ -428,8 +428,8 @@ fn take(buffer: &mut BytesMut) -> Result<Option<(u8, Vec<u8>)>, HandshakeError> 
         return Ok(None);
     }
     // A newer build's messages are parsed as far as this build understands them. Its hello shows
-    // whether the two have a version in common.
-    if buffer[4] < Versions::OURS.oldest {
+    // whether the two have a version in common. The first release has another hello.
+    if buffer[4] < Versions::FIRST {
         return Err(HandshakeError::Version(buffer[4]));
     }
     let length = usize::from(u16::from_le_bytes([buffer[6], buffer[7]]));

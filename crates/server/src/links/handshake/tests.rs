@@ -95,19 +95,41 @@ fn neighbouring_steps_of_a_rotation_connect() {
 }
 
 #[test]
-fn an_earlier_release_connects_in_plaintext_until_tls_is_required() {
-    let earlier = Versions { newest: Versions::ENCRYPTED_LINKS - 1, ..Versions::OURS };
+fn an_older_release_is_rejected_with_both_ways_to_upgrade() {
+    let names_both =
+        |text: &str| text.contains("stop all nodes") && text.contains("node by node to release e636056");
+    let older = Versions { oldest: Versions::FIRST, newest: Versions::OURS.oldest - 1 };
+    for secret in [None, Some("s")] {
+        let (mut sent, mut out) = (BytesMut::new(), BytesMut::new());
+        side(Role::Dialler, secret, older, true, &mut sent);
+        sent[4] = older.newest;
+        let mut accepter = side(Role::Accepter, secret, Versions::OURS, true, &mut out);
+        let error = accepter.receive(&mut sent.clone(), |_| None, &mut out).expect_err("it is too old");
+        assert!(names_both(&error.to_string()), "{error}");
+
+        // What the older release reads, in plaintext.
+        let mut next = || take(&mut out).expect("it is valid").expect("it is complete").1;
+        assert!(decode::<Hello>(&next()).expect("a hello").0.speaks.overlaps(older));
+        let rejection = decode::<Verdict>(&next()).expect("a verdict").0.rejection.expect("a rejection");
+        assert!(names_both(&rejection.message), "{rejection:?}");
+
+        // The first release has the version 4.
+        sent[4] = 4;
+        let mut accepter = side(Role::Accepter, secret, Versions::OURS, true, &mut out);
+        let error = accepter.receive(&mut sent, |_| None, &mut out).expect_err("it is too old");
+        assert!(names_both(&error.to_string()), "{error}");
+    }
+}
+
+#[test]
+fn the_previous_release_connects() {
+    let previous = Versions { oldest: Versions::FIRST, newest: Versions::OURS.oldest };
     for old_role in [Role::Dialler, Role::Accepter] {
-        for requires_tls in [false, true] {
-            let mut out = BytesMut::new();
-            let sides = [Role::Dialler, Role::Accepter].map(|role| match role == old_role {
-                true => side(role, Some("a"), earlier, false, &mut out),
-                false => {
-                    Handshake { requires_tls, ..side(role, Some("b,a"), Versions::OURS, false, &mut out) }
-                }
-            });
-            assert_eq!(is_linked(&run(sides, out, [[1; 32], [2; 32]], everyone)), !requires_tls);
-        }
+        let mut out = BytesMut::new();
+        let sides = [Role::Dialler, Role::Accepter].map(|role| {
+            side(role, Some("s"), if role == old_role { previous } else { Versions::OURS }, false, &mut out)
+        });
+        assert!(is_linked(&run(sides, out, [[1; 32]; 2], everyone)));
     }
 }
 

@@ -59,8 +59,6 @@ pub(super) fn verify_with_own_ca(contents: &Contents) -> Result<(), FileError> {
 pub(crate) struct PeerTls {
     dialler: Arc<ClientConfig>,
     accepter: Arc<ServerConfig>,
-    /// Whether peers need a certificate of the operator's CA.
-    pub has_ca: bool,
 }
 
 impl PeerTls {
@@ -93,7 +91,7 @@ impl PeerTls {
             .with_client_cert_verifier(client_verifier(ca, false)?)
             .with_cert_resolver(identity);
         accepter.send_tls13_tickets = 0;
-        Ok(PeerTls { dialler: Arc::new(dialler), accepter: Arc::new(accepter), has_ca: ca.is_some() })
+        Ok(PeerTls { dialler: Arc::new(dialler), accepter: Arc::new(accepter) })
     }
 
     /// Begins the handshake of the end that connected.

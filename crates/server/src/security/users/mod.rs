@@ -22,7 +22,6 @@ use proto::command::{Command, Request};
 use proto::database::Database;
 use proto::limits::MAX_LOGIN_WAIT_MS;
 use proto::printable::escape;
-use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
@@ -49,7 +48,7 @@ impl Account {
 
     /// Makes a request this user's: its request ID, and its scripts.
     #[inline]
-    pub(crate) fn sign(&self, request: &mut Request, core_protocol: impl FnOnce() -> u8) {
+    pub(crate) fn sign(&self, request: &mut Request) {
         if let Some(id) = &mut request.client {
             scope_request_id(self.user.name(), id);
         }
@@ -59,7 +58,7 @@ impl Account {
             _ => return,
         };
         // Without restrictions, the rights only name the user for the audit log.
-        if self.is_unrestricted && (self.user.name() == DEFAULT_USER || core_protocol() < Versions::USERS) {
+        if self.is_unrestricted && self.user.name() == DEFAULT_USER {
             return;
         }
         for command in commands {

@@ -129,9 +129,7 @@ impl World {
             (0..self.nodes()).filter(|node| self.serving_process(*node).is_some()).collect();
         // A graceful stop that began in the safety phase is still a fault.
         let is_possible = self.stopping_nodes() == 0
-            && serving.iter().all(|node| {
-                self.has_sequencer(*node) && !self.is_ahead_of_clock(*node) && !self.is_behind_clock(*node)
-            });
+            && serving.iter().all(|node| !self.is_ahead_of_clock(*node) && !self.is_behind_clock(*node));
         let (round_ns, last_batch) = (self.round_ns(), self.checkers.batches() + BATCHES);
         let Some(all) = self.transacting.as_mut().filter(|_| is_possible && self.params.shards > 1) else {
             return false;

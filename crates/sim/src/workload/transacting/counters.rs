@@ -68,7 +68,7 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
             let body = draw.atomically("read", &reads);
             read(draw, body, "linearizable")
         }
-        4 | 5 if draw.has_sequencer => {
+        4 | 5 => {
             let level = draw.strong_level();
             read(draw, request(&format!("MGET@{level} {}", COUNTERS.join(" "))), level)
         }

@@ -32,7 +32,6 @@ use proto::ids::{ConnectionId, RequestId};
 use proto::ops::Read;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::versions::Versions;
 use requests::{Checked, Draw, request};
 use std::collections::BTreeMap;
 
@@ -51,10 +50,11 @@ const FIRST_CONNECTION: u64 = 1 << 40;
 /// Draws the requests that a client sends together.
 type Scenario = fn(&mut Draw<'_>) -> Vec<Checked>;
 
-/// The scenarios whose invariants hold at every protocol version.
-const FOR_ALL_VERSIONS: [Scenario; 4] = [counters::draw, counters::draw, moves::draw_moves, tally::draw];
-/// The scenarios that need a sequencer.
-const FOR_BATCHES: [Scenario; 6] = [
+const SCENARIOS: [Scenario; 10] = [
+    counters::draw,
+    counters::draw,
+    moves::draw_moves,
+    tally::draw,
     mirrors::draw_values,
     mirrors::draw_links,
     moves::draw_pops,
@@ -150,7 +150,7 @@ impl World {
     /// Picks the next scenario, and lets the idle clients send. After healing only workers do.
     pub(crate) fn transacting_ask(&mut self) {
         let Some(mut all) = self.transacting.take() else { return };
-        all.scenario = all.random.index(FOR_ALL_VERSIONS.len() + FOR_BATCHES.len());
+        all.scenario = all.random.index(SCENARIOS.len());
         for at in 0..CLIENTS {
             all.clients[at].take_if(|client| self.serving_process(client.node) != Some(client.process));
             if at >= CLIENTS - WORKERS || at < ACTIVE && self.plan.is_some() {
@@ -173,12 +173,6 @@ impl World {
     pub(super) fn serving_process(&self, node: usize) -> Option<u64> {
         let process = self.machines[node].process.as_ref().filter(|_| !self.machines[node].is_lost)?;
         (process.core().is_some() && !process.stopping).then_some(process.number)
-    }
-
-    /// Whether a node sends cross-shard requests to the sequencer.
-    fn has_sequencer(&self, node: usize) -> bool {
-        let core = self.machines[node].core();
-        core.is_some_and(|core| core.cores().all(|core| core.routing().protocol() >= Versions::BATCHES))
     }
 
     /// Lets a client send its next requests, if it is idle.
@@ -206,18 +200,17 @@ impl World {
         };
         let (node, connection, now) = (client.node, client.connection, self.now());
         let has_cache = self.params.has_cache && self.params.memory_limit_bytes.is_some();
-        let scenario: Scenario = match (&all.contention, all.scenario.checked_sub(FOR_ALL_VERSIONS.len())) {
+        let scenario: Scenario = match &all.contention {
             _ if at >= CLIENTS - WORKERS => counters::block,
-            (Some(contention), _) => contention.scenario(),
+            Some(contention) => contention.scenario(),
             _ if self.plan.is_none() => return,
-            _ if has_cache && self.has_sequencer(node) && all.random.chance(1, 2) => {
+            _ if has_cache && all.random.chance(1, 2) => {
                 if all.random.chance(1, 8) {
                     self.enqueue(node, Input::Change { change: cache::settings(&mut all.random) });
                 }
                 cache::draw
             }
-            (None, Some(index)) if self.has_sequencer(node) => FOR_BATCHES[index],
-            (None, _) => FOR_ALL_VERSIONS[all.scenario % FOR_ALL_VERSIONS.len()],
+            None => SCENARIOS[all.scenario],
         };
         all.count += 1;
         let requests = scenario(&mut Draw {
@@ -228,7 +221,6 @@ impl World {
             unique: all.count,
             wall_ms: self.machines[node].clocks.now(now).wall_ms,
             round_ms: self.round_ns() / MILLISECOND,
-            has_sequencer: self.has_sequencer(node),
             has_weak_writes: self.params.workload.weak.is_on(),
         });
         for checked in requests {

@@ -27,7 +27,6 @@ pub(super) struct Draw<'a> {
     pub(super) wall_ms: u64,
     /// The usual time of a consensus round.
     pub(super) round_ms: u64,
-    pub(super) has_sequencer: bool,
     pub(super) has_weak_writes: bool,
 }
 

@@ -32,8 +32,7 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
         0..4 => increment(draw, "linearizable"),
         4 | 5 => transfer_by_script(draw, false),
         6 => transfer_by_transaction(draw),
-        _ if draw.has_sequencer => read_both(draw),
-        _ => with_sum(draw.ledger, transaction(&for_each("GET", &TALLIES))),
+        _ => read_both(draw),
     }]
 }
 

@@ -11,4 +11,6 @@ await leaders
 write 2 deadline=3s
 at-most time=10s elections=2
 ---
+1 stops leading in term 1
+1 leads in term 3
 writes at 2: all OK

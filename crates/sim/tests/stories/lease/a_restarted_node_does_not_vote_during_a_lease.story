@@ -22,6 +22,6 @@ leaders
 1: GET k → "old"
 1 leads in term 1
 1: GET k → "old"
-3 leads in term 2
+2 leads in term 2
 1 stops leading in term 1
-3 leads in term 2
+2 leads in term 2

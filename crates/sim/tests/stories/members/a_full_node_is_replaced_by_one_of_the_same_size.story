@@ -2,6 +2,7 @@
 # Failure: a replacement with the same limit does not get all replicas.
 nodes 3 spare=1 shards=4 moves=on memory=100000
 fill-up 1
+run 100ms
 crash 3 power
 add 4 at=3
 await ready 4

@@ -29,8 +29,8 @@ clock 6 ahead 60s
 run 3s
 ---
 6 finds the clock of 6 wrong
-4 finds the clock of 6 wrong
 5 finds the clock of 6 wrong
+4 finds the clock of 6 wrong
 
 # The new nodes tolerate a failure.
 clock 6 back 60s

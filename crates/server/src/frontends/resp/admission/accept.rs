@@ -9,7 +9,6 @@ use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
-use node::core::Core;
 use proto::ids::ConnectionId;
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -33,7 +32,7 @@ pub(crate) struct AcceptedClient {
 }
 
 impl RespFrontend {
-    pub(crate) fn accept(&mut self, registry: &Registry, core: &Core, now: Mono) {
+    pub(crate) fn accept(&mut self, registry: &Registry, now: Mono) {
         for _ in 0..ACCEPTS_PER_TURN {
             let Some((mut stream, remote, port)) = self.listeners.accept() else { break };
             let open = self.open.load(Ordering::Relaxed) + self.negotiator.in_progress();
@@ -41,11 +40,11 @@ impl RespFrontend {
                 self.count_rejection(remote, now);
                 let _ = stream.write(format!("-{FULL}\r\n").as_bytes());
             } else if let Some(client) = self.negotiator.begin(stream, remote, port) {
-                self.admit(client, registry, core, now);
+                self.admit(client, registry, now);
             }
         }
         while let Some(client) = self.negotiator.finished() {
-            self.admit(client, registry, core, now);
+            self.admit(client, registry, now);
         }
     }
 
@@ -60,15 +59,14 @@ impl RespFrontend {
         }
     }
 
-    fn admit(&mut self, mut client: NewClient, registry: &Registry, core: &Core, now: Mono) {
+    fn admit(&mut self, mut client: NewClient, registry: &Registry, now: Mono) {
         if self.open.load(Ordering::Relaxed) >= self.shared.max_clients {
             self.count_rejection(client.remote, now);
             client.rejection = Some(FULL);
         }
         self.open.fetch_add(1, Ordering::Relaxed);
         let mut serving = self.layout.serving();
-        let next = serving.nth((self.accepted_count % serving.len() as u64) as usize);
-        let to = next.filter(|_| core.may_spread_clients()).unwrap_or_default();
+        let to = serving.nth((self.accepted_count % serving.len() as u64) as usize).unwrap_or_default();
         self.accepted_count += 1;
         let number = self.accepted_count * self.layout.count() as u64 + u64::from(to.0);
         let accepted = AcceptedClient { client, number };

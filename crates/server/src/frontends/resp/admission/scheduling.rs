@@ -42,7 +42,7 @@ impl RespFrontend {
         if !self.paused.is_empty() && !self.shared.pause.is_active(now.mono) {
             self.retry_paused(core, now);
         }
-        self.accept(registry, core, now.mono);
+        self.accept(registry, now.mono);
         self.poll_pending_settings(core, now);
         self.admission.tick(!self.admission_queue.is_empty(), now.mono);
         // These connections usually send one command each, and have their own quota.

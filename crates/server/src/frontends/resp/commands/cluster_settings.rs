@@ -18,7 +18,6 @@ use proto::key_events::{self, KeyEvents};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -88,7 +87,7 @@ pub(crate) fn is_named(argv: &[Bytes]) -> bool {
 }
 
 /// The cluster settings among the arguments of CONFIG SET, in their stored form.
-fn parse(pairs: &[Bytes], core: &Core) -> Result<Vec<(String, String)>, Reply> {
+fn parse(pairs: &[Bytes]) -> Result<Vec<(String, String)>, Reply> {
     let (pairs, []) = pairs.as_chunks::<2>() else {
         return Err(Reply::error("ERR wrong number of arguments for 'config|set' command"));
     };
@@ -97,15 +96,8 @@ fn parse(pairs: &[Bytes], core: &Core) -> Result<Vec<(String, String)>, Reply> {
         let Some(name) = setting_named(name) else { continue };
         let value = if name == key_events::SETTING {
             KeyEvents::parse(value).map(|events| events.to_string()).ok_or_else(|| INVALID_FLAGS.to_owned())
-        } else if core.metadata().protocol() >= Versions::EVICTION {
-            eviction::stored_form(name, value)
-        } else if current(core)
-            .iter()
-            .any(|now| now.0 == name && value.eq_ignore_ascii_case(now.1.as_bytes()))
-        {
-            continue;
         } else {
-            return Err(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
+            eviction::stored_form(name, value)
         };
         let value = value.map_err(|why| {
             Reply::error(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"))
@@ -127,7 +119,7 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let settings = match parse(&argv[2..], core) {
+        let settings = match parse(&argv[2..]) {
             Ok(settings) => settings,
             Err(rejection) => return Dispatch::Reply(rejection),
         };
@@ -173,12 +165,7 @@ impl RespFrontend {
                     || now.mono - waiting.proposed_at >= RETRY_INTERVAL)
             {
                 waiting.proposed_at = now.mono;
-                let change = match &waiting.settings[..] {
-                    // Earlier versions know only this form.
-                    [(name, value)] => Change::Setting { name: name.clone(), value: value.clone() },
-                    several => Change::Settings(several.to_vec()),
-                };
-                core.step(now, Input::Change { change });
+                core.step(now, Input::Change { change: Change::Settings(waiting.settings.clone()) });
             }
             self.pending_settings.push(waiting);
         }

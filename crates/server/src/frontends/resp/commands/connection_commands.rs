@@ -5,7 +5,7 @@
 
 use super::pubsub;
 use crate::frontends::resp::access::login::authenticate;
-use crate::frontends::resp::connection::dispatch::{Dispatch, misrouted, upgrade_required};
+use crate::frontends::resp::connection::dispatch::{Dispatch, misrouted};
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
@@ -45,7 +45,7 @@ pub(crate) fn run(
                 .begin_session(security.users.table().named_by(&connection.certificate_names), security);
             Reply::Simple("RESET")
         }
-        ConnectionCommand::Select => select(connection, &argv[1], context),
+        ConnectionCommand::Select => select(connection, &argv[1]),
         ConnectionCommand::Asking | ConnectionCommand::ReadOnly | ConnectionCommand::ReadWrite => Reply::OK,
         ConnectionCommand::Consistency => consistency(connection, &argv[1..]),
         ConnectionCommand::Help => help(row.container().unwrap_or(row.name)),
@@ -75,13 +75,12 @@ pub(crate) fn run(
 
 /// SELECT. If it fails, later commands on keys are rejected until a SELECT succeeds, because the
 /// client may have pipelined them.
-fn select(connection: &mut Connection, number: &[u8], context: &Context<'_>) -> Reply {
+fn select(connection: &mut Connection, number: &[u8]) -> Reply {
     let database = parse_i64(number).map(Database::selected);
-    let early = || upgrade_required(context.core).filter(|_| database != Some(Some(Database::MAIN)));
     let rejection = match database {
         None => Some(Reply::error("ERR value is not an integer or out of range")),
         Some(None) => Some(Reply::error("ERR DB index is out of range")),
-        Some(Some(_)) => early(),
+        Some(Some(_)) => None,
     };
     connection.session.rejections.database(rejection.is_some());
     connection.session.database = database.flatten().unwrap_or(connection.session.database);

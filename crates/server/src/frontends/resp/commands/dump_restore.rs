@@ -6,7 +6,7 @@
 
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::core::Core;
@@ -19,7 +19,6 @@ use proto::hlc::Timestamp;
 use proto::ops::Watch;
 use proto::reply::Reply;
 use proto::time::Now;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 
 const AS_SCRIPT: [&str; 3] = ["EVAL", "return redis.pcall('restore', KEYS[1], unpack(ARGV))", "1"];
 
@@ -64,22 +63,16 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        if let Some(rejection) = upgrade_required(core) {
-            return Dispatch::Reply(rejection);
-        }
-        let transaction = &mut connection.session.transaction;
+        let transaction = &connection.session.transaction;
         let database =
             if transaction.is_open() { transaction.database() } else { connection.session.database };
         let planned = if command == PayloadCommand::Dump {
             dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
         } else if !transaction.is_open() {
             as_transaction(database, argv)
-        } else if core.metadata().protocol() >= Versions::REDIS_8 {
+        } else {
             let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
             parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))
-        } else {
-            transaction.abort();
-            return Dispatch::Reply(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
         };
         self.submit_planned(connection, argv, planned, meta, core, now)
     }

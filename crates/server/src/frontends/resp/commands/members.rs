@@ -25,7 +25,6 @@ pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
         Ok(accepted) => accepted,
         Err(Rejected::Invalid(why)) => return Reply::error(format!("ERR {why}")),
         Err(Rejected::Unsafe(why)) => return Reply::error(format!("UNSAFE {why}")),
-        Err(Rejected::NeedsUpgrade(why)) => return Reply::error(format!("TRYAGAIN {why}")),
     };
     if accepted.is_dry_run {
         return Reply::bulk(accepted.as_json().to_string());

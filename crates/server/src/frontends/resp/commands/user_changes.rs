@@ -20,7 +20,6 @@ use proto::limits::MAX_PENDING_USER_CHANGES;
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -75,9 +74,6 @@ impl RespFrontend {
                 Progress::Invalid(why) => Reply::error(format!("ERR {why}")),
                 _ => reply_of(command, &proposal),
             });
-        }
-        if core.metadata().protocol() < Versions::USERS {
-            return Dispatch::Reply(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
         }
         if self.user_changes.len() >= MAX_PENDING_USER_CHANGES {
             let why = format!("TRYAGAIN {MAX_PENDING_USER_CHANGES} changes of users are already waiting");

@@ -1,10 +1,8 @@
 //! The input and result types of command handlers, and errors that several share.
 
-use node::core::Core;
 use proto::commands::Row;
 use proto::reply::Reply;
 use proto::time::Mono;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 
 /// Metadata of the command being executed.
 #[derive(Clone, Copy, Debug)]
@@ -30,12 +28,6 @@ pub(crate) enum Dispatch {
     NoReply,
     /// Sends this reply, then closes the connection.
     ReplyAndClose(Reply),
-}
-
-/// The error for a command that earlier versions lack, while a member may still run one.
-pub(crate) fn upgrade_required(core: &Core) -> Option<Reply> {
-    (core.metadata().protocol() < Versions::TOGETHER)
-        .then(|| Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")))
 }
 
 /// The error for a command that `execution` routes to another handler. Only a routing bug causes
