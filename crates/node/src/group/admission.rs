@@ -168,6 +168,11 @@ impl Admitter<'_> {
         match room {
             Room::Available => {}
             Room::Unknown => return Admission::Wait,
+            // The outcome of a batch is proposed, and may free memory. Its client may have the
+            // reply.
+            Room::Exhausted if self.locks.held.is_none() && self.shard.batches.prepared().is_some() => {
+                return Admission::Wait;
+            }
             Room::Exhausted => return Admission::OutOfMemory,
         }
         if let (None, Some(copy)) = (&replacement, &mut copy) {
