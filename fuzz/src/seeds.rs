@@ -287,7 +287,7 @@ fn bootstrap() -> Vec<Vec<u8>> {
         knows: vec![address(7201), address(7202)],
         stage,
     };
-    let set = Cluster::new(3, 4).set;
+    let set = Cluster::new(3, 4).set.clone();
     let mut confirmed = message(Stage::Confirmed { set: set.clone() });
     confirmed.sender = set.members[0].clone();
     let mut bootstrapped = message(Stage::Bootstrapped { set });

@@ -20,6 +20,7 @@ pub mod core;
 pub mod event;
 mod eviction;
 pub mod group;
+mod impossible;
 pub mod io;
 pub mod kinds;
 pub mod marks;

@@ -271,7 +271,7 @@ fn merge_replies(replies: Vec<Reply>) -> Reply {
     let mut replies = replies.into_iter();
     let first = replies.next().unwrap_or(Reply::Int(0));
     replies.fold(first, |all, more| match (all, more) {
-        (Reply::Int(one), Reply::Int(other)) => Reply::Int(one + other),
+        (Reply::Int(one), Reply::Int(other)) => Reply::Int(one.saturating_add(other)),
         (Reply::Array(one), Reply::Array(other))
             if one.iter().all(|item| matches!(item, Reply::Int(_)))
                 && one.len() == other.len()
@@ -304,6 +304,28 @@ fn client_reply(order: &ToSubscribers, all: Reply) -> Reply {
         (ToSubscribers::Count { channels, .. }, Reply::Array(counts)) => counts_reply(channels, counts),
         (ToSubscribers::Patterns, Reply::Array(patterns)) => Reply::Int(patterns.len() as i64),
         (_, all) => all,
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Subscriptions {
+    pub(crate) fn check_invariants(&self) {
+        let (mut pairs, mut patterns) = (0, 0);
+        for (subscription, clients) in &self.subscribers {
+            assert!(!clients.is_empty(), "a channel is listed without subscribers");
+            for client in clients {
+                let is_listed = self.by_connection.get(client).is_some_and(|own| own.contains(subscription));
+                assert!(is_listed, "a subscription would outlive its connection");
+            }
+            pairs += clients.len();
+            patterns += usize::from(matches!(subscription, Subscription::Pattern(_)));
+        }
+        let listed: usize = self.by_connection.values().map(BTreeSet::len).sum();
+        assert_eq!(listed, pairs, "a subscriber would miss messages");
+        assert_eq!(self.patterns, patterns, "the patterns are miscounted");
+        for broadcast in self.broadcasts.values() {
+            assert!(!broadcast.missing.is_empty(), "a complete broadcast has no reply");
+        }
     }
 }
 
@@ -387,5 +409,20 @@ mod tests {
         };
         assert!(is_taken(1, 4) && !is_taken(1, 4) && !is_taken(1, 3) && is_taken(1, 5));
         assert!(is_taken(2, 1) && !is_taken(1, 9), "an earlier incarnation is ignored");
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "would outlive its connection")]
+    fn the_check_finds_a_subscription_without_its_connection() {
+        let mut subscriptions = Subscriptions::default();
+        subscriptions.set((CoreId::FIRST, ConnectionId(1)), Subscription::Channel(name("news")), true);
+        subscriptions.by_connection.clear();
+        subscriptions.check_invariants();
+    }
+
+    #[test]
+    fn absurd_counts_of_peers_do_not_overflow() {
+        assert_eq!(merge_replies(vec![Reply::Int(1), Reply::Int(i64::MAX)]), Reply::Int(i64::MAX));
     }
 }

@@ -23,6 +23,7 @@ mod translate;
 mod view;
 mod work;
 
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use election::Contest;
 use metadata::placement::ReplicaSet;
@@ -421,7 +422,7 @@ impl Replica {
     /// `durable_last`. Everything queued for the WAL must be durable by now. `applied` and `term`
     /// are those of the state machine.
     pub fn rebuild(&mut self, hard_state: HardState, durable_last: LogIndex, applied: LogIndex, term: Term) {
-        let Some(raft) = self.raft.take() else { return };
+        let Some(raft) = self.raft.take() else { return impossible() };
         let mut tail = raft.store().clone();
         tail.set_applied(applied, term);
         tail.keep_durable(hard_state, durable_last);
@@ -484,4 +485,35 @@ pub fn bootstrap_point(voters: Vec<ReplicaId>) -> SnapshotPoint {
 /// An empty library snapshot, for the tail.
 fn empty_snapshot() -> Snapshot {
     Snapshot::default()
+}
+
+#[cfg(debug_assertions)]
+impl Replica {
+    /// Checks a replica that is not poisoned, without its entries.
+    pub(crate) fn check_invariants(&self) {
+        let (raft, view) =
+            (&self.raft.as_ref().expect("a replica has the library's state").raft, self.last_view);
+        assert!(view == View::of(raft), "the cached view differs from the library's state");
+        assert!(
+            view.applied <= view.committed && view.committed <= view.last,
+            "log indexes are out of order"
+        );
+        assert!(
+            self.frozen() || raft.store().point().index == view.applied,
+            "a snapshot would have the wrong index"
+        );
+        if view.leads {
+            assert!(!self.frozen(), "a leader restores a snapshot");
+            for (_, progress) in raft.prs().iter() {
+                assert!(progress.matched <= view.last.0, "a follower has acknowledged more than the log has");
+            }
+        }
+    }
+
+    /// Checks the entries in memory.
+    pub(crate) fn check_log(&self) {
+        if let Some(raft) = &self.raft {
+            raft.store().check_invariants();
+        }
+    }
 }

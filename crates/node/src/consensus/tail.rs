@@ -267,3 +267,23 @@ impl Storage for Tail {
         Ok(snapshot)
     }
 }
+
+#[cfg(debug_assertions)]
+impl Tail {
+    pub(super) fn check_invariants(&self) {
+        let ((mut index, mut term), mut bytes) = (self.compacted, 0);
+        for entry in &self.entries {
+            assert!(
+                entry.index.0 == index + 1 && entry.term.0 >= term,
+                "entry {index} has the wrong successor"
+            );
+            (index, term) = (entry.index.0, entry.term.0);
+            bytes += weight(entry);
+        }
+        assert_eq!(self.bytes, bytes, "a log has miscounted its bytes");
+        assert!(
+            self.term_at(self.applied.index.0) == Some(self.applied.term.0),
+            "the log does not continue the applied state"
+        );
+    }
+}

@@ -20,6 +20,7 @@ use crate::coordinator::in_flight::{Part, PartOperation};
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::transactions::cross_shard;
 use crate::coordinator::write_channel::PartId;
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use proto::command::Command;
@@ -102,7 +103,7 @@ impl Coordinator {
     /// Called when all parts of a request have an outcome. Repeats an atomic read whose replies may
     /// not belong together. Returns whether it did.
     pub(crate) fn repeat_atomic_read(&mut self, id: u64) -> bool {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return false };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let Some(read) = &mut flight.atomic_read else { return false };
         let as_of = |part: &Part| match &part.outcome {
             Some(Outcome::Done { certificate, .. }) => Some(certificate.as_of),
@@ -141,7 +142,7 @@ impl Coordinator {
     }
 
     fn read_through_sequencer(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         reached(Mark::ReadThroughSequencer);
         flight.later = std::mem::take(&mut flight.parts);
         let operation = |part: &Part| match &part.what {
@@ -156,7 +157,7 @@ impl Coordinator {
 
     /// Lets the later reads of the connection proceed.
     fn leave_read_queues(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let (connection, is_sequenced) =
             (flight.connection, flight.atomic_read.take().is_some_and(|read| read.is_sequenced));
         if let Some(Outcome::Failed(failure)) = flight.parts[0].outcome.as_mut().filter(|_| is_sequenced) {

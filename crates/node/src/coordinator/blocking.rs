@@ -14,6 +14,7 @@
 
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{ClientReply, Coordinator, plain, stop_waiting, stream_reads};
+use crate::impossible::impossible;
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -225,7 +226,7 @@ impl Coordinator {
 
     /// Tries the next operation, or waits if there is none to try.
     fn try_next(&mut self, id: u64, now: Mono, routing: &Routing) {
-        let Some(client) = self.blocked.clients.get_mut(&id) else { return };
+        let Some(client) = self.blocked.clients.get_mut(&id) else { return impossible() };
         if client.trying.is_some() && !self.planted.is(Planted::TwoPopsAtOnce) {
             return;
         }
@@ -256,7 +257,7 @@ impl Coordinator {
     }
 
     fn start_try(&mut self, id: u64, trying: Attempt, command: Command, now: Mono, routing: &Routing) {
-        let Some(client) = self.blocked.clients.get_mut(&id) else { return };
+        let Some(client) = self.blocked.clients.get_mut(&id) else { return impossible() };
         client.trying = Some(trying);
         let body = Request { command, ..client.body.clone() };
         let (connection, request) = (client.connection, client.request);
@@ -355,7 +356,7 @@ impl Coordinator {
         let error = || Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
         self.unblock_watch(connection, if with_error { error() } else { Reply::NilArray });
         let Some(id) = self.blocked.by_connection.get(&connection).copied() else { return };
-        let Some(client) = self.blocked.clients.get_mut(&id) else { return };
+        let Some(client) = self.blocked.clients.get_mut(&id) else { return impossible() };
         if with_error {
             client.nothing = plain(error());
         }
@@ -366,7 +367,7 @@ impl Coordinator {
     /// Expires a client's timeout now. It still gets its first attempt at each key.
     pub(super) fn expire_blocked(&mut self, connection: ConnectionId, now: Mono) {
         let Some(id) = self.blocked.by_connection.get(&connection).copied() else { return };
-        let Some(client) = self.blocked.clients.get_mut(&id) else { return };
+        let Some(client) = self.blocked.clients.get_mut(&id) else { return impossible() };
         if !client.sent.is_empty() {
             client.to_try.clear();
         }
@@ -501,5 +502,38 @@ fn begin_at(step: &mut Step, ends: &[Reply]) {
     for (place, end) in after.iter_mut().zip(ends).filter(|(place, _)| **place == StreamCursor::End) {
         let id = if let Reply::Bulk(text) = end { StreamId::parse(text, 0) } else { None };
         *place = StreamCursor::After(id.unwrap_or_default());
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Coordinator {
+    /// Each blocked client has an attempt in flight, or the leaders of all its shards will wake it.
+    pub(super) fn check_blocked(&self) {
+        let blocked = &self.blocked;
+        assert_eq!(blocked.by_connection.len(), blocked.clients.len(), "a connection stays blocked");
+        let mut deadlines = 0;
+        for (id, client) in &blocked.clients {
+            let BlockedClient { connection, request, .. } = *client;
+            assert!(blocked.by_connection.get(&connection) == Some(id), "a blocked client has no connection");
+            let has_deadline = client.until.is_some_and(|until| blocked.deadlines.contains(&(until, *id)));
+            deadlines += usize::from(has_deadline);
+            if client.trying.is_some() {
+                let has_reply = blocked.tried.iter().any(|reply| reply.connection == connection);
+                assert!(has_reply || self.has_sub_request(connection, request), "an attempt was lost");
+                continue;
+            }
+            assert!(has_deadline || client.until.is_none(), "a blocked client has lost its timeout");
+            assert!(client.to_try.is_empty(), "a woken client does not try its keys");
+            for group in client.groups() {
+                assert!(
+                    client.registered.contains_key(&group) || blocked.unconfirmed.contains_key(&(group, *id)),
+                    "the leader of group {group} will not wake a blocked client"
+                );
+            }
+        }
+        assert_eq!(blocked.deadlines.len(), deadlines, "a timeout has outlived its blocked client");
+        for (_, id) in blocked.unconfirmed.keys() {
+            assert!(blocked.clients.contains_key(id), "a registration has outlived its blocked client");
+        }
     }
 }

@@ -452,6 +452,39 @@ impl Connection {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Connection {
+    /// `recount` is a new connection on which the requests in flight of this one have begun.
+    pub(super) fn check_invariants(&self, recount: &Connection) {
+        assert!(!self.session.is_too_wide(), "a connection's session does not fit in a token");
+        self.sequenced.check_invariants(&recount.sequenced);
+        assert_eq!(self.busy.len(), recount.busy.len(), "a connection has miscounted its busy groups");
+        let counts = |of: &GroupActivity| (of.group, of.reads, of.ordered, of.writes, of.weak);
+        for busy in &self.busy {
+            assert!(
+                recount.busy.iter().any(|counted| counts(counted) == counts(busy)),
+                "a connection has miscounted its operations at group {}",
+                busy.group
+            );
+            assert!(
+                busy.read_queue.len() <= busy.reads - busy.ordered,
+                "a read that has ended is still queued"
+            );
+            assert!(
+                busy.read_queue.is_sorted_by_key(|read| (read.flight, read.part)),
+                "reads are out of order"
+            );
+            for (read, shows) in &busy.early {
+                assert!(
+                    busy.read_queue.iter().skip(1).any(|queued| queued == read),
+                    "a buffered reply waits for no earlier read"
+                );
+                assert!(*shows >= busy.shown, "a stale reply is still buffered");
+            }
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

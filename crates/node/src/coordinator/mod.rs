@@ -24,6 +24,8 @@ mod blocking;
 mod busy;
 pub mod connections;
 pub(crate) mod in_flight;
+#[cfg(debug_assertions)]
+mod invariants;
 pub(crate) mod pipelining;
 pub(crate) mod placed_reads;
 pub mod plan;
@@ -58,6 +60,7 @@ use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::watching::Watching;
 use crate::coordinator::write_channel::{PartId, WriteChannel};
+use crate::impossible::impossible;
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
@@ -421,7 +424,7 @@ impl Coordinator {
 
     /// Sends every part of a write, at the request's current ladder step.
     pub(crate) fn begin_writes(&mut self, flight_id: u64, writes: Vec<EntryAction>) {
-        let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&flight_id) else { return impossible() };
         let level = flight.ladder_position.level();
         let mut connection = self.connections.get_mut(&flight.connection);
         let mut failed = Vec::new();
@@ -471,7 +474,7 @@ impl Coordinator {
 
     /// Sends these parts of a read, at the request's current ladder step.
     pub(crate) fn begin_reads(&mut self, flight_id: u64, parts: Range<usize>) {
-        let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&flight_id) else { return impossible() };
         let level = flight.ladder_position.level();
         self.watermarks.fold_session(&mut flight.session);
         let Session { hlc: at, dots } = &flight.session;
@@ -494,10 +497,10 @@ impl Coordinator {
 
     /// Resends a part of a linearizable read whose reply was older than that of an earlier read.
     pub(crate) fn resend_read(&mut self, waiter: PartId) {
-        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
+        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
         self.watermarks.fold_session(&mut flight.session);
         let part = &mut flight.parts[waiter.part];
-        let PartOperation::Read { read, after_write, id } = &mut part.what else { return };
+        let PartOperation::Read { read, after_write, id } = &mut part.what else { return impossible() };
         let demand = linearizable(flight.atomic_read.as_deref(), *after_write, &flight.session.dots);
         *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
     }

@@ -211,3 +211,13 @@ pub(super) fn announces(operations: &[(GroupId, Operation)]) -> bool {
         Operation::Read(_) | Operation::Together(_) => false,
     })
 }
+
+#[cfg(debug_assertions)]
+impl SequencedActivity {
+    pub(super) fn check_invariants(&self, recount: &SequencedActivity) {
+        assert!(self.counts == recount.counts, "a connection has miscounted its requests at the sequencer");
+        let all: usize = self.counts.iter().sum();
+        let is_alone = self.is_postponed || self.counts[SequencedKind::Exclusive as usize] > 0;
+        assert!(!is_alone || all == 1, "a request that must run alone does not");
+    }
+}

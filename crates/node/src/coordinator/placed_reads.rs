@@ -17,6 +17,7 @@ use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::PartOperation;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::write_channel::{PartId, WriteChannel};
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -29,7 +30,7 @@ impl Coordinator {
     /// channel.
     pub(crate) fn place_reads(&mut self, id: ConnectionId, next: &[(GroupId, Operation)]) {
         for (group, _) in next {
-            let Some(connection) = self.connections.get(&id) else { return };
+            let Some(connection) = self.connections.get(&id) else { return impossible() };
             let reads = connection.reads_between_writes(*group);
             if reads.iter().all(|read| self.may_be_placed(*read)) {
                 reads.into_iter().for_each(|read| self.place(id, *group, read));
@@ -46,7 +47,7 @@ impl Coordinator {
     /// with dots waits at the leader, and the next write waits for its reply.
     fn may_be_placed(&mut self, read: PartId) -> bool {
         self.promote(read.flight);
-        let Some(flight) = self.in_flight.get_mut(&read.flight) else { return false };
+        let Some(flight) = self.in_flight.get_mut(&read.flight) else { return impossible() };
         self.watermarks.fold_session(&mut flight.session);
         // A SCAN has not reached all its shards yet, and an atomic read may be repeated.
         flight.session.dots.is_empty()
@@ -55,9 +56,9 @@ impl Coordinator {
     }
 
     fn place(&mut self, id: ConnectionId, group: GroupId, waiter: PartId) {
-        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
+        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
         let part = &mut flight.parts[waiter.part];
-        let PartOperation::Read { read, id: asked, .. } = &part.what else { return };
+        let PartOperation::Read { read, id: asked, .. } = &part.what else { return impossible() };
         self.reads.forget(*asked);
         self.unsent.insert(group);
         let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));

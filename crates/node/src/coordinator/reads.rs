@@ -243,6 +243,23 @@ pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &O
         .min_by_key(|replica| last.is_none() && outbox.round_trips().may_be_catching_up(*replica))
 }
 
+#[cfg(debug_assertions)]
+impl PendingReads {
+    /// Returns the number of reads that do not belong to a WAIT.
+    pub(super) fn check_invariants(&self, waits: &super::wait_command::Waits) -> usize {
+        let mut waiters = 0;
+        for (id, read) in &self.reads {
+            assert!(*id <= self.newest, "a read's number is reused");
+            assert!(read.target.is_some() || self.unsent.contains(id), "a read will never be sent");
+            match read.only {
+                Some(_) => assert!(waits.contains(read.part.flight), "a read has outlived its WAIT"),
+                None => waiters += 1,
+            }
+        }
+        waiters
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,6 +20,7 @@ use crate::coordinator::tentative::overtaken;
 use crate::coordinator::write_channel::Rejection;
 use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::{ClientReply, Coordinator};
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use metadata::routing::Routing;
@@ -128,7 +129,7 @@ impl Coordinator {
                 return self.resend_read(id);
             }
         }
-        let Some(flight) = self.in_flight.get_mut(&id.flight) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id.flight) else { return impossible() };
         if flight.parts[id.part].outcome.is_some() {
             return;
         }
@@ -269,7 +270,7 @@ impl Coordinator {
     /// connection were already sent, because a retry would reorder them.
     fn record_retry(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
         self.promote(part.flight);
-        let Some(flight) = self.in_flight.get_mut(&part.flight) else { return };
+        let Some(flight) = self.in_flight.get_mut(&part.flight) else { return impossible() };
         flight.parts[part.part].what = PartOperation::Tentative(again);
         let connection = self.connections.get_mut(&flight.connection);
         if connection.is_some_and(|connection| connection.is_overtaken(group, number, again)) {
@@ -279,7 +280,7 @@ impl Coordinator {
     }
 
     pub(crate) fn part_done(&mut self, id: PartId, outcome: Outcome) {
-        let Some(flight) = self.in_flight.get_mut(&id.flight) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id.flight) else { return impossible() };
         let part = &mut flight.parts[id.part];
         if part.outcome.is_some() {
             return;
@@ -306,7 +307,7 @@ impl Coordinator {
     /// Completes a request whose parts all have an outcome, or holds it until the observed dots fit
     /// in its session.
     pub(crate) fn finish(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         self.deadlines.remove(&(flight.until, id));
         let level = flight.ladder_position.level();
         let connection = self.connections.get_mut(&flight.connection);
@@ -328,7 +329,7 @@ impl Coordinator {
         // The position of a sequential read depends on what it observed, not on watermarks that
         // arrived in the meantime.
         let place = flight.session_after(&flight.session).hlc;
-        let Some(mut flight) = self.in_flight.swap_remove(&id) else { return };
+        let Some(mut flight) = self.in_flight.swap_remove(&id) else { return impossible() };
         let mut outcomes = Vec::with_capacity(flight.parts.len());
         let mut connection = self.connections.get_mut(&flight.connection);
         let (mut writes, mut commits) = (false, std::mem::take(&mut flight.observed.commits));
@@ -384,7 +385,7 @@ impl Coordinator {
     /// can be retried. A write was applied or accepted, but success must not be reported without
     /// the matching session, so its outcome is unknown.
     pub(crate) fn fail_oversized_session(&mut self, id: u64) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         self.too_wide.remove(&id);
         flight.observed = Observed::default();
         let level = flight.ladder_position.level();

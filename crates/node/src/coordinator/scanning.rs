@@ -12,6 +12,7 @@ use crate::coordinator::Coordinator;
 use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::write_channel::PartId;
+use crate::impossible::impossible;
 use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -24,7 +25,7 @@ impl Coordinator {
     /// Called when all sent parts of a request have completed. Sends more parts if the request is a
     /// scan that has examined too few keys. Returns whether it did.
     pub(crate) fn continue_scan(&mut self, id: u64) -> bool {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return false };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let Gather::Scan { count } = flight.gather else { return false };
         let asked = flight.parts.len();
         let looked: Option<usize> =
@@ -62,7 +63,8 @@ fn shards_to_ask(missing: usize, looked: usize, asked: usize) -> usize {
 fn looked_at(outcome: &Outcome) -> Option<usize> {
     let Outcome::Done { reply: Reply::Array(parts), .. } = outcome else { return None };
     let [_, _, Reply::Int(looked)] = parts[..] else { return None };
-    usize::try_from(looked).ok()
+    // The counts of all shards are added up.
+    usize::try_from(looked.min(u32::MAX.into())).ok()
 }
 
 /// The outcomes before the first failure, or the failure if it comes first. The next call starts at
@@ -84,7 +86,7 @@ pub(crate) fn gather(count: u32, replies: Vec<Reply>) -> Reply {
             (parts.pop(), parts.pop(), parts.pop())
         {
             to = next;
-            looked += more;
+            looked = more.saturating_add(looked);
             keys.extend(found);
         }
         if looked >= i64::from(count) {
@@ -125,5 +127,13 @@ mod tests {
             crate::coordinator::plan::gather(Gather::Scan { count: 10 }, false, vec![failed()]),
             failed()
         );
+    }
+
+    #[test]
+    fn absurd_counts_of_peers_do_not_overflow() {
+        let found =
+            |looked| Reply::Array(vec![Reply::bulk("7"), Reply::Array(Vec::new()), Reply::Int(looked)]);
+        let nothing = Reply::Array(vec![Reply::bulk("7"), Reply::Array(Vec::new())]);
+        assert_eq!(gather(10, vec![found(1), found(i64::MAX)]), nothing);
     }
 }

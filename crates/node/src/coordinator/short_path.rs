@@ -331,3 +331,19 @@ fn is_free(connection: &Connection, group: GroupId, ordering: OrderingClass) -> 
         && connection.session.dots.is_empty()
         && connection.allows(group, ordering)
 }
+
+#[cfg(debug_assertions)]
+impl ShortRequest {
+    /// Its connection, group and class, and where it waits for its reply.
+    pub(super) fn only_part(&self) -> (ConnectionId, GroupId, OrderingClass, super::invariants::Awaited) {
+        use super::invariants::Awaited;
+        let (ordering, awaited) = match self.what {
+            ShortOperation::Write { number, .. } => {
+                (OrderingClass::Strong, Awaited::Write(self.group, number))
+            }
+            ShortOperation::Eventual { id } => (EVENTUAL, Awaited::WeakWrite(id)),
+            ShortOperation::Read { id, .. } => (OrderingClass::Read, Awaited::Read(id)),
+        };
+        (self.connection, self.group, ordering, awaited)
+    }
+}

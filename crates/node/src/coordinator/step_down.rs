@@ -4,6 +4,7 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::{Observed, PartOperation, behind};
 use crate::coordinator::write_channel::{PartId, no_quorum};
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use proto::error::Failure;
 use proto::level::Level;
@@ -14,7 +15,7 @@ use proto::time::Mono;
 impl Coordinator {
     /// Handles the timeout of a request's ladder step: the request steps down or fails.
     pub(super) fn overdue(&mut self, id: u64, now: Mono) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         if flight.missing == 0 {
             return self.fail_oversized_session(id);
         }
@@ -53,7 +54,7 @@ impl Coordinator {
     /// level. If any node may have a part of a write, the request stays at its step until the
     /// deadline.
     fn step_down(&mut self, id: u64, now: Mono) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let channels = &mut self.channels;
         let is_free = flight.parts.iter().all(|part| match part.what {
             PartOperation::Read { .. } | PartOperation::Postponed(_) => true,

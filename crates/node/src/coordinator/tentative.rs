@@ -255,6 +255,28 @@ pub(crate) fn overtaken() -> Failure {
     )
 }
 
+#[cfg(debug_assertions)]
+impl PendingWeakWrites {
+    pub(super) fn waiter_of(&self, id: u64) -> Option<PartId> {
+        self.entries.get(&id).map(|entry| entry.asked.part)
+    }
+
+    /// Returns the number of parts that wait.
+    pub(super) fn check_invariants(&self) -> usize {
+        let mut unsent = 0;
+        for (id, entry) in &self.entries {
+            assert!(*id <= self.newest, "a weak write's number is reused");
+            assert!(
+                entry.holder.is_none() == self.unsent.contains(id),
+                "a weak write is sent twice or never"
+            );
+            unsent += usize::from(entry.holder.is_none());
+        }
+        assert_eq!(self.unsent.len(), unsent, "a weak write that has ended is still queued");
+        self.entries.len()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,6 +22,7 @@
 
 use crate::coordinator::write_channel::PartId;
 use crate::coordinator::{ClientReply, Coordinator, plain};
+use crate::impossible::impossible;
 use crate::tentative::watermarks::Watermarks;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
@@ -159,7 +160,7 @@ impl Coordinator {
         until: Mono,
         routing: &Routing,
     ) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else { return impossible() };
         let no_writes = connection.written.is_empty().then(|| (ShardId(0).group(), Session::default()));
         let written = connection.written.shards.iter().map(|(group, session)| (*group, session.clone()));
         let shards = written.chain(no_writes).map(|(group, session)| {
@@ -205,7 +206,7 @@ impl Coordinator {
 
     /// Handles a replica's reply. Success means that it holds the queried writes.
     pub(crate) fn handle_wait_reply(&mut self, part: PartId, outcome: &Outcome) {
-        let Some(wait) = self.waits.waits.get_mut(&part.flight) else { return };
+        let Some(wait) = self.waits.waits.get_mut(&part.flight) else { return impossible() };
         let mut replicas = wait.shards.iter_mut().flat_map(|asked| &mut asked.replicas);
         if let (Some(asking), Outcome::Done { .. }) = (replicas.nth(part.part), outcome) {
             asking.holds = true;
@@ -227,7 +228,7 @@ impl Coordinator {
     }
 
     fn recount_wait(&mut self, id: u64) {
-        let Some(wait) = self.waits.waits.get(&id) else { return };
+        let Some(wait) = self.waits.waits.get(&id) else { return impossible() };
         let guaranteed = wait.guaranteed(&self.watermarks);
         if guaranteed >= wait.wanted {
             self.complete_wait(id, guaranteed);
@@ -272,6 +273,19 @@ impl Coordinator {
 
 fn count_reply(nodes: usize) -> Outcome {
     plain(Reply::Int(i64::try_from(nodes).unwrap_or(i64::MAX)))
+}
+
+#[cfg(debug_assertions)]
+impl Coordinator {
+    pub(super) fn check_waits(&self) {
+        let Waits { waits, deadlines } = &self.waits;
+        assert_eq!(waits.len(), deadlines.len(), "a timeout has outlived its WAIT");
+        for (id, wait) in waits {
+            assert!(deadlines.contains(&(wait.until, *id)), "a WAIT has no timeout");
+            let connection = self.connections.get(&wait.connection);
+            assert!(connection.is_some_and(|it| it.wait == Some(*id)), "a WAIT has no connection");
+        }
+    }
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use crate::coordinator::transactions::cross_shard;
 use crate::coordinator::transactions::homes::{Homes, ScriptHash};
 use crate::coordinator::write_channel::no_quorum;
 use crate::coordinator::{ClientReply, Coordinator, invalid};
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::tentative::watermarks::Watermarks;
@@ -262,7 +263,7 @@ impl Coordinator {
     /// Fails the first queued request of a connection without starting it.
     fn reject_first(&mut self, id: ConnectionId, failure: Failure) {
         self.stop_waking(id);
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else { return impossible() };
         connection.planned = None;
         if let Some(QueuedRequest { request, .. }) = connection.waiting.pop_front() {
             self.answers.push(ClientReply::at_once(id, request, Outcome::Failed(failure)));

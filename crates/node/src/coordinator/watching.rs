@@ -7,6 +7,7 @@
 use crate::coordinator::connections::QueuedRequest;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{ClientReply, Coordinator, plain};
+use crate::impossible::impossible;
 use crate::resources::outbox::Outbox;
 use crate::watch::watcher::{Terms, Watcher};
 use crate::watch::{Finished, WatchContext, Watches};
@@ -93,7 +94,7 @@ impl Coordinator {
         routing: &Routing,
     ) {
         let Command::Changes(watch) = std::mem::replace(&mut body.command, Command::SessionToken) else {
-            return;
+            return impossible();
         };
         let names = watch.stored.as_ref().map(|(names, _)| names.clone());
         let blocks = watch.blocks();
@@ -179,7 +180,7 @@ impl Coordinator {
     ) {
         let Some(WatchingClient { request, body, blocks, .. }) = self.watching.clients.remove(&connection)
         else {
-            return;
+            return impossible();
         };
         command.revise();
         let timeout = Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
@@ -227,4 +228,14 @@ impl Coordinator {
 fn has_version(reply: &Reply) -> bool {
     let exists = |key: &Reply| matches!(key, Reply::Array(pair) if pair.first() != Some(&Reply::Nil));
     matches!(reply, Reply::Array(keys) if keys.iter().any(exists))
+}
+
+#[cfg(debug_assertions)]
+impl Watching {
+    pub(super) fn check_invariants(&self) {
+        let is_idle = self.clients.is_empty() && self.watches.is_empty();
+        assert!(self.is_active || is_idle, "no flush will advance the watches");
+        let started = self.clients.values().filter(|client| client.unchecked.is_none()).count();
+        assert_eq!(self.watches.check_invariants(), started, "the watchers are not those of the clients");
+    }
 }

@@ -531,6 +531,38 @@ pub fn no_quorum() -> Failure {
     )
 }
 
+#[cfg(debug_assertions)]
+impl WriteChannel {
+    pub(super) fn waiter_of(&self, number: u64) -> Option<PartId> {
+        self.pending[self.at(number)?].waiter
+    }
+
+    /// Returns the number of parts that wait.
+    pub(super) fn check_invariants(&self) -> usize {
+        assert!(self.before_pending <= self.acknowledged, "a write names an unacknowledged predecessor");
+        assert!(self.sent <= self.pending.len(), "more writes are sent than pending");
+        assert!(self.pending.len() <= MAX_WRITE_CHANNEL_WINDOW, "a write channel exceeds its window");
+        let (mut previous, mut bytes, mut waiters) = (self.acknowledged, 0, 0);
+        for pending in &self.pending {
+            assert!(
+                previous < pending.number && pending.number < self.next_number,
+                "writes are out of order"
+            );
+            previous = pending.number;
+            waiters += usize::from(pending.waiter.is_some());
+            if !matches!(pending.action, EntryAction::Nothing) {
+                assert!(pending.waiter.is_some(), "a write can be resent although its client has a reply");
+                bytes += pending.action.weight_bytes();
+            }
+        }
+        assert_eq!(self.pending_bytes, bytes, "a write channel has miscounted its bytes");
+        for number in self.withdrawn.iter().chain(self.lost_leaders.keys()).chain(self.abandoned.keys()) {
+            assert!(self.waiter_of(*number).is_some(), "a note about a write has outlived it");
+        }
+        waiters
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -623,5 +655,14 @@ mod tests {
     fn a_rejection_by_another_node_does_not_prove_that_nothing_was_applied() {
         assert_eq!(error_after_rejection_by(NodeId(2)), ErrorKind::Unknown);
         assert_eq!(error_after_rejection_by(NodeId(1)), ErrorKind::NoQuorum);
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "miscounted its bytes")]
+    fn the_check_finds_miscounted_bytes() {
+        let mut channel = WriteChannel::new(GroupId(1));
+        channel.pending_bytes += 1;
+        channel.check_invariants();
     }
 }

@@ -9,7 +9,7 @@
 //! * `disk`: WAL batches, snapshot files, startup, backup and restore.
 //! * `members`: cluster metadata, adding and removing replicas, forced recovery.
 //! * `network`: messages from peers and other workers, announcements, relaying.
-//! * `inspect`: status and statistics.
+//! * `inspect`: status and statistics. `invariants`: checks for the simulator and tests.
 //! * `direct_reads`, `sibling_reads`, `prefetch`: the fast path for reads, and CPU cache
 //!   prefetching.
 //! * `subscribers`, `changed_keys`: Pub/Sub and client-side cache invalidation.
@@ -36,6 +36,7 @@ mod contexts;
 mod direct_reads;
 pub mod disk;
 pub mod inspect;
+mod invariants;
 mod members;
 mod network;
 mod prefetch;

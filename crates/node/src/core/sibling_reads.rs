@@ -147,3 +147,20 @@ impl Core {
         }
     }
 }
+
+#[cfg(debug_assertions)]
+impl SiblingReads {
+    pub(super) fn check_invariants(&self) {
+        for queue in &self.queue {
+            assert!(queue.unsent.len() <= queue.unanswered.len(), "an unsent read has no request");
+        }
+        for (id, connection) in &self.connections {
+            let mut reads = 0;
+            for queue in &self.queue {
+                reads += queue.unanswered.iter().filter(|(of, ..)| of == id).count();
+            }
+            assert!(reads > 0, "a connection waits without a read at a sibling");
+            assert_eq!(connection.reads, reads, "a connection has miscounted its reads at siblings");
+        }
+    }
+}

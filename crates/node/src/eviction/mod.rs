@@ -204,3 +204,18 @@ impl Eviction {
         }
     }
 }
+
+#[cfg(debug_assertions)]
+impl Eviction {
+    pub(crate) fn check_invariants(&self) {
+        assert!(self.is_on() || self.chosen.is_empty(), "keys are evicted without a policy");
+        assert!(self.is_on() || self.next_sample.is_none(), "a timer runs that no flush will reset");
+        assert!(self.accessed.len() <= proto::limits::MAX_REPORTED_ACCESSES, "too many accesses are kept");
+        for chosen in self.chosen.values() {
+            assert!(
+                (1..=MAX_VICTIMS).contains(&chosen.victims.keys.len()),
+                "a shard has no victims or too many"
+            );
+        }
+    }
+}

@@ -71,6 +71,11 @@ impl Group {
     /// Applies one entry of a run, which is used up.
     fn apply_entry(&mut self, place: Place, mut entry: Option<&mut LogEntry>, ctx: &mut GroupContext<'_>) {
         self.applied_count += 1;
+        // An entry with another shard's key counts as one that does not decode. A leader has
+        // checked the keys of its own entries.
+        if self.led != Some(place.term) {
+            entry.take_if(|entry| !self.machine.owns_entry(entry));
+        }
         if place.offset == 1 {
             reached(Mark::WritesShareEntry);
         }

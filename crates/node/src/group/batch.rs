@@ -266,3 +266,17 @@ pub(crate) fn vote_message(
     let message = BatchMessage::Vote { shard, id: part.id, attempt: part.attempt, vote };
     (part.id.node, Message::Batch { group: HOME, message })
 }
+
+#[cfg(debug_assertions)]
+impl Group {
+    /// Once a leader has applied all its entries, its locks are those of the state.
+    pub(super) fn check_locks(&self) {
+        let (view, leader) = (self.view(), &self.batch_leader);
+        let is_quiet =
+            leader.is_ready && self.led == Some(view.term) && view.leads && view.last == self.applied.0;
+        let Some(shard) = self.machine.as_shard().filter(|_| is_quiet) else { return };
+        let proposed = leader.locks.held.as_ref().map(|held| (held.id, held.attempt, held.keys.named()));
+        let applied = shard.batches.prepared().map(|it| (it.part.id, it.part.attempt, it.locks.named()));
+        assert!(proposed == applied, "the leader of group {} has other locks than its state", self.id);
+    }
+}

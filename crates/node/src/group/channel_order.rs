@@ -56,3 +56,14 @@ impl AcceptedWrites {
         Ok(())
     }
 }
+
+#[cfg(debug_assertions)]
+impl AcceptedWrites {
+    /// Checks the next write of a queue. `earlier` collects the writes before it.
+    pub(crate) fn check_queued(&self, position: &ChannelPosition, earlier: &mut AcceptedWrites) {
+        let place = (position.incarnation, position.number);
+        assert!(self.0.get(&position.coordinator) >= Some(&place), "a queued write would be accepted again");
+        let previous = earlier.0.insert(position.coordinator, place);
+        assert!(previous < Some(place), "a channel's writes are queued twice or out of order");
+    }
+}

@@ -27,6 +27,7 @@
 //! arrived, and every earlier write on the read's own connection.
 
 use crate::config::Config;
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use proto::ids::{CoordinatorId, Incarnation, LogIndex, Term};
@@ -309,7 +310,7 @@ impl Reads {
         let Some(at) = self.rounds.iter().position(|round| round.number == number) else { return };
         let later = self.rounds.split_off(at + 1);
         let earlier = std::mem::replace(&mut self.rounds, later);
-        let Some(round) = earlier.last() else { return };
+        let Some(round) = earlier.last() else { return impossible() };
         if terms.enabled && self.no_lease_in != Some(term) {
             let until = round.sent + terms.span;
             let held = self.lease.filter(|(of, _)| *of == term).map_or(Mono(0), |(_, until)| until);
@@ -351,6 +352,27 @@ impl Reads {
         all.extend(std::mem::take(&mut self.proven).into_iter().map(|proven| proven.read));
         all.extend(std::mem::take(&mut self.held).into_iter().map(|held| held.read));
         all
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Reads {
+    pub(super) fn check_invariants(&self) {
+        let mut previous = 0;
+        for round in &self.rounds {
+            assert!(
+                previous < round.number && round.number <= self.next_round,
+                "read rounds are out of order"
+            );
+            previous = round.number;
+        }
+        match self.lease {
+            Some((term, _)) => assert!(self.no_lease_in != Some(term), "a lease has outlived a transfer"),
+            None => assert!(
+                self.held.is_empty() && self.proven.iter().all(|read| read.valid_until.is_none()),
+                "a read relies on a lease that was given up"
+            ),
+        }
     }
 }
 

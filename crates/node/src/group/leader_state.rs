@@ -475,6 +475,36 @@ impl LeaderState {
     }
 }
 
+#[cfg(debug_assertions)]
+impl LeaderState {
+    pub(super) fn check_invariants(&self) {
+        let (mut bytes, mut evictions, mut part, mut has_expire) = (0, 0, None, false);
+        let mut order = AcceptedWrites::default();
+        for (at, proposal) in self.proposals.iter().enumerate() {
+            bytes += weight(proposal);
+            match proposal {
+                Proposal::Write { forward, .. } => self.accepted.check_queued(&forward.position, &mut order),
+                Proposal::BatchPart(queued) => {
+                    assert!(part.replace((queued.id, queued.attempt)).is_none(), "two parts are queued");
+                }
+                Proposal::Stepped(_) => assert!(at == 0, "an entry would count a time step as elapsed time"),
+                Proposal::Evict(_) => evictions += 1,
+                Proposal::Expire(_) => has_expire = true,
+                _ => {}
+            }
+        }
+        assert_eq!(self.proposal_bytes, bytes, "a leader has miscounted its queued bytes");
+        assert_eq!(self.queued_evictions, evictions, "a leader has miscounted its queued evictions");
+        assert!(evictions <= MAX_QUEUED_EVICTIONS, "too many evictions are queued");
+        assert!(self.queued_part == part, "a leader's record of its queued part is wrong");
+        assert!(
+            matches!(self.expiring, Expiring::Waits) == has_expire,
+            "a leader has lost track of an Expire"
+        );
+        self.reads.check_invariants();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

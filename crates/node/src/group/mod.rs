@@ -406,3 +406,35 @@ impl Group {
         }
     }
 }
+
+#[cfg(debug_assertions)]
+impl Group {
+    /// Its share in the memory.
+    pub(crate) fn growth(&self) -> &GroupGrowth {
+        &self.growing
+    }
+
+    /// Checks everything except the entries and the state machine.
+    pub(crate) fn check_invariants(&self) {
+        let (id, replica) = (self.id, &self.replica.0);
+        if replica.poisoned().is_some() {
+            return;
+        }
+        replica.check_invariants();
+        self.check_durability();
+        self.leader_state.check_invariants();
+        self.safe_reads.check_invariants();
+        self.waiting_pops.check_invariants();
+        self.check_locks();
+        self.growing.check_invariants(self.applied.0);
+        assert!(
+            replica.frozen() || self.applied.0 == self.view().applied,
+            "the library and the state machine of group {id} have applied different entries"
+        );
+        if self.led.is_none() {
+            assert!(!self.leader_state.proposals_wait(), "a follower of group {id} has queued proposals");
+            assert!(self.leader_state.reads.is_empty(), "a follower of group {id} holds linearizable reads");
+            assert!(self.waiting_pops.is_empty(), "a follower of group {id} holds blocked clients");
+        }
+    }
+}

@@ -176,3 +176,15 @@ impl Group {
         self.unpersisted.iter().rev().find(|work| work.in_log).map(|work| work.number)
     }
 }
+
+#[cfg(debug_assertions)]
+impl Group {
+    pub(super) fn check_durability(&self) {
+        let id = self.id;
+        assert!(self.applied.0 <= self.durable_last, "group {id} has applied an entry that is not durable");
+        assert!(self.durable_hard_state.term <= self.view().term, "the term of group {id} has gone back");
+        assert!(self.unpersisted.iter().is_sorted_by_key(|work| work.number), "work is out of order");
+        let waits_for_log = self.unpersisted.front().is_none_or(|first| first.in_log);
+        assert!(waits_for_log, "group {id} holds back messages that wait for no record");
+    }
+}

@@ -74,6 +74,7 @@ impl SafeReads {
             // Dots that have been resolved meanwhile are part of the time now.
             known.read.dots = read.dots;
             known.at = known.at.max(at);
+            known.ask_for = known.ask_for.max(at);
             return true;
         }
         let has_room = at <= safe || self.waiting.len() < MAX_WAITING_READS;
@@ -135,6 +136,18 @@ impl SafeReads {
     /// client.
     pub fn drop_overdue(&mut self, now: Mono) {
         self.waiting.retain(|waiting| now < waiting.read.deadline);
+    }
+}
+
+#[cfg(debug_assertions)]
+impl SafeReads {
+    pub(super) fn check_invariants(&self) {
+        for waiting in &self.waiting {
+            assert!(
+                waiting.at <= waiting.ask_for,
+                "a read waits for a time that the leader is not asked for"
+            );
+        }
     }
 }
 
@@ -215,5 +228,14 @@ mod tests {
         );
         waiting.await_expiry(Timestamp(12), Mono(200 * MS));
         assert_eq!(waiting.expiry, Some((Timestamp(9), Mono(100 * MS))));
+    }
+
+    #[test]
+    fn the_leader_is_asked_for_the_later_time_of_a_resent_read() {
+        let mut reads = SafeReads::default();
+        for at in [Timestamp(5), Timestamp(9)] {
+            assert!(reads.add(read(1), at, at, Timestamp::ZERO));
+            assert_eq!(reads.to_ask_for(Mono(0), || EXPIRY_TIMEOUT), Some(at));
+        }
     }
 }

@@ -406,7 +406,8 @@ impl SnapshotTransfers {
                 }
                 if outgoing.current.is_none() {
                     let Some(slot) = outgoing.wanted.pop_front() else { break };
-                    let content = outgoing.content.remove(&slot).expect("only offered slots are requested");
+                    // The follower may have listed the slot twice.
+                    let Some(content) = outgoing.content.remove(&slot) else { continue };
                     outgoing.current = Some((slot, SlotPieces::new(content)));
                 }
                 let Some((slot, pieces)) = &mut outgoing.current else { break };
@@ -465,7 +466,7 @@ impl SnapshotTransfers {
             term,
             point,
             digests,
-            tables: (tables_bytes == 0).then(Bytes::new),
+            tables: None,
             tables_bytes,
             arriving: BytesMut::new(),
             have,
@@ -481,7 +482,7 @@ impl SnapshotTransfers {
         self.incoming.insert(group, incoming);
     }
 
-    /// Handles a piece of the tables.
+    /// Handles a piece of the tables. Returns them once they are complete.
     pub fn tables(
         &mut self,
         group: GroupId,
@@ -490,14 +491,15 @@ impl SnapshotTransfers {
         data: &Bytes,
         now: Mono,
         outbox: &mut Outbox,
-    ) {
-        let Some(incoming) = self.incoming.get_mut(&group) else { return };
+    ) -> Option<Bytes> {
+        let incoming = self.incoming.get_mut(&group)?;
         if incoming.transfer != transfer || incoming.from != from || incoming.tables.is_some() {
-            return;
+            return None;
         }
         let here = incoming.arriving.len() as u64;
         if offset != here || here + data.len() as u64 > incoming.tables_bytes {
-            return self.abandon_incoming(group);
+            self.abandon_incoming(group);
+            return None;
         }
         incoming.arriving.extend_from_slice(data);
         let is_last = incoming.arriving.len() as u64 == incoming.tables_bytes;
@@ -505,6 +507,7 @@ impl SnapshotTransfers {
             incoming.tables = Some(std::mem::take(&mut incoming.arriving).freeze());
         }
         incoming.acknowledge(group, data.len(), is_last, now, outbox);
+        incoming.tables.clone()
     }
 
     /// Handles a piece of a slot. Returns the operations that append it to the partial file.
@@ -612,7 +615,7 @@ impl SnapshotTransfers {
     }
 
     /// Gives up an incoming transfer and keeps the slots that have arrived.
-    fn abandon_incoming(&mut self, group: GroupId) {
+    pub(crate) fn abandon_incoming(&mut self, group: GroupId) {
         if let Some(incoming) = self.incoming.remove(&group) {
             reached(Mark::TransferAbandoned);
             self.kept.entry(group).or_default().extend(incoming.have);

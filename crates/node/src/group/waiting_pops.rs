@@ -215,6 +215,33 @@ fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
     }
 }
 
+#[cfg(debug_assertions)]
+impl WaitingPops {
+    pub(super) fn check_invariants(&self) {
+        for (client, wait) in &self.waits {
+            for (key, what) in &wait.keys {
+                let queue = self.queues.get(key).and_then(|queues| queues.get(what));
+                assert!(
+                    queue.is_some_and(|it| it.contains(&((wait.since_ms, wait.arrival), *client))),
+                    "a key's queue lacks a client"
+                );
+            }
+        }
+        for queues in self.queues.values() {
+            assert!(!queues.is_empty(), "a key is awaited by no client");
+            for queue in queues.values() {
+                assert!(!queue.is_empty(), "a key has an empty queue");
+                for (_, client) in queue {
+                    assert!(self.waits.contains_key(client), "a key's queue has a client that has left");
+                }
+            }
+        }
+        for client in self.turns.keys() {
+            assert!(self.waits.contains_key(client), "a client that has left reserves an element");
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -134,6 +134,8 @@ impl Mesh {
                 continue;
             }
             let Some(known) = self.states.get_mut(&node) else {
+                // The new member may have replaced one.
+                self.states.retain(|other, _| is_member(*other) || self.fresh.contains(other));
                 self.states.insert(node, PeerLinkState { state, pulse: Pulse::new(now, self.interval) });
                 changed_nodes.push(node);
                 continue;
@@ -286,6 +288,28 @@ impl Mesh {
     /// is none.
     pub(crate) fn heard_by(&self, node: NodeId) -> Vec<(NodeId, u64)> {
         self.states.get(&node).map(|known| known.state.hears.clone()).unwrap_or_default()
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Mesh {
+    pub(crate) fn check_invariants(&self) {
+        assert!(!self.states.contains_key(&self.me), "a peer has supplied this node's link state");
+        for node in &self.fresh {
+            assert!(self.states.contains_key(node), "node {node} is fresh without a link state");
+        }
+        for peer in &self.hears {
+            assert!(self.link_health.contains_key(peer), "node {peer} counts as received without a frame");
+        }
+        if self.stale {
+            return;
+        }
+        for (node, hop) in &self.hops {
+            assert!(*node != self.me && self.linked.contains(hop), "the route to node {node} has no link");
+        }
+        for peer in &self.linked {
+            assert!(self.hops.contains_key(peer), "node {peer} has a link but no route");
+        }
     }
 }
 

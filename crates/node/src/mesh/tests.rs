@@ -179,3 +179,16 @@ fn stale_and_non_member_link_states_are_ignored() {
     assert_eq!(mesh.learn(vec![state(9, 1, 1, &[1]), state(1, 9, 9, &[])], now, is_member), []);
     assert_eq!(mesh.heard_by(NodeId(2)), [(NodeId(1), 0)]);
 }
+
+#[test]
+fn the_link_states_of_former_members_do_not_accumulate() {
+    let mut mesh = Mesh::new(NodeId(1), Incarnation(1), INTERVAL, SILENCE);
+    let mut now = Mono(0);
+    for node in (2..20).map(NodeId) {
+        let state = LinkState { node, incarnation: Incarnation(1), number: 1, hears: Vec::new() };
+        mesh.learn(vec![state], now, |other| other == node);
+        now = now + 2 * SILENCE;
+        mesh.update(now);
+    }
+    assert_eq!(mesh.states.len(), 1);
+}

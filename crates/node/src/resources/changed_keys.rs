@@ -127,6 +127,15 @@ pub(crate) fn all_keys_changed(at: Timestamp) -> Change {
     Change { at, key: None, cause: Cause::Write }
 }
 
+#[cfg(debug_assertions)]
+impl ChangedKeys {
+    pub(crate) fn check_invariants(&self) {
+        for history in self.remembered.values() {
+            assert!(history.changes.len() <= MAX_REMEMBERED_CHANGES, "too many changed keys are kept");
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

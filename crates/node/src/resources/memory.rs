@@ -384,6 +384,42 @@ impl GroupGrowth {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Memory {
+    /// The counts include a removed group until the next recount, so they may exceed the sums.
+    pub(crate) fn check_invariants(&self, groups: &mut dyn Iterator<Item = &GroupGrowth>) {
+        let (mut used_bytes, mut in_flight_bytes) = (0, 0);
+        for group in groups {
+            used_bytes += group.counted_bytes;
+            in_flight_bytes += group.in_flight.iter().map(|write| write.bytes).sum::<u64>();
+        }
+        assert!(self.used_bytes >= used_bytes, "the memory limit ignores some data");
+        assert!(self.in_flight_bytes >= in_flight_bytes, "the memory limit ignores some writes in flight");
+        assert_eq!(
+            self.elsewhere_bytes,
+            self.elsewhere.values().sum::<u64>(),
+            "the siblings' data is miscounted"
+        );
+        for (at, group) in self.turns.iter().enumerate() {
+            assert!(!self.turns.range(..at).any(|earlier| earlier == group), "group {group} has two turns");
+        }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl GroupGrowth {
+    pub(crate) fn check_invariants(&self, applied: LogIndex) {
+        let (mut previous, mut argument_bytes) = (applied, 0);
+        for write in &self.in_flight {
+            let index = write.index.expect("memory is reserved only for proposed writes");
+            assert!(applied < index && previous <= index, "memory stays reserved for an applied write");
+            previous = index;
+            argument_bytes += if write.from_arguments { write.bytes } else { 0 };
+        }
+        assert_eq!(self.argument_bytes, argument_bytes, "the arguments in flight are miscounted");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

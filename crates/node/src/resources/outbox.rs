@@ -57,7 +57,7 @@ pub struct Outbox {
     /// For direct peers, and only over their own link.
     direct: BTreeMap<NodeId, Vec<Message>>,
     loopback: VecDeque<Message>,
-    pub(crate) routes: Routes,
+    routes: Routes,
     /// For each peer that was sent a frame.
     windows: BTreeMap<NodeId, SendWindow>,
     /// Bytes of bulk data that were sent since the node started.
@@ -104,6 +104,23 @@ impl Outbox {
     /// Sets the nodes that can be reached from now on, each with its first hop.
     pub fn set_hops(&mut self, hops: &BTreeMap<NodeId, NodeId>) {
         self.routes.hops.clone_from(hops);
+        self.drop_unroutable_frames();
+    }
+
+    /// The routes, which the first worker passes to the others.
+    pub(crate) fn routes(&self) -> &Routes {
+        &self.routes
+    }
+
+    /// Adopts the first worker's routes.
+    pub(crate) fn set_routes(&mut self, routes: Routes) {
+        self.routes = routes;
+        self.drop_unroutable_frames();
+    }
+
+    /// `encode` takes an open frame as proof of a route.
+    fn drop_unroutable_frames(&mut self) {
+        let hops = &self.routes.hops;
         self.frames.retain(|((node, _), _)| hops.contains_key(node));
         self.full.retain(|((node, _), _)| hops.contains_key(node));
     }
@@ -481,4 +498,37 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 replies.iter().map(|reply| SMALL + outcome_bytes(&reply.outcome)).sum()
             }
         }
+}
+
+#[cfg(debug_assertions)]
+impl Outbox {
+    pub(crate) fn check_invariants(&self) {
+        assert!(self.frames.is_sorted_by(|one, next| one.0 < next.0), "a worker could get two open frames");
+        for ((node, _), _) in self.frames.iter().chain(&self.full) {
+            assert!(*node != self.me && self.reaches(*node), "a frame has no route");
+        }
+        for window in self.windows.values() {
+            window.check_invariants();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_worker_sends_nothing_to_a_peer_whose_route_is_gone() {
+        let (mut outbox, peer) = (Outbox::new(NodeId(1)), NodeId(2));
+        let frames = |outbox: &mut Outbox| {
+            let mut out = Vec::new();
+            outbox.send(peer, Message::GcFloorWanted { group: GroupId(1) });
+            outbox.flush(Now { mono: Mono(0), wall_ms: 0 }, &mut out);
+            out.len()
+        };
+        outbox.set_hops(&[(peer, peer)].into());
+        assert_eq!(frames(&mut outbox), 1);
+        outbox.set_routes(Routes::default());
+        assert_eq!(frames(&mut outbox), 0);
+    }
 }

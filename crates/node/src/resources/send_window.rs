@@ -214,6 +214,23 @@ impl SendWindow {
     }
 }
 
+#[cfg(debug_assertions)]
+impl SendWindow {
+    pub(super) fn check_invariants(&self) {
+        let sizes = MIN_SEND_WINDOW_BYTES..=MAX_SEND_WINDOW_BYTES;
+        assert!(sizes.contains(&self.size_bytes), "a send window is outside its limits");
+        assert!(self.flights.len() <= MAX_UNANSWERED_PINGS, "too many pings are in flight");
+        let (mut load, mut previous) = (self.unmarked, Mono(0));
+        for flight in &self.flights {
+            assert!(previous <= flight.sent_at, "pings are out of order");
+            previous = flight.sent_at;
+            load.add(flight.load);
+        }
+        assert_eq!(self.in_flight.bytes, load.bytes, "a send window has miscounted its bytes");
+        assert_eq!(self.in_flight.bulk_bytes, load.bulk_bytes, "a send window has miscounted its bulk data");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

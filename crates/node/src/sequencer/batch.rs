@@ -219,3 +219,27 @@ pub(super) fn screen(
         queued.fail(no_quorum());
     }
 }
+
+#[cfg(debug_assertions)]
+impl Batch {
+    pub(super) fn check_invariants(&self) {
+        let requests = self.requests.len();
+        let replies = if self.stage == Stage::Committing { requests } else { 0 };
+        assert_eq!(self.replies.len(), replies, "a batch's replies are not those of its commit");
+        if self.stage == Stage::Fetching {
+            return;
+        }
+        assert_eq!(self.executed.len(), requests, "a batch's parts are those of other requests");
+        for index in self.run.results.keys() {
+            assert!(self.executed.get(*index) == Some(&true), "a program's writes are in no part");
+        }
+        for participant in self.participants.values() {
+            let Participant { part, watchers, .. } = participant;
+            assert!(part.id == self.id && part.attempt > 0, "a participant was sent no part");
+            assert_eq!(watchers.len(), part.watches.len(), "a watch has no request");
+            assert!(watchers.iter().all(|index| *index < requests), "a watch's request has left the batch");
+            let has_voted = participant.vote().is_some_and(|vote| !vote.needs_chunks);
+            assert!(self.stage != Stage::Committing || has_voted, "a batch commits without a shard's vote");
+        }
+    }
+}

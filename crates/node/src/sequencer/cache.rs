@@ -84,3 +84,16 @@ impl CopyCache {
 fn weight(key: &[u8], copy: &KeyCopy) -> u64 {
     (128 + key.len() + copy.item.as_ref().map_or(0, Item::heap_bytes)) as u64
 }
+
+#[cfg(debug_assertions)]
+impl CopyCache {
+    pub(super) fn check_invariants(&self) {
+        let mut bytes = 0;
+        for (key, copy) in &self.young {
+            assert!(!self.old.contains_key(key), "a key has copies in both generations");
+            assert!(!copy.is_excerpt, "a later batch could take an excerpt for the value");
+            bytes += weight(key, copy);
+        }
+        assert_eq!(self.young_bytes, bytes, "the cache of copies has miscounted its bytes");
+    }
+}

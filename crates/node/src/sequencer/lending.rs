@@ -192,3 +192,13 @@ impl Supplier<'_> {
         FetchedItem::Pinned(digest)
     }
 }
+
+#[cfg(debug_assertions)]
+impl Lender {
+    pub(crate) fn check_invariants(&self) {
+        for pins in self.pins.values() {
+            assert!(pins.len() <= MAX_PINNED_VALUES, "too many values are pinned");
+            assert!(pins.iter().is_sorted_by_key(|pin| pin.used_at), "a pin would outlast its timeout");
+        }
+    }
+}

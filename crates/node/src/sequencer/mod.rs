@@ -331,3 +331,17 @@ impl Sequencer {
         }
     }
 }
+
+#[cfg(debug_assertions)]
+impl Sequencer {
+    pub(crate) fn check_invariants(&self) {
+        assert!(self.term.is_some() || !self.is_active(), "a follower has cross-shard requests");
+        assert!(self.timeouts <= MAX_TIMEOUT_DOUBLINGS, "the timeout of batches grows without limit");
+        self.queue.check_invariants(self.batch.as_ref().map_or(&[], |batch| &batch.requests));
+        self.cache.check_invariants();
+        if let Some(batch) = &self.batch {
+            assert!(batch.id == self.newest, "a batch does not have the newest ID");
+            batch.check_invariants();
+        }
+    }
+}

@@ -206,6 +206,20 @@ impl Queue {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Queue {
+    /// The requests of the current `batch` precede those that wait.
+    pub(super) fn check_invariants(&self, batch: &[Queued]) {
+        let mut order = AcceptedWrites::default();
+        for queued in batch.iter().chain(&self.waiting) {
+            self.accepted.check_queued(&queued.position, &mut order);
+            assert!(queued.batch_limit > 0, "a request fits in no batch");
+        }
+        let bytes: usize = self.waiting.iter().map(|queued| queued.bytes).sum();
+        assert_eq!(self.bytes, bytes, "the sequencer has miscounted its queued bytes");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

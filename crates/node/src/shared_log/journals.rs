@@ -97,6 +97,22 @@ impl Journals {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Journals {
+    /// `mark` is that of the journal in the WAL.
+    pub(super) fn check_invariants(&self, mark: LogIndex) {
+        for journal in &self.cores {
+            let (mut previous, mut bytes) = (mark, 0);
+            for (index, entry_bytes) in &journal.entries {
+                assert!(previous < *index && *index <= self.newest, "the WAL has released a worker's entry");
+                previous = *index;
+                bytes += entry_bytes;
+            }
+            assert_eq!(journal.bytes, bytes, "a worker's journal is miscounted");
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

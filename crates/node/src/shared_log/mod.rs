@@ -211,3 +211,12 @@ impl SharedLog {
         }
     }
 }
+
+#[cfg(debug_assertions)]
+impl SharedLog {
+    pub(crate) fn check_invariants(&self) {
+        if let Role::Owner(log, Some(journals)) = &self.0 {
+            journals.check_invariants(log.mark(JOURNAL));
+        }
+    }
+}

@@ -156,10 +156,14 @@ impl StateMachine {
     }
 
     /// Replaces the whole state by that of a snapshot. `slots` must be all slots of the shard, or
-    /// none for the metadata group. Returns `false` if the tables cannot be decoded.
+    /// none for the metadata group. Returns `false` if the tables cannot be decoded, or a slot
+    /// belongs to another shard.
     pub fn restore(&mut self, slots: BTreeMap<Slot, Arc<SlotState>>, tables: &[u8]) -> bool {
         match self {
             StateMachine::Shard(shard) => {
+                if !slots.keys().all(|slot| shard.state.covers(*slot)) {
+                    return false;
+                }
                 let Ok((mut decoded, rest)) = postcard::take_from_bytes::<ShardTables>(tables) else {
                     return false;
                 };

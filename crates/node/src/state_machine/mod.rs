@@ -23,7 +23,10 @@ mod expiring;
 mod frozen;
 pub(crate) mod growth;
 pub(crate) mod history;
+#[cfg(debug_assertions)]
+mod invariants;
 mod key_events;
+mod key_ownership;
 pub mod origins;
 pub mod query;
 pub mod rebuilds;

@@ -19,6 +19,7 @@
 use super::weak_requests::{MissingDependency, Weak, WeakRequest, not_taken};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
@@ -218,8 +219,10 @@ impl Tentative {
         writes: Vec<Write>,
         estimate: Estimate,
     ) {
-        let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get_mut(&id)) else { return };
-        let Weak::Write { client, required_replicas, .. } = &request.what else { return };
+        let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get_mut(&id)) else {
+            return impossible();
+        };
+        let Weak::Write { client, required_replicas, .. } = &request.what else { return impossible() };
         let (origin, marks) = (self.origin, machine.arbitration.marks());
         let Estimate { mut session, reply, version } = estimate;
         // Readers of this write, and later requests in its session, need a state that lists its

@@ -28,6 +28,7 @@ use super::unresolved::Unresolved;
 use super::weak_requests::{Weak, WeakRequest};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -162,7 +163,7 @@ impl Tentative {
     /// Stores a local client's write as a hint. This node has no replica of the shard and can reach
     /// none.
     pub(super) fn keep_hint(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, request: &WeakRequest) {
-        let Weak::Write { write, client, .. } = &request.what else { return };
+        let Weak::Write { write, client, .. } = &request.what else { return impossible() };
         reached(Mark::WriteBecomesHint);
         let looked_at = self.check_hint(ctx, write, client.as_ref()).map_err(Outcome::Failed);
         match looked_at.and_then(|writes| Ok((self.estimate_hint(ctx, id, &writes)?, writes))) {
@@ -232,7 +233,7 @@ impl Tentative {
         writes: Vec<Write>,
         outcome: Outcome,
     ) {
-        let Weak::Write { client, .. } = &request.what else { return };
+        let Weak::Write { client, .. } = &request.what else { return impossible() };
         let Hints { origin, newest, shards, .. } = &mut self.hints;
         let hinted = shards.entry(id).or_default();
         let (mut last, mut at) = (None, self.journal.newest());
@@ -418,4 +419,20 @@ fn no_room() -> Failure {
         ErrorKind::Retry,
         "no replica of the shard is reachable, and this node has reached its limit of hints (writes held for unreachable shards); nothing was applied: retry when the other nodes are reachable (see `quartet status`)",
     )
+}
+
+#[cfg(debug_assertions)]
+impl Hints {
+    pub(super) fn check_invariants(&self, journal: &Journal) {
+        for (id, hinted) in &self.shards {
+            hinted.holdings.check_invariants(*id, journal);
+            let used = hinted.holdings.last_number(self.origin).max(hinted.resolved_up_to);
+            assert!(used <= self.newest, "the number of a hint could be used again");
+            let oldest = hinted.holdings.next(self.origin, 0);
+            assert!(
+                oldest.is_none_or(|it| it.operation.dot.number > hinted.resolved_up_to),
+                "a resolved hint is held"
+            );
+        }
+    }
 }

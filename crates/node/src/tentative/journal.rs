@@ -26,6 +26,7 @@ use crate::shared_log::SharedLog;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
+use proto::limits::MAX_SHARDS;
 use proto::peer::{ConsensusEntry, EntryKind};
 use proto::tentative::{Dot, Operation};
 use proto::wire::SharedOperation;
@@ -78,6 +79,17 @@ impl JournalEntry {
         }
     }
 
+    /// Whether some cluster could have its shard and its number.
+    fn is_in_range(&self) -> bool {
+        let number = match self {
+            JournalEntry::Operation(_, operation) | JournalEntry::Hint(_, operation) => operation.dot.number,
+            JournalEntry::Handed(_, number) | JournalEntry::Numbers { newest: number, .. } => *number,
+            JournalEntry::Promise(..) => 0,
+        };
+        // The mark of a closed origin is already `LAST_NUMBER`, so only an overflow is excluded.
+        number < u64::MAX / 2 && self.shard().is_none_or(|id| id.0 <= MAX_SHARDS)
+    }
+
     /// About how many bytes the entry takes in the log.
     fn weight_bytes(&self) -> usize {
         match self {
@@ -123,6 +135,12 @@ impl Journal {
             let kept: JournalEntry = postcard::from_bytes(&entry.data).map_err(|error| {
                 format!("cannot decode entry {} of the tentative journal: {error}", entry.index)
             })?;
+            if !kept.is_in_range() {
+                return Err(format!(
+                    "entry {} of the tentative journal has an invalid shard or number",
+                    entry.index
+                ));
+            }
             journal.newest = entry.index;
             journal.book(&kept);
             all.push((entry.index, kept));
@@ -360,6 +378,38 @@ impl Tentative {
             Oldest::Shard(group) => Some(group),
             _ => None,
         }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Journal {
+    /// Whether this write is live as an unresolved one.
+    pub(super) fn keeps(&self, group: GroupId, dot: Dot) -> bool {
+        self.places.contains_key(&(group, dot))
+    }
+
+    /// The node holds this many unresolved writes and hints.
+    pub(super) fn check_invariants(&self, held: usize) {
+        assert!(
+            self.mark <= self.durable && self.durable <= self.newest,
+            "the journal's indexes are out of order"
+        );
+        let mut indexed = 0;
+        for (index, live) in &self.live {
+            assert!(self.mark < *index && *index <= self.newest, "a crash would lose a live entry");
+            let place = match live {
+                Live::Unresolved(group, dot) => self.places.get(&(*group, *dot)),
+                Live::Promise(group) => self.promises.get(group),
+                Live::Handed(group) => self.handed.get(group),
+                Live::Numbers => self.numbers.as_ref(),
+                Live::Resolved(..) => continue,
+            };
+            assert!(place == Some(index), "an entry of the journal would never be released");
+            indexed += 1;
+        }
+        let others = self.promises.len() + self.handed.len() + usize::from(self.numbers.is_some());
+        assert_eq!(self.places.len() + others, indexed, "the journal has released an entry that it needs");
+        assert_eq!(self.places.len(), held, "the journal keeps a write that the node does not hold");
     }
 }
 
@@ -616,5 +666,19 @@ mod tests {
         let dot = Dot { origin: Origin::first_of(NodeId(1)), number: 2 };
         node.tentative.journal.mark_resolved(SHARD, dot, LogIndex(40));
         assert_eq!(node.tick(40), 2);
+    }
+
+    #[test]
+    fn an_entry_with_an_impossible_group_or_number_is_an_error() {
+        let JournalEntry::Operation(_, write) = operation(1) else { panic!("it is a write") };
+        for invalid in [
+            JournalEntry::Operation(GroupId(u32::MAX), write),
+            operation(u64::MAX),
+            JournalEntry::Handed(SHARD, u64::MAX),
+            JournalEntry::Numbers { newest: u64::MAX, resolved_by: Timestamp::ZERO },
+        ] {
+            let error = Journal::recover(found(&[invalid])).expect_err("it is invalid");
+            assert_eq!(error, "entry 1 of the tentative journal has an invalid shard or number");
+        }
     }
 }

@@ -30,6 +30,8 @@ mod closed_origins;
 mod context;
 mod gc_floor;
 mod hints;
+#[cfg(debug_assertions)]
+mod invariants;
 mod journal;
 mod left_behind;
 mod lost_writes;

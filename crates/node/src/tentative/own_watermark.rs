@@ -159,6 +159,20 @@ impl Tentative {
     }
 }
 
+#[cfg(debug_assertions)]
+impl OwnWatermark {
+    /// `held` has the numbers of this origin's writes in all shards.
+    pub(super) fn check_invariants(&self, held: &[u64]) {
+        for number in held {
+            assert!(self.unresolved.contains(number), "the watermark could cover an unresolved write");
+        }
+        assert_eq!(self.unresolved.len(), held.len(), "the watermark waits for a write that is not held");
+        for number in self.shards.values() {
+            assert!(self.unresolved.contains(number), "a pending watermark lists a resolved write");
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

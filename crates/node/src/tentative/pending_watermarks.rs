@@ -194,3 +194,13 @@ fn last_watermarks(ctx: &TentativeContext<'_>, known: &Watermarks) -> Vec<Pendin
         .map(|origin| PendingWatermark { watermark: last(origin), unresolved: shards() })
         .collect()
 }
+
+#[cfg(debug_assertions)]
+impl PendingWatermarks {
+    pub(super) fn check_invariants(&self) {
+        for all in self.pending.values() {
+            assert!(all.len() <= MAX_WATERMARKS_PER_ORIGIN, "an origin has too many pending watermarks");
+            assert!(all.is_sorted_by_key(|it| it.watermark.number), "pending watermarks are out of order");
+        }
+    }
+}

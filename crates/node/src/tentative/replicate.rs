@@ -11,6 +11,7 @@
 use super::streams::StreamId;
 use super::{Pending, PendingReply, Tentative, TentativeContext, Unresolved, hints};
 use crate::event::Event;
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use bytes::Bytes;
@@ -221,7 +222,7 @@ impl Tentative {
         }
         let is_complete = self.hold(ctx, id, (origin, here), operations);
         self.propose_held(ctx, id);
-        let Some(shard) = self.shards.get_mut(&id) else { return };
+        let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let reached = if is_complete { covered } else { shard.holdings.reached(origin) };
         shard.holdings.reach(origin, reached);
         let (at, number) = (self.journal.newest(), shard.holdings.reached(origin));
@@ -234,7 +235,7 @@ impl Tentative {
     /// Requests the preceding writes from the sender. Rate-limited, because the response may still
     /// leave a gap until this replica has applied more entries.
     fn request_predecessors(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
-        let Some(shard) = self.shards.get_mut(&id) else { return };
+        let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let timeout = ctx.outbox.round_trips().reply_timeout(from);
         if shard.gap_reports.entry(from).or_default().poll(ctx.now.mono, timeout) {
             self.report_missing(ctx, from, id);
@@ -249,7 +250,7 @@ impl Tentative {
         (origin, here): (Origin, u64),
         operations: Vec<SharedOperation>,
     ) -> bool {
-        let Some(shard) = self.shards.get_mut(&id) else { return false };
+        let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let mut before = here;
         for mut operation in operations {
             let dot = operation.dot;

@@ -213,6 +213,21 @@ impl Streams {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Streams {
+    pub(super) fn check_invariants(&self) {
+        for stream in self.streams.values() {
+            assert!(stream.delivered <= stream.sent, "a write counts as delivered before it is sent");
+        }
+        for (peer, ready) in &self.ready {
+            assert!(!ready.is_empty(), "a peer is ready without a stream");
+            for id in ready {
+                assert!(id.peer == *peer && self.streams.contains_key(id), "a ready stream does not exist");
+            }
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

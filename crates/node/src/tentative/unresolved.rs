@@ -413,6 +413,38 @@ impl Keys for Write {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Unresolved {
+    pub(super) fn check_invariants(&self, group: proto::ids::GroupId, journal: &super::Journal) {
+        let (mut count, mut bytes) = (0, 0);
+        for writes in self.by_origin.values() {
+            assert!(writes.covered <= writes.reached, "writes count as durable before they have arrived");
+            let (mut previous, mut seen) = (0, BTreeMap::new());
+            for (number, held) in &writes.operations {
+                let Operation { dot, predecessor, .. } = *held.operation;
+                assert!(
+                    previous <= predecessor && predecessor < *number,
+                    "an origin's writes are not a chain"
+                );
+                assert!(*number <= writes.last.min(writes.reached), "a held write counts as missing");
+                assert!(journal.keeps(group, dot), "the journal could release an unresolved write");
+                assert!(held.is_durable || held.at > journal.durable(), "a durable write stays invisible");
+                for key in held.operation.write.keys() {
+                    assert!(self.by_key.contains(&(xxh3_64(key), dot)), "readers would miss a write");
+                }
+                previous = *number;
+                *seen.entry(held.operation.seen).or_default() += 1;
+                count += 1;
+                bytes += weight(&held.operation);
+            }
+            assert!(writes.seen == seen, "a promise would ignore a write, or wait for a resolved one");
+        }
+        assert_eq!(self.count, count, "a shard has miscounted its unresolved writes");
+        assert_eq!(self.by_key.len(), count, "the index of keys has a resolved write");
+        assert_eq!(self.bytes, bytes, "a shard has miscounted the bytes of its unresolved writes");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -528,5 +560,14 @@ mod tests {
         assert!(holdings.acknowledge(NodeId(2), 5));
         assert!(!holdings.acknowledge(NodeId(2), 4));
         assert_eq!((holdings.replica_count(5), holdings.replica_count(6)), (2, 1));
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "could release an unresolved write")]
+    fn the_check_finds_a_write_that_the_journal_lacks() {
+        let mut holdings = Unresolved::default();
+        holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
+        holdings.check_invariants(proto::ids::GroupId(1), &crate::tentative::Journal::default());
     }
 }

@@ -9,6 +9,7 @@
 
 use super::ReaderId;
 use super::exchange::Exchange;
+use crate::impossible::impossible;
 use crate::planted::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -110,7 +111,7 @@ impl Feed {
 
     /// Adds a shard's next page.
     pub(super) fn receive(&mut self, group: GroupId, up_to: Timestamp, changes: Vec<StoredChange>) {
-        let Some(shard) = self.shards.get_mut(&group) else { return };
+        let Some(shard) = self.shards.get_mut(&group) else { return impossible() };
         self.exchange.close(group);
         self.wanted = changes.last().map_or(self.wanted, |last| last.at.max(self.wanted));
         self.pending_bytes += changes.iter().map(StoredChange::weight_bytes).sum::<usize>();
@@ -173,5 +174,27 @@ impl Feed {
                 self.exchange.open(group, PullKind::Changes { after, wanted, max_bytes }, now);
             }
         }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl Feed {
+    pub(super) fn check_invariants(&self) {
+        let (mut merged_bytes, mut pending_bytes, mut previous) = (0, 0, StreamId::ZERO);
+        for merged in &self.merged {
+            assert!(previous <= merged.id, "a feed's changes are out of order");
+            assert!(merged.change.at <= self.up_to, "a feed has merged a change that others may precede");
+            previous = merged.id;
+            merged_bytes += merged.change.weight_bytes();
+        }
+        for shard in self.shards.values() {
+            assert!(self.up_to <= shard.reached, "a feed has passed one of its shards");
+            for change in &shard.pending {
+                assert!(self.up_to < change.at, "a feed has passed a change without merging it");
+                pending_bytes += change.weight_bytes();
+            }
+        }
+        assert_eq!(self.merged_bytes, merged_bytes, "a feed has miscounted its merged bytes");
+        assert_eq!(self.pending_bytes, pending_bytes, "a feed has miscounted its pending bytes");
     }
 }

@@ -415,3 +415,46 @@ fn behind(group: Option<GroupId>) -> Outcome {
     );
     Outcome::Failed(Failure::new(ErrorKind::Behind, why))
 }
+
+#[cfg(debug_assertions)]
+impl Watches {
+    /// Returns the number of requests that are running or have just ended.
+    pub(crate) fn check_invariants(&self) -> usize {
+        let (mut timeouts, mut attached) = (0, 0);
+        for (connection, watcher) in &self.watchers {
+            if let Some(until) = watcher.terms.until {
+                assert!(self.timeouts.contains(&(until, *connection)), "a watcher has lost its timeout");
+                timeouts += 1;
+            }
+            for (index, reader) in watcher.readers.iter().enumerate() {
+                let readers = match reader.state {
+                    ReaderState::Probing(number) => self.probes.get(&number).map(|probe| &probe.readers),
+                    ReaderState::Reading(number) => self.feeds.get(&number).map(|feed| &feed.readers),
+                    ReaderState::Detached => {
+                        assert!(self.woken.contains(connection), "nothing will attach a reader");
+                        continue;
+                    }
+                    ReaderState::Done => continue,
+                };
+                let is_listed = readers.is_some_and(|readers| readers.contains(&(*connection, index)));
+                assert!(is_listed, "a reader's feed or probe will not wake it");
+                attached += 1;
+            }
+        }
+        assert_eq!(self.timeouts.len(), timeouts, "a timeout has outlived its watcher");
+        assert_eq!(self.feeds_by_scope.len(), self.feeds.len(), "the index has a feed that has ended");
+        let (mut readers, mut pulls) = (0, 0);
+        for (number, feed) in &self.feeds {
+            assert!(self.feeds_by_scope.contains(&(feed.scope.clone(), *number)), "the index lacks a feed");
+            feed.check_invariants();
+            readers += feed.readers.len();
+            pulls += feed.shard_count();
+        }
+        for probe in self.probes.values() {
+            readers += probe.readers.len();
+        }
+        assert_eq!(readers, attached, "a feed or a probe has a reader that has left");
+        assert!(pulls <= self.pulls, "pulls are missing from the count for their limit");
+        self.watchers.len() + self.finished.len()
+    }
+}

@@ -187,3 +187,12 @@ fn page<'a>(
     }
     (page, None)
 }
+
+#[cfg(debug_assertions)]
+impl Sources {
+    pub(crate) fn check_invariants(&self) {
+        for source in self.0.values() {
+            assert!((1..=MAX_HELD_PULLS).contains(&source.pulls.len()), "a source has no pulls or too many");
+        }
+    }
+}

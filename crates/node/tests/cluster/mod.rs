@@ -281,7 +281,10 @@ impl Cluster {
         for at in 0..self.cores.len() {
             let now = self.clocks_of(at);
             let Some(core) = &mut self.cores[at] else { continue };
-            for output in core.flush(now) {
+            let outputs = core.flush(now);
+            // The clock counts the rounds.
+            core.sample_invariants(self.now.mono.0 / 1_000_000);
+            for output in outputs {
                 match output {
                     Output::Answer { connection: _, request, outcome, achieved, .. } => {
                         self.answers.insert((at, request.0), outcome);
@@ -457,6 +460,14 @@ impl Cluster {
     pub(crate) fn token(&mut self, at: usize) -> String {
         let Reply::Bulk(token) = self.call(at, "SESSION TOKEN") else { panic!("a token is text") };
         String::from_utf8(token.to_vec()).expect("a token is text")
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.cores.iter().flatten().for_each(Core::check_invariants);
+        }
     }
 }
 

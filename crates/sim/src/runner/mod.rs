@@ -38,6 +38,7 @@ use crate::runner::verdict::Failure;
 use crate::trace::{Filter, TraceParams};
 use crate::workload::stats::WorkloadStats;
 use crate::world::World;
+use crate::world::machine::Machine;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -273,6 +274,9 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
             world.check_traffic();
         }
         world.workload.stats = stats;
+    }
+    if world.failure.is_none() {
+        world.machines.iter().for_each(Machine::check_invariants);
     }
     healing_ns
 }

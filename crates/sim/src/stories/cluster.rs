@@ -345,7 +345,7 @@ impl Cluster {
         for input in inputs {
             cores[0].step(clocks_now, input);
         }
-        let outputs = drain_all(cores, drained_at);
+        let outputs = drain_all(core, drained_at);
         let deadline = core.next_deadline();
         let answers = core.needs_lease_recheck()
             || outputs.iter().any(|output| matches!(output, Output::Answer { .. }));
@@ -490,14 +490,14 @@ impl Cluster {
 
 /// Flushes a node's cores in order, and again each core that received a message, until no message
 /// is left. Unlike `Cores::flush`, this never delays a core at random.
-fn drain_all(cores: &mut [Core], now: Now) -> Vec<Output> {
+fn drain_all(cores: &mut Cores, now: Now) -> Vec<Output> {
     let mut outputs = Vec::new();
-    let mut due: BTreeSet<usize> = (0..cores.len()).collect();
+    let mut due: BTreeSet<usize> = (0..cores.node.0.len()).collect();
     while let Some(core) = due.pop_first() {
-        for output in cores[core].flush(now) {
+        for output in cores.flush_core(core, now) {
             match output {
                 Output::WorkerBatch { to, batch: mail } => {
-                    cores[to.index()].step(now, Input::WorkerBatch(mail));
+                    cores.node.0[to.index()].step(now, Input::WorkerBatch(mail));
                     due.insert(to.index());
                 }
                 output => outputs.push(output),

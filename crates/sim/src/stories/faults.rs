@@ -43,6 +43,7 @@ impl Cluster {
 
     /// Ends the process on a machine. Its peers notice at once, or after a while.
     pub(super) fn end_process(&mut self, node: usize, slowly: bool) {
+        self.machines[node].check_invariants();
         self.machines[node].process = None;
         self.machines[node].paused_until = self.schedule.now();
         self.controls[node].stops_before_reply_ns = None;

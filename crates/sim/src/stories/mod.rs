@@ -86,4 +86,14 @@ impl Story {
             }
         }
     }
+
+    /// Checks the invariants of the running nodes, at the end of a story.
+    ///
+    /// # Panics
+    /// If one is violated.
+    pub fn check_invariants(&self) {
+        for machine in self.cluster.iter().flat_map(|cluster| &cluster.machines) {
+            machine.check_invariants();
+        }
+    }
 }

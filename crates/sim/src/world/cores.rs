@@ -40,6 +40,7 @@ struct Thread {
     mail: Vec<WorkerBatch>,
     /// When it runs next, if it has pending work.
     due: Option<Mono>,
+    flushes: u64,
 }
 
 impl Cores {
@@ -89,8 +90,8 @@ impl Cores {
 
     /// [`Core::flush`] of all cores that are due, and of those that their messages wake at once.
     pub fn flush(&mut self, now: Now) -> Vec<Output> {
-        if let [only] = &mut self.node.0[..] {
-            return only.flush(now);
+        if self.threads.len() == 1 {
+            return self.flush_core(0, now);
         }
         for core in 0..self.threads.len() {
             self.threads[core].due =
@@ -104,7 +105,7 @@ impl Cores {
                 .mail
                 .drain(..)
                 .for_each(|mail| self.node.0[core].step(now, Input::WorkerBatch(mail)));
-            for output in self.node.0[core].flush(now) {
+            for output in self.flush_core(core, now) {
                 match output {
                     Output::WorkerBatch { to, batch: mail } => {
                         self.threads[to.index()].mail.push(mail);
@@ -114,6 +115,14 @@ impl Cores {
                 }
             }
         }
+        outputs
+    }
+
+    /// [`Core::flush`] of one core. At intervals, this also checks its invariants.
+    pub fn flush_core(&mut self, core: usize, now: Now) -> Vec<Output> {
+        let outputs = self.node.0[core].flush(now);
+        self.threads[core].flushes += 1;
+        self.node.0[core].sample_invariants(self.threads[core].flushes);
         outputs
     }
 

@@ -180,9 +180,20 @@ impl Machine {
         self.process.as_ref()?.core()
     }
 
+    /// Checks all invariants of the cores that serve here.
+    ///
+    /// # Panics
+    /// If one is violated.
+    pub fn check_invariants(&self) {
+        if let Some(node) = self.core() {
+            node.cores().for_each(node::core::Core::check_invariants);
+        }
+    }
+
     /// Ends the process. If the power is gone, unsynced data is kept or lost; otherwise the
     /// machine's page cache saves it. Returns the clients that lose their connections.
     pub fn end_process(&mut self, power_lost: bool) -> Vec<usize> {
+        self.check_invariants();
         let Some(process) = self.process.take() else { return Vec::new() };
         for lane in &process.lanes {
             if let Some(job) = lane.front() {

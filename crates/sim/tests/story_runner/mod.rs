@@ -23,4 +23,9 @@ impl goldenscript::Runner for StoryRunner {
         let line = Line { who: context.prefix.as_deref(), words: &words, tags: &tags };
         Ok(self.0.execute(line)?)
     }
+
+    fn end_script(&mut self) -> Result<(), Box<dyn Error>> {
+        self.0.check_invariants();
+        Ok(())
+    }
 }

@@ -162,6 +162,20 @@ impl Expiries {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Expiries {
+    /// `rebuilt` is a new index of the shard's items.
+    pub(super) fn check_invariants(&self, rebuilt: &Expiries) {
+        assert!(self.keys == rebuilt.keys, "the expiry index differs from the items");
+        assert!(self.ahead == rebuilt.ahead, "the future expiries are miscounted");
+        assert_eq!(self.overdue_len, rebuilt.overdue_len, "the overdue items are miscounted");
+        for (slot, overdue) in &rebuilt.overdue {
+            assert_eq!(self.overdue_len_of(*slot), overdue.keys, "a slot's overdue items are miscounted");
+            assert!(self.latest_overdue_ms(*slot) >= Some(overdue.latest_ms), "a slot hides a deletion");
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

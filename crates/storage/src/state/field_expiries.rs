@@ -62,3 +62,11 @@ impl ShardState {
         changed
     }
 }
+
+#[cfg(debug_assertions)]
+impl FieldExpiries {
+    /// `rebuilt` is a new index of the shard's items.
+    pub(super) fn check_invariants(&self, rebuilt: &FieldExpiries) {
+        assert!(self.0 == rebuilt.0, "the index of field expiries differs from the hashes");
+    }
+}

@@ -25,6 +25,8 @@ mod elements;
 mod expiries;
 mod field_expiries;
 mod hash;
+#[cfg(debug_assertions)]
+mod invariants;
 mod item;
 mod item_chunks;
 mod item_trie;

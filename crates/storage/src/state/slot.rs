@@ -205,6 +205,32 @@ pub(super) fn weight(key: &[u8], item: &Item) -> u64 {
     (ITEM_OVERHEAD_BYTES + key_bytes + item.heap_bytes()) as u64
 }
 
+#[cfg(debug_assertions)]
+impl SlotState {
+    pub(super) fn check_invariants(&self) {
+        let (mut len, mut sum, mut bytes, mut tagged, mut expiring) = (0, 0_u128, 0, 0, 0);
+        let mut previous = None;
+        for (position, key, item) in self.iter_from(0) {
+            assert!(position == position_of(key), "a key is stored at the wrong position");
+            assert!(
+                previous.replace((position, key)) < Some((position, key)),
+                "a slot's keys are out of order"
+            );
+            len += 1;
+            sum = sum.wrapping_add(item.digest(key));
+            bytes += weight(key, item);
+            tagged += usize::from(is_tagged(key));
+            expiring += usize::from(is_tagged_expiring(key, item));
+        }
+        assert!(
+            (self.len(), self.tagged, self.tagged_expiring) == (len, tagged, expiring),
+            "a slot has miscounted its keys"
+        );
+        assert_eq!(self.bytes, bytes, "a slot has miscounted its bytes");
+        assert!(self.sum == sum, "a slot's digest is not that of its items");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -431,3 +431,13 @@ fn overwrite_in_place_equals_put_and_preserves_snapshots() {
         assert!(frozen.is_none_or(|slots| slots[0].1.get(key) == Some(&old())));
     }
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "the expiry index differs from the items")]
+fn the_check_finds_an_expiry_that_the_index_lacks() {
+    let mut state = shard();
+    state.put(b"a", expiring(100, at(1)));
+    state.forget_expiry(slot_of(b"a"), b"a", Some(100));
+    state.check_invariants();
+}

@@ -15,6 +15,7 @@ use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::in_flight::{Part, PartOperation};
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::write_channel::{PartId, WriteChannel};
+use crate::impossible::impossible;
 use crate::resources::disk_health::no_room;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
@@ -62,7 +63,7 @@ impl Coordinator {
     /// Records the shards that a request has written at the sequencer. A reply from the dedup table
     /// does not name them, so any shard may be among them.
     pub(in crate::coordinator) fn note_written(&mut self, flight: u64, committed: Timestamp) {
-        let Some(flight) = self.in_flight.get_mut(&flight) else { return };
+        let Some(flight) = self.in_flight.get_mut(&flight) else { return impossible() };
         let any_shard = || ((1..=self.shards).map(GroupId).collect(), Vec::new());
         let (mut written, keys) = self.written_by_reply.take().unwrap_or_else(any_shard);
         if let Some(connection) = self.connections.get_mut(&flight.connection).filter(|_| !written.is_empty())
@@ -82,7 +83,7 @@ impl Coordinator {
         }
         let Some(channel) = self.channels.get_mut(&SEQUENCER_CHANNEL) else { return false };
         let Some((waiter, action)) = channel.retryable(number) else { return false };
-        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return false };
+        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
         let Some(connection) = self.connections.get_mut(&flight.connection) else { return false };
         let may_step_down = flight.ladder_position.has_next();
         if flight.deadline - now < MIN_TIME_FOR_RETRY && !may_step_down
@@ -126,15 +127,15 @@ impl Coordinator {
         id: u64,
         (gather, mut operations): cross_shard::Plan,
     ) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return };
-        let Some((group, Operation::Together(action))) = operations.pop() else { return };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
+        let Some((group, Operation::Together(action))) = operations.pop() else { return impossible() };
         flight.parts = vec![Part { group, what: PartOperation::Write(0), outcome: None, early: None }];
         (flight.gather, flight.missing) = (gather, 1);
         self.send_to_sequencer(PartId { flight: id, part: 0 }, action);
     }
 
     fn send_to_sequencer(&mut self, waiter: PartId, mut action: EntryAction) {
-        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
+        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
         action.ask_for_keys(self.reports_commits);
         self.unsent.insert(SEQUENCER_CHANNEL);
         let channel =
@@ -152,9 +153,9 @@ impl Coordinator {
     /// Sends a script to the sequencer if the shard of its declared keys has found that it needs
     /// others. Returns whether it did.
     pub(in crate::coordinator) fn follow_script(&mut self, id: u64) -> bool {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return false };
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let (Some(program), Some(scripts)) = (flight.program.take(), flight.scripts) else { return false };
-        let Some(outcome) = flight.parts[0].outcome.as_mut() else { return false };
+        let Some(outcome) = flight.parts[0].outcome.as_mut() else { return impossible() };
         if !matches!(outcome, Outcome::Done { reply, .. } if has_left(reply)) {
             return false;
         }

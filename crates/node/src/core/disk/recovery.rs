@@ -535,7 +535,7 @@ fn restore(
     let slots = snapshot.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
     if !machine.restore(slots, &snapshot.tables) {
         return Err(StartError::Inconsistent(format!(
-            "the tables in the snapshot of group {id} are invalid"
+            "the snapshot of group {id} has invalid tables or slots"
         )));
     }
     Ok(snapshot.point)

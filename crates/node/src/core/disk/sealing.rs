@@ -151,3 +151,36 @@ impl Core {
         self.housekeeping(retire);
     }
 }
+
+#[cfg(debug_assertions)]
+impl Core {
+    /// Every record is queued or in the one batch in flight, and its group learns when it is
+    /// durable.
+    pub(in crate::core) fn check_wal_batches(&self) {
+        let mut batches = 0;
+        let mut works: Vec<(GroupId, u64)> = Vec::new();
+        for (job, purpose) in &self.jobs {
+            assert!(self.layout.core_of_number(job.0) == self.layout.me, "a job has another worker's ID");
+            if let Purpose::Batch(batch) = purpose {
+                batches += 1;
+                works.extend(&batch.own.works);
+            }
+        }
+        for part in &self.handovers.parts {
+            works.extend(&part.works);
+        }
+        let in_flight = usize::from(self.log.as_owned().is_some_and(Log::in_flight));
+        assert_eq!(batches, in_flight, "the WAL and the jobs disagree about the batch in flight");
+        assert!(
+            self.log.has_queued() || self.unsealed.is_empty() && self.handovers.messages.is_empty(),
+            "a group or a sibling waits for a batch without records"
+        );
+        for (id, group) in self.groups.iter() {
+            let Some(work) = group.newest_in_log() else { continue };
+            assert!(
+                works.contains(&(*id, work)) || self.unsealed.clone().any(|of| of == *id),
+                "no batch will report the work of group {id} as durable"
+            );
+        }
+    }
+}

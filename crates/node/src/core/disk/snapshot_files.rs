@@ -7,6 +7,7 @@
 //! When a received file is complete, the core offers the snapshot to the Raft library. Once the
 //! library has restored the group at that point and that is durable, the state machine is replaced.
 
+use crate::core::disk::recovery::empty_machine;
 use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::snapshot_pace::{LogPressure, is_bloated};
@@ -18,6 +19,7 @@ use bytes::Bytes;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
+use std::collections::BTreeMap;
 use storage::disk::Lane;
 
 /// When disk space is short, how many seconds each worker has it exclusively.
@@ -105,7 +107,14 @@ impl Core {
                 self.snapshot_offered(id, offer, &rebuilds);
             }
             SnapshotStep::Tables { transfer, offset, data } => {
-                self.transfers.tables(id, from, (transfer, offset), &data, now, &mut self.outbox);
+                let tables =
+                    self.transfers.tables(id, from, (transfer, offset), &data, now, &mut self.outbox);
+                // Once the WAL records the snapshot, the replica has no other state to return to.
+                let empty = || empty_machine(id, &self.metadata, self.config.planted);
+                if tables.is_some_and(|tables| !empty().restore(BTreeMap::new(), &tables)) {
+                    self.transfers.abandon_incoming(id);
+                    self.reject_snapshot(from, id, transfer, "invalid tables");
+                }
             }
             SnapshotStep::Piece { transfer, slot, number, last, data } => {
                 self.transfers.received_bytes += data.len() as u64;
@@ -124,9 +133,21 @@ impl Core {
         }
     }
 
+    /// Ends the transfer of an invalid snapshot. The leader then offers another.
+    fn reject_snapshot(&mut self, from: NodeId, id: GroupId, transfer: u64, defect: &str) {
+        let step = SnapshotStep::Finished { transfer, installed: false };
+        self.outbox.send(from, Message::Snapshot { group: id, step });
+        self.reject(from, format!("a snapshot of group {id} with {defect}"));
+    }
+
     /// Handles a leader's snapshot offer. `rebuilds` lists the rebuilt replicas that the leader's
     /// state has admitted.
     fn snapshot_offered(&mut self, id: GroupId, offer: Offer, rebuilds: &Bytes) {
+        let placement = id.shard().and_then(|shard| self.routing.placement(shard));
+        let slots = placement.map_or(0..0, |shard| shard.first_slot.0..shard.last_slot.0 + 1);
+        if !offer.slots.iter().map(|(slot, _)| slot.0).eq(slots) {
+            return self.reject_snapshot(offer.from, id, offer.transfer, "the wrong slots");
+        }
         if self.rebuilding.contains(id) {
             self.with_rebuilding(|rebuilding, ctx| rebuilding.offered(ctx, id, offer, rebuilds));
             self.dirty.insert(id);

@@ -12,6 +12,7 @@ use crate::core::members::catch_up::FIRST_READ_ID;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::PendingRead;
+use crate::impossible::impossible;
 use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -450,7 +451,7 @@ impl Core {
         let Message::ForwardTentative { group, id, incarnation, deadline_ms, session, client, acks, write } =
             message
         else {
-            return;
+            return impossible();
         };
         if self.tentative.once.is_first(from, incarnation, id) {
             let what = Weak::Write { write, client, required_replicas: usize::from(acks) };

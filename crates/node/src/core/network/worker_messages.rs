@@ -122,7 +122,7 @@ impl Core {
             let view = NodeView {
                 time: self.time.clone(),
                 peers: self.peers.clone(),
-                routes: self.outbox.routes.clone(),
+                routes: self.outbox.routes().clone(),
                 disk_health: self.disk_health.clone(),
                 log: self.log.stats_for(Layout { me: core, ..self.layout }),
             };
@@ -131,7 +131,8 @@ impl Core {
     }
 
     fn take_view(&mut self, now: Now, NodeView { time, peers, routes, disk_health, log }: NodeView) {
-        (self.time, self.peers, self.outbox.routes, self.disk_health) = (time, peers, routes, disk_health);
+        (self.time, self.peers, self.disk_health) = (time, peers, disk_health);
+        self.outbox.set_routes(routes);
         self.log.set_stats(log);
         self.set_now(now);
     }

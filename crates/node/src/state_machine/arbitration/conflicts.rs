@@ -3,6 +3,7 @@
 //!
 //! It is replicated state, so it is bounded in entries and bytes, and long values are truncated.
 
+use crate::impossible::impossible;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_CONFLICT_BYTES, MAX_CONFLICTS};
@@ -100,7 +101,7 @@ impl Conflicts {
         self.bytes += conflict.weight();
         self.newest.push_back(Arc::new(conflict));
         while self.newest.len() > MAX_CONFLICTS || self.bytes > MAX_CONFLICT_BYTES {
-            let Some(oldest) = self.newest.pop_front() else { return };
+            let Some(oldest) = self.newest.pop_front() else { return impossible() };
             self.bytes -= oldest.weight();
         }
     }
@@ -189,4 +190,16 @@ pub(crate) fn format_write(write: &Write) -> String {
         text.push('…');
     }
     text
+}
+
+#[cfg(debug_assertions)]
+impl Conflicts {
+    pub(super) fn check_invariants(&self) {
+        let bytes: usize = self.iter().map(Conflict::weight).sum();
+        assert_eq!(self.bytes, bytes, "the conflict log has miscounted its bytes");
+        assert!(
+            self.newest.len() <= MAX_CONFLICTS && bytes <= MAX_CONFLICT_BYTES,
+            "the conflict log is too long"
+        );
+    }
 }

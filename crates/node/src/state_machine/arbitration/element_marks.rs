@@ -85,6 +85,14 @@ impl<'de> Deserialize<'de> for ElementMarks {
     }
 }
 
+#[cfg(debug_assertions)]
+impl ElementMarks {
+    pub(super) fn check_invariants(&self) {
+        let bytes: usize = self.marks.keys().map(Bytes::len).sum();
+        assert_eq!(self.name_bytes, bytes, "the marks of elements have miscounted their names");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

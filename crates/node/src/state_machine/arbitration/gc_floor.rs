@@ -9,6 +9,7 @@
 //! from there.
 
 use super::{Arbitration, MARK_BYTES};
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_MARKS;
@@ -98,7 +99,7 @@ impl Arbitration {
 
     fn bound_marks_to(&mut self, most: usize) {
         while self.keys.weight() > most {
-            let Some(key) = self.keys.oldest() else { return };
+            let Some(key) = self.keys.oldest() else { return impossible() };
             self.gc_floor =
                 self.keys.get(&key).map_or(self.gc_floor, |mark| mark.resolved_at.max(self.gc_floor));
             self.forget(&key);
@@ -107,7 +108,7 @@ impl Arbitration {
 
     /// Drops one history. Its slot keeps what readers of the key depend on.
     fn forget(&mut self, key: &[u8]) {
-        let Some(mark) = self.keys.take(key) else { return };
+        let Some(mark) = self.keys.take(key) else { return impossible() };
         self.slots.keep(key, &mark.dots, mark.folded);
         self.watched.note_dropped(key, mark.resolved_at);
     }

@@ -222,6 +222,22 @@ impl Serialize for Marks {
     }
 }
 
+#[cfg(debug_assertions)]
+impl Marks {
+    pub(super) fn check_invariants(&self, check_dots: &dyn Fn(&Dots)) {
+        let mut weight = 0;
+        for (key, history) in &self.keys {
+            assert!(self.order.contains(&history.place(key)), "a key's history would never be dropped");
+            check_dots(&history.dots);
+            history.elements.check_invariants();
+            weight += history.weight(key);
+        }
+        assert_eq!(self.order.len(), self.keys.len(), "the index has a history that was dropped");
+        assert_eq!(self.weight, weight, "the histories have miscounted their weight");
+        assert!(weight <= proto::limits::MAX_MARKS, "the histories exceed their limit");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

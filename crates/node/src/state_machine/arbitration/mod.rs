@@ -319,3 +319,26 @@ pub fn strong_time(shard: &ShardMachine, key: &[u8]) -> Timestamp {
 
 /// About how many bytes a history occupies, or the mark of an element in it.
 const MARK_BYTES: usize = 256;
+
+#[cfg(debug_assertions)]
+impl Arbitration {
+    pub(super) fn check_invariants(&self) {
+        assert!(
+            self.watermarks.is_sorted_by(|one, next| one.origin < next.origin),
+            "watermarks are out of order"
+        );
+        // Replies that were stored without their dots depend on `kept`.
+        let check_dots = |dots: &Dots| {
+            for dot in dots.iter() {
+                let is_kept = dot.number <= self.kept.of(dot.origin);
+                assert!(
+                    is_kept || self.fold_of(&dot).is_some(),
+                    "a key depends on a dot that its shard omits"
+                );
+            }
+        };
+        self.keys.check_invariants(&check_dots);
+        self.slots.check_invariants(&check_dots);
+        self.conflicts.check_invariants();
+    }
+}

@@ -114,8 +114,9 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
             (client, rule(&mut shard.state, &mut shard.arbitration, Context::Log(at), operation))
         }
     };
-    if let Some((lost, why)) = &resolution.lost {
-        let key = apply::single_key(&operation.write).expect("a superseded write has a single key");
+    if let Some((lost, why)) = &resolution.lost
+        && let Some(key) = apply::single_key(&operation.write)
+    {
         shard.arbitration.superseded += 1;
         shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
     }

@@ -74,6 +74,17 @@ impl Serialize for SlotMarks {
     }
 }
 
+#[cfg(debug_assertions)]
+impl SlotMarks {
+    pub(super) fn check_invariants(&self, check_dots: &dyn Fn(&Dots)) {
+        for (slot, dots) in &self.dots {
+            assert!(self.folded.contains_key(slot), "readers and snapshots would miss a slot's dots");
+            assert!(!dots.is_empty(), "a slot without dots keeps the gc floor moving");
+            check_dots(dots);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

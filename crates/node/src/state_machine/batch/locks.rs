@@ -81,3 +81,16 @@ pub(crate) fn keys_of_write(write: &Write) -> Option<Vec<&Bytes>> {
         _ => Some(arbitration::keys_of(write)).filter(|keys| !keys.is_empty()),
     }
 }
+
+#[cfg(debug_assertions)]
+impl KeyLocks {
+    pub(super) fn check_invariants(&self, part: &BatchPart) {
+        let mut needed = self.clone();
+        needed.add(part);
+        assert!(
+            needed.keys == self.keys,
+            "a part uses a key that is not locked, or the locks are not sorted"
+        );
+        assert!(needed.is_whole_shard == self.is_whole_shard, "a part needs a lock of the whole shard");
+    }
+}

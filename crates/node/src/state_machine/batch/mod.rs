@@ -288,3 +288,25 @@ impl ShardMachine {
         Some(committed.map_or(BatchProgress::Dropped(id), |committed| BatchProgress::Applied(id, committed)))
     }
 }
+
+#[cfg(debug_assertions)]
+impl Batches {
+    pub(super) fn check_invariants(&self, state: &ShardState) {
+        assert!(self.last_applied() <= self.decided, "a part was applied without its outcome");
+        for (id, _) in self.commits.values() {
+            assert!(*id <= self.decided, "a committed batch could commit again");
+        }
+        let Some(prepared) = self.prepared() else { return };
+        assert!(!self.is_unused(), "a snapshot would omit a prepared part");
+        assert!(prepared.locked_at <= state.last(), "keys are locked ahead of the log");
+        prepared.locks.check_invariants(&prepared.part);
+        for key in prepared.saved.keys() {
+            assert!(prepared.locks.names(key), "a part has saved a key that it has not locked");
+        }
+        for key in prepared.locks.named().iter().filter(|key| !prepared.saved.contains_key(*key)) {
+            let Some(expiry_ms) = state.get(key).and_then(Item::changes_at_ms) else { continue };
+            let is_noticed = prepared.next_expiry_ms.is_some_and(|next_ms| next_ms <= expiry_ms);
+            assert!(is_noticed, "a locked item could expire without being saved");
+        }
+    }
+}

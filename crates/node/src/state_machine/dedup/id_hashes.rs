@@ -215,3 +215,14 @@ impl IdHashes {
         self.sealed.iter().all(|generation| generation.width <= FULL_WIDTH)
     }
 }
+
+#[cfg(debug_assertions)]
+impl IdHashes {
+    pub(super) fn check_invariants(&self) {
+        assert!(self.sealed.is_sorted_by_key(|generation| generation.last), "generations are out of order");
+        for generation in self.sealed.iter().filter(|generation| generation.width > 0) {
+            let prefixes = generation.prefixes.chunks_exact(generation.width);
+            assert!(prefixes.remainder().is_empty() && prefixes.is_sorted(), "a search could miss a hash");
+        }
+    }
+}

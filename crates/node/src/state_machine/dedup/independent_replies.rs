@@ -46,6 +46,18 @@ impl IndependentReplies {
     }
 }
 
+#[cfg(debug_assertions)]
+impl IndependentReplies {
+    pub(in crate::state_machine) fn check_invariants(&self) {
+        assert!(self.spans.len() <= MAX_INDEPENDENT_REPLY_SPANS, "too many spans of replies are kept");
+        let mut previous = Timestamp::ZERO;
+        for (first, last) in &self.spans {
+            assert!(previous < *first && first <= last, "spans of replies overlap");
+            previous = *last;
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

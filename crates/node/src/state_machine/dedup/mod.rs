@@ -73,6 +73,8 @@ impl DedupTable {
                 return ChannelOrder::Stale;
             }
             Some(coordinator) if coordinator.incarnation == position.incarnation => coordinator,
+            // Numbers begin at 1, and a new row has the mark 0.
+            _ if position.number == 0 => return ChannelOrder::Repeat(None),
             _ if position.previous == 0 => return ChannelOrder::Next,
             _ => return ChannelOrder::Gap(0),
         };
@@ -144,6 +146,29 @@ impl DedupTable {
     }
 }
 
+#[cfg(debug_assertions)]
+impl DedupTable {
+    pub(super) fn check_invariants(&self) {
+        for row in self.coordinators.values() {
+            let (mut previous, mut bytes) = (0, 0);
+            for (number, outcome) in &row.replies {
+                assert!(
+                    previous < *number && *number <= row.mark,
+                    "a channel's stored replies are out of order"
+                );
+                previous = *number;
+                bytes += weight(outcome);
+            }
+            assert_eq!(row.reply_bytes, bytes, "a channel has miscounted its stored replies");
+            assert!(
+                bytes <= MAX_DEDUP_REPLY_BYTES || row.replies.len() == 1,
+                "a channel stores too many replies"
+            );
+        }
+        self.ids.check_invariants();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -206,5 +231,20 @@ mod tests {
         dedup.applied(&later, done(1));
         assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Stale);
         assert_eq!(dedup.mark(CoordinatorId(1), Incarnation(2)), 1);
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "stored replies are out of order")]
+    fn the_check_finds_a_reply_above_the_mark() {
+        let mut dedup = DedupTable::default();
+        dedup.applied(&position(1, 0, 0), done(1));
+        dedup.coordinators.values_mut().for_each(|row| row.mark = 0);
+        dedup.check_invariants();
+    }
+
+    #[test]
+    fn no_write_has_the_number_zero() {
+        assert_eq!(DedupTable::default().place(&position(0, 0, 0)), ChannelOrder::Repeat(None));
     }
 }

@@ -415,6 +415,43 @@ impl RequestIds {
     }
 }
 
+#[cfg(debug_assertions)]
+impl RequestIds {
+    pub(super) fn check_invariants(&self) {
+        let (mut bytes, mut replies, mut numbers) = (0, 0, 0);
+        for (name, client) in &self.clients {
+            assert!(self.by_age.contains(&(client.last, name.clone())), "a client would never be dropped");
+            assert!(client.len() <= MAX_REPLIES_PER_CLIENT, "a client's window is too wide");
+            assert!(client.dropped.is_sorted(), "a client's numbers are out of order");
+            let (mut previous, mut of_client) = (None, 0);
+            for (number, outcome) in &client.replies {
+                assert!(previous.replace(*number) < Some(*number), "a client's replies are out of order");
+                assert!(client.dropped.binary_search(number).is_err(), "a reply is both stored and dropped");
+                let place = (time_of(outcome), name.clone(), *number);
+                assert!(self.by_reply_age.contains(&place), "the quota would never drop a reply");
+                of_client += weight(outcome);
+            }
+            assert_eq!(client.reply_bytes, of_client, "a client has miscounted its replies");
+            bytes += of_client;
+            replies += client.replies.len();
+            numbers += client.len();
+        }
+        assert_eq!(self.by_age.len(), self.clients.len(), "the index has a client that was dropped");
+        assert_eq!(self.by_reply_age.len(), replies, "the index has a reply that was dropped");
+        assert_eq!(self.reply_bytes, bytes, "the request IDs have miscounted their replies");
+        assert_eq!(self.numbers, numbers as u64, "the request IDs have miscounted their numbers");
+        if let Some(quota) = self.quota {
+            assert!(
+                self.counted_reply_bytes() <= quota.reply_bytes || replies <= 1,
+                "replies exceed their quota"
+            );
+            let fit = self.counted_client_bytes() <= quota.client_bytes;
+            assert!(fit || self.clients.len() <= 1, "clients exceed their quota");
+        }
+        self.hashes.check_invariants();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -162,6 +162,23 @@ impl ChangeHistory {
     }
 }
 
+#[cfg(debug_assertions)]
+impl ChangeHistory {
+    /// `last` is the time of the shard's last entry.
+    pub(super) fn check_invariants(&self, last: Timestamp) {
+        let (mut previous, mut bytes) = (Timestamp::ZERO, 0);
+        for change in &self.changes {
+            assert!(previous <= change.at && change.at <= last, "the history of changes is out of order");
+            previous = change.at;
+            bytes += change.weight_bytes() as u64;
+        }
+        assert_eq!(self.header.bytes, bytes, "the history of changes has miscounted its bytes");
+        assert!(bytes <= self.header.max_bytes, "the history of changes exceeds its size");
+        let oldest_ms = self.header.scopes.values().map(|recording| recording.renewed_ms).min();
+        assert!(oldest_ms == Some(self.header.oldest_renewal_ms), "a recording would end at the wrong time");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

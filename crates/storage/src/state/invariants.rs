@@ -1,0 +1,38 @@
+//! Checks a shard's counts and indexes against its items, for the simulator and tests.
+
+use super::ShardState;
+use super::expiries::Expiries;
+use super::field_expiries::FieldExpiries;
+
+impl ShardState {
+    /// Recomputes everything that is derived from the items. An overlay cannot be checked, because
+    /// it has no indexes.
+    ///
+    /// # Panics
+    /// If a count or an index is wrong.
+    pub fn check_invariants(&self) {
+        let (mut len, mut bytes) = (0, 0);
+        let (mut expiry, mut field_expiries) = (Expiries::default(), FieldExpiries::default());
+        expiry.pass(self.last.wall_ms());
+        for (slot, content) in self.slots().zip(&self.slots) {
+            len += content.len();
+            bytes += content.bytes();
+            if content.is_empty() {
+                continue;
+            }
+            content.check_invariants();
+            for (position, key, item) in content.iter_from(0) {
+                assert!(super::slot_of(key) == slot, "a key is stored in the wrong slot");
+                assert!(!item.value.is_empty_collection(), "an empty collection is stored");
+                field_expiries.moved(key, None, item.field_expiry_ms());
+                if let Some(at) = item.expires_at_ms() {
+                    expiry.insert((at, slot.0, position));
+                }
+            }
+        }
+        assert_eq!(self.len, len, "a shard has miscounted its keys");
+        assert_eq!(self.bytes, bytes, "a shard has miscounted its bytes");
+        self.expiry.check_invariants(&expiry);
+        self.field_expiries.check_invariants(&field_expiries);
+    }
+}
