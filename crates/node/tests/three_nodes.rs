@@ -264,3 +264,18 @@ fn a_session_that_has_seen_an_expiry_depends_on_the_write_that_set_it() {
     let Outcome::Done { certificate, .. } = cluster.outcome(1, "PTTL@sequential k") else { panic!() };
     assert!(certificate.as_of >= set_at, "{certificate:?}");
 }
+
+/// The read needs an entry that expires the key. Under a lease, nothing else wakes its group.
+#[test]
+fn a_read_of_a_key_that_has_just_expired_does_not_wait_for_a_tick() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    for _ in 0..10 {
+        cluster.call(0, "SET k v PX 17");
+        assert_eq!(cluster.call(0, "GET k"), text("v"));
+        cluster.pass(17);
+        let sent_ms = cluster.now.wall_ms;
+        assert_eq!(cluster.call(0, "GET k"), Reply::Nil);
+        let took_ms = cluster.now.wall_ms - sent_ms;
+        assert!(took_ms <= 10, "the read took {took_ms} ms of virtual time");
+    }
+}

@@ -337,7 +337,7 @@ impl Group {
                     logged = logged.max(self.execute_work(&mut work, ctx));
                 }
             }
-            self.answer_reads(ctx);
+            worked |= self.answer_reads(ctx);
             if !worked {
                 break;
             }

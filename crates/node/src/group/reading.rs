@@ -84,14 +84,16 @@ impl Group {
         }
     }
 
-    /// Serves the proven linearizable reads whose other conditions are met.
-    pub(super) fn answer_reads(&mut self, ctx: &mut GroupContext<'_>) {
+    /// Serves the proven linearizable reads whose other conditions are met. Returns whether a read
+    /// has begun to wait for an empty entry, which is then to be proposed.
+    pub(super) fn answer_reads(&mut self, ctx: &mut GroupContext<'_>) -> bool {
         if self.leader_state.reads.is_empty() || !ctx.knows_time {
-            return;
+            return false;
         }
         let waits = !ctx.planted.is(Planted::ReadBeforeApplied);
         let applied = if waits { self.applied.0 } else { LogIndex(u64::MAX) };
-        let StateMachine::Shard(shard) = &self.machine else { return };
+        let StateMachine::Shard(shard) = &self.machine else { return false };
+        let mut wants_entry = false;
         let ready = self.leader_state.reads.take_answerable(applied, |read| {
             shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write
                 && ctx.tentative.is_settled(self.id, &read.dots, shard)
@@ -100,11 +102,13 @@ impl Group {
         for mut proven in ready {
             let safe = shard.state.last();
             let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+            let is_first_attempt = proven.read.expiry_time_ms.is_none();
             let expiry_time_ms = *proven.read.expiry_time_ms.get_or_insert(wall_ms);
             if safe.wall_ms() < expiry_time_ms
                 && needs_empty_entry(&shard.state, expiry_time_ms, &proven.read.read)
             {
                 reached(Mark::ReadAwaitsExpiry);
+                wants_entry |= is_first_attempt;
                 self.leader_state.want_time(Timestamp::from_wall_ms(expiry_time_ms));
                 self.leader_state.reads.put_back(proven);
                 continue;
@@ -146,6 +150,7 @@ impl Group {
                 None => ctx.outbox.answer(proven.read.coordinator, message),
             }
         }
+        wants_entry
     }
 
     /// Sends the replies that were read under a lease, if a new clock reading shows that the lease
