@@ -1,6 +1,7 @@
 //! The settings of a core. They do not change while it runs.
 
 use crate::consensus::RaftTimeouts;
+use crate::fast_paths::FastPaths;
 use crate::planted::Planted;
 use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
@@ -83,6 +84,8 @@ pub struct Config {
     pub speaks: u8,
     /// The same for other initial members, as far as this process has learned it during bootstrap.
     pub initial_versions: BTreeMap<NodeId, u8>,
+    /// The fast paths that this node may take. Only tests turn one off.
+    pub fast_paths: FastPaths,
     /// A bug that is planted to test a checker.
     pub planted: Planted,
 }
@@ -121,6 +124,7 @@ impl Config {
             record_applied: false,
             speaks: Versions::OURS.newest,
             initial_versions: BTreeMap::new(),
+            fast_paths: FastPaths::default(),
             planted: Planted::Nothing,
         }
     }

@@ -19,6 +19,7 @@ pub mod coordinator;
 pub mod core;
 pub mod event;
 mod eviction;
+pub mod fast_paths;
 pub mod group;
 mod impossible;
 pub mod io;

@@ -3,17 +3,19 @@
 //!
 //! A mark only counts that a line was reached. The core never reads the counts, so its behaviour
 //! cannot depend on them. Counts are thread-local, because a simulated run is one thread. They
-//! exist only with the feature `marks`, which the simulator enables. Without it `reached` is empty,
-//! so a release binary pays nothing.
+//! exist only in unit tests and with the feature `marks`, which the simulator enables. Otherwise
+//! `reached` is empty, so a release binary pays nothing.
 //!
 //! To add a mark, add a line to the list below and a call in its branch. The simulator's coverage
 //! check fails a batch that never reaches a mark in the list. Received peer messages are counted
 //! here too. The coverage check itself counts externally visible results ([`crate::event::Event`]s,
 //! replies, verdicts).
 
-#[cfg(feature = "marks")]
+#[cfg(any(test, feature = "marks"))]
 use crate::kinds::MessageKind;
 use proto::peer::Message;
+#[cfg(any(test, feature = "marks"))]
+use std::cell::Cell;
 
 macro_rules! marks {
     ($($name:ident: $text:literal,)*) => {
@@ -40,9 +42,12 @@ marks! {
     LeaderForgotten: "a late message with a higher term made a replica forget its leader, and it withheld its vote",
     VoteAskedOfTheNewlyStarted: "a replica that had just started or forgotten its leader ignored a vote request",
     TailReplaced: "uncommitted entries were replaced by another leader's",
+    SteadyAppend: "a follower accepted an append without the Raft library",
+    SteadyAcknowledgement: "a leader recorded an acknowledgement without the Raft library",
     FollowerCatchesUp: "a lagging follower was sent entries as bulk data",
     ElectionBegun: "an election timeout expired",
     WritesShareEntry: "several writes were applied from one log entry",
+    RequestCompletesOnShortPath: "a request completed on the coordinator's short path",
     RequestLeavesShortPath: "a request for one key left the coordinator's short path",
     WorkSentBack: "a deposed leader returned queued writes",
     DecisionToldByItself: "the commit index was sent in a message of its own",
@@ -83,6 +88,7 @@ marks! {
     ReadThroughSequencer: "a read of several shards went through the sequencer",
     // direct reads, and watermarks
     ReadAnsweredDirectly: "a read was served on the fast path",
+    ForwardedReadAnsweredDirectly: "a leader served a forwarded read on the fast path",
     SiblingReadSentBack: "another worker declined a read",
     RequestBehindSiblingRead: "a request waited for reads at another worker",
     WatermarkCompleted: "the watermark of an origin that was away was completed",
@@ -162,43 +168,41 @@ marks! {
     CopyOfMetadataTaken: "a node without a metadata replica fetched the cluster metadata",
 }
 
-#[cfg(feature = "marks")]
+// Arrays of cells, because marks are also on the paths whose instructions the tests count.
+#[cfg(any(test, feature = "marks"))]
 thread_local! {
-    static REACHED: std::cell::RefCell<Vec<u64>> = const { std::cell::RefCell::new(Vec::new()) };
-    static HEARD: std::cell::RefCell<Vec<u64>> = const { std::cell::RefCell::new(Vec::new()) };
+    static REACHED: [Cell<u64>; Mark::ALL.len()] = const { [const { Cell::new(0) }; _] };
+    static HEARD: [Cell<u64>; MessageKind::ALL.len()] = const { [const { Cell::new(0) }; _] };
 }
 
 /// Counts that this branch was taken.
 #[inline(always)]
 pub(crate) fn reached(mark: Mark) {
-    #[cfg(feature = "marks")]
-    REACHED.with(|counts| count(&mut counts.borrow_mut(), Mark::ALL.len(), mark as usize));
-    #[cfg(not(feature = "marks"))]
+    #[cfg(any(test, feature = "marks"))]
+    REACHED.with(|counts| count(&counts[mark as usize]));
+    #[cfg(not(any(test, feature = "marks")))]
     let _ = mark;
 }
 
 /// Counts a message received from a peer.
 #[inline(always)]
 pub(crate) fn heard(message: &Message) {
-    #[cfg(feature = "marks")]
-    HEARD.with(|counts| {
-        count(&mut counts.borrow_mut(), MessageKind::ALL.len(), MessageKind::of(message) as usize)
-    });
-    #[cfg(not(feature = "marks"))]
+    #[cfg(any(test, feature = "marks"))]
+    HEARD.with(|counts| count(&counts[MessageKind::of(message) as usize]));
+    #[cfg(not(any(test, feature = "marks")))]
     let _ = message;
 }
 
-#[cfg(feature = "marks")]
-fn count(counts: &mut Vec<u64>, length: usize, at: usize) {
-    counts.resize(length, 0);
-    counts[at] += 1;
+#[cfg(any(test, feature = "marks"))]
+#[inline(always)]
+fn count(counter: &Cell<u64>) {
+    counter.set(counter.get().wrapping_add(1));
 }
 
 /// Returns how often this thread has taken each branch and read each kind of message since the last
-/// call. The order is that of [`Mark::ALL`] and [`MessageKind::ALL`]. A list is empty if nothing
-/// was counted.
-#[cfg(feature = "marks")]
+/// call. The order is that of [`Mark::ALL`] and [`MessageKind::ALL`].
+#[cfg(any(test, feature = "marks"))]
 pub fn take() -> (Vec<u64>, Vec<u64>) {
-    let taken = |counts: &std::cell::RefCell<Vec<u64>>| std::mem::take(&mut *counts.borrow_mut());
-    (REACHED.with(taken), HEARD.with(taken))
+    let taken = |counts: &[Cell<u64>]| counts.iter().map(Cell::take).collect();
+    (REACHED.with(|counts| taken(counts)), HEARD.with(|counts| taken(counts)))
 }

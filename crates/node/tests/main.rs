@@ -17,6 +17,7 @@ mod cross_shard_transactions;
 mod disks;
 mod elections;
 mod eviction;
+mod fast_paths;
 mod faulty_peers;
 mod field_expiry;
 mod forced_recovery;

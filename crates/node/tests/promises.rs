@@ -34,6 +34,7 @@ pub(crate) fn message(kind: ConsensusKind, term: u64) -> ConsensusMessage {
 /// election timeout, the last one a moment ago.
 pub(crate) fn follower() -> Replica {
     let mut replica = Replica::new(InitialState {
+        fast_paths: Default::default(),
         group: GroupId(1),
         replica: ReplicaId(2),
         seed: 1,

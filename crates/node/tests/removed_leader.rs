@@ -20,6 +20,7 @@ impl Group {
         let voters = [1, 2, 3].map(ReplicaId);
         let start = |replica| {
             Replica::new(InitialState {
+                fast_paths: Default::default(),
                 group: GroupId(1),
                 replica,
                 seed: 42,

@@ -2,6 +2,7 @@
 
 mod story_runner;
 
+mod fast_paths;
 mod fixed_seeds;
 mod partitions;
 mod planted;

@@ -14,6 +14,8 @@
 
 mod admit;
 mod compaction;
+#[cfg(test)]
+mod differential;
 mod election;
 mod forced_recovery;
 mod replication;
@@ -23,6 +25,7 @@ mod translate;
 mod view;
 mod work;
 
+use crate::fast_paths::FastPaths;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use election::Contest;
@@ -74,6 +77,8 @@ pub struct InitialState {
     pub entries: Vec<ConsensusEntry>,
     /// Its timeouts.
     pub pace: RaftTimeouts,
+    /// Whether it may replicate steadily.
+    pub fast_paths: FastPaths,
 }
 
 /// One step of a membership change.

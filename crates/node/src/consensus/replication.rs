@@ -12,11 +12,14 @@
 //! entries that are already committed, or if its group holds them back. It then gets them by
 //! `catch_up`.
 //!
-//! Invariant: for a follower that does not lag, the library would have reached the same state.
+//! Invariant: for a follower that does not lag, the library would have reached the same state and
+//! sent the same messages, which `differential` tests. The exception is that a follower sends only
+//! the newest acknowledgement of one work. The others say less, and Raft tolerates their loss.
 
 use super::tail::Tail;
 use super::work::Backlog;
 use super::{MAX_APPEND_BYTES, Replica};
+use crate::fast_paths::FastPath;
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
 use proto::ids::{LogIndex, NodeId, ReplicaId, Term};
@@ -164,6 +167,7 @@ impl Replica {
     pub(super) fn step_steadily(&mut self, from: ReplicaId, message: &mut ConsensusMessage) -> bool {
         let stepped = match message.kind {
             _ if message.term != self.last_view.term => return false,
+            _ if !self.initial.fast_paths.has(FastPath::SteadyReplication) => return false,
             ConsensusKind::Append => {
                 self.guard_with_backlog(|backlog, node| append(backlog, &mut node.raft, from, message))
             }
@@ -191,6 +195,7 @@ fn append(
     if !is_steady {
         return false;
     }
+    reached(Mark::SteadyAppend);
     raft.election_elapsed = 0;
     message.entries.drain(..).for_each(|entry| backlog.push(raft, entry));
     let (index, log) = (LogIndex(raft.store().last()), &mut raft.raft_log);
@@ -213,6 +218,7 @@ fn acknowledged(raft: &mut Raft<Tail>, from: ReplicaId, message: &ConsensusMessa
     let (last, index) = (raft.raft_log.last_index(), message.index.0);
     let has_all = |progress: &&mut Progress| is_streaming(progress) && progress.next_idx > last;
     let Some(progress) = raft.mut_prs().get_mut(from.0).filter(has_all) else { return false };
+    reached(Mark::SteadyAcknowledgement);
     progress.recent_active = true;
     progress.update_committed(message.commit.0);
     if progress.maybe_update(index) {

@@ -35,6 +35,9 @@ pub(super) struct Tail {
     applied: SnapshotPoint,
     /// Whether the library may begin to send a snapshot now.
     pub(super) snapshots_allowed: bool,
+    /// Whether the library's appends have entries, so that a test can compare them with ours.
+    #[cfg(test)]
+    pub(super) fills_appends: bool,
 }
 
 /// The memory that an entry takes beside its payload.
@@ -60,6 +63,8 @@ impl Tail {
             age_ticks: 0,
             applied: initial.point.clone(),
             snapshots_allowed: true,
+            #[cfg(test)]
+            fills_appends: false,
         };
         std::mem::take(&mut initial.entries).into_iter().for_each(|entry| tail.push(entry));
         tail.aging = tail.last() + 1..tail.last() + 1;
@@ -225,8 +230,11 @@ impl Storage for Tail {
             "entries up to {high} were requested, but the log ends at {}",
             self.last()
         );
-        if context.can_async() {
-            // This is for an append. The library's are empty, because `replication` sends entries.
+        let is_for_append = context.can_async();
+        #[cfg(test)]
+        let is_for_append = is_for_append && !self.fills_appends;
+        if is_for_append {
+            // The library's appends are empty, because `replication` sends entries.
             return Ok(Vec::new());
         }
         let max_bytes = max_size.into().unwrap_or(u64::MAX);

@@ -59,6 +59,7 @@ mod tests {
             Configuration { voters: vec![leader], learners: vec![learner], ..Configuration::default() };
         let point = SnapshotPoint { index: LogIndex(1), term: Term(1), configuration };
         let mut replica = Replica::new(InitialState {
+            fast_paths: Default::default(),
             group: GroupId(1),
             replica: learner,
             seed: 1,

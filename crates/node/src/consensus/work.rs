@@ -144,8 +144,9 @@ impl Backlog {
             .as_ref()
             .map(|snapshot| Box::new(translate::snapshot_in(snapshot)));
         if let Some(point) = restore.as_deref() {
-            // The library keeps the snapshot until it is durable. The log begins above it.
+            // The log begins above the snapshot. The replica is frozen until that is durable.
             raft.raft_log.store.restore(point.clone());
+            raft.raft_log.stable_snap(point.index.0);
             (self.unlogged, self.delivered) = (None, point.index.0);
             self.restoring = Some((self.number, point.index.0));
         }
@@ -168,7 +169,7 @@ impl Backlog {
             work.hard_state = Some(HardState { term: Term(raft.term), vote: ReplicaId(raft.vote), commit });
         }
         work.committed = self.take_committed(raft);
-        if has_library_work(raft) {
+        if restore.is_some() || has_library_work(raft) {
             work.library = Some(Box::new(LibraryWork {
                 restore: restore.map(|point| *point),
                 ..take_library_work(node)
@@ -197,7 +198,6 @@ impl Backlog {
         let restored = self.restoring.take_if(|(of, _)| *of <= number);
         if let Some((of, index)) = restored {
             self.unpersisted.retain(|(number, ..)| *number >= of);
-            raft.raft_log.stable_snap(index);
             raft.on_persist_snap(index);
         }
         let mut newest = None;
@@ -217,7 +217,7 @@ fn has_library_work(raft: &Raft<Tail>) -> bool {
     !raft.msgs.is_empty() || !raft.read_states.is_empty() || raft.raft_log.unstable.snapshot.is_some()
 }
 
-fn take_library_work(node: &mut RawNode<Tail>) -> LibraryWork {
+pub(super) fn take_library_work(node: &mut RawNode<Tail>) -> LibraryWork {
     let mut work = LibraryWork::default();
     let messages = if node.raft.state == StateRole::Leader { &mut work.now } else { &mut work.after_persist };
     let mut torn = Vec::new();

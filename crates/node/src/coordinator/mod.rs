@@ -60,6 +60,7 @@ use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::watching::Watching;
 use crate::coordinator::write_channel::{PartId, WriteChannel};
+use crate::fast_paths::{FastPath, FastPaths};
 use crate::impossible::impossible;
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
@@ -169,6 +170,7 @@ pub struct Coordinator {
     pub(crate) step_downs: u64,
     /// Reads whose buffered replies are accepted next.
     pub(crate) ready_reads: Vec<PartId>,
+    pub(crate) fast_paths: FastPaths,
     /// A bug that is planted to test a checker.
     pub(crate) planted: Planted,
 }
@@ -214,6 +216,7 @@ impl Coordinator {
             lookups: Lookups::default(),
             step_downs: 0,
             ready_reads: Vec::new(),
+            fast_paths: FastPaths::default(),
             planted: Planted::Nothing,
         }
     }
@@ -248,7 +251,9 @@ impl Coordinator {
         now: Mono,
         routing: &Routing,
     ) {
-        if self.start_short((connection, request), &body, now, routing) {
+        if self.fast_paths.has(FastPath::ShortPath)
+            && self.start_short((connection, request), &body, now, routing)
+        {
             return;
         }
         let wanted_ms = match body.command {

@@ -97,8 +97,9 @@ impl Coordinator {
         self.read_arrived(part, answered);
     }
 
-    /// Records a read that the core served directly, in a session without dots whose time is now
-    /// `time`. Returns the token if the client requested one.
+    /// Records a read that the core served directly, and that has advanced its session to `time`.
+    /// Returns the token if the client requested one. It also covers the requests that have
+    /// completed while the read was at another worker.
     pub(crate) fn record_direct_read(
         &mut self,
         id: ConnectionId,
@@ -110,7 +111,17 @@ impl Coordinator {
         if time > Timestamp::ZERO {
             self.connections.entry(id).or_default().session.see(time);
         }
-        wants_token.then(|| self.key.seal(&Session::at(time)))
+        wants_token.then(|| {
+            let mut session =
+                self.connections.get(&id).map(|known| known.session.clone()).unwrap_or_default();
+            self.watermarks.fold_session(&mut session);
+            self.key.seal(&session)
+        })
+    }
+
+    /// The time of a connection's session.
+    pub(crate) fn session_time(&self, id: ConnectionId) -> Timestamp {
+        self.connections.get(&id).map_or(Timestamp::ZERO, |known| known.session.hlc)
     }
 
     /// Accepts the reply to a read if it is in order. Otherwise buffers it or resends the read.

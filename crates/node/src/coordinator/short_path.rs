@@ -6,6 +6,7 @@
 //! after a moment, it is *promoted* to a full `RequestInFlight`, as if it had always been one.
 //!
 //! Invariant: its connection and its channel treat it exactly like any other request.
+//! `tests/fast_paths.rs` compares the two paths.
 
 use crate::coordinator::connections::{Connection, OrderingClass, ReplyOrder};
 use crate::coordinator::in_flight::{LadderPosition, Observed, Part, PartOperation, RequestInFlight};
@@ -260,6 +261,7 @@ impl Coordinator {
     }
 
     fn reply_to_short(&mut self, short: &ShortRequest, outcome: Outcome, mut achieved: Achieved) {
+        reached(Mark::RequestCompletesOnShortPath);
         achieved.level = short.level;
         self.answers.push(ClientReply {
             connection: short.connection,

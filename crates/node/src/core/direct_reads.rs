@@ -10,8 +10,14 @@
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
 //! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a locked key, a
 //! large reply.
+//!
+//! `tests/fast_paths.rs` compares the two paths. They differ in two harmless ways. A direct read
+//! draws no seed, so later commands make other random choices. And it does not update the
+//! coordinator's `KnownTimes`, for which any earlier time is also correct: a later read of several
+//! shards may need one more round.
 
 use crate::core::Core;
+use crate::fast_paths::FastPath;
 use crate::group::leader_reads::PendingRead;
 use crate::group::reading::SMALL_EFFORT;
 use crate::io::Output;
@@ -30,6 +36,14 @@ use proto::peer::Message;
 use proto::tentative::Dots;
 
 impl Core {
+    /// Turns direct reads on or off while the core runs, so that a test can read one state on both
+    /// paths. It is for cores that have started with all fast paths.
+    #[cfg(feature = "marks")]
+    pub fn allow_direct_reads(&mut self, is_allowed: bool) {
+        let all = crate::fast_paths::FastPaths::default();
+        self.config.fast_paths = if is_allowed { all } else { all.without(FastPath::DirectReads) };
+    }
+
     /// Handles a client's request.
     pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
         if self.eviction.is_on() && body.touches {
@@ -80,6 +94,7 @@ impl Core {
                 self.forwarded_read(group, read);
                 continue;
             };
+            reached(Mark::ForwardedReadAnsweredDirectly);
             let DirectReadResult { reply, certificate, session: seen, age_ms, lookups, .. } = found;
             let (incarnation, id, outcome) =
                 (read.incarnation, read.id, Outcome::Done { reply, certificate });
@@ -93,7 +108,8 @@ impl Core {
     fn read_for_peer(&self, group: GroupId, read: &PendingRead) -> Option<DirectReadResult> {
         let shard = self.groups.get(&group)?.machine.as_shard()?;
         // The leader keeps track of the keys of a WATCH.
-        let is_plain = read.dots.is_empty()
+        let is_plain = self.config.fast_paths.has(FastPath::DirectReads)
+            && read.dots.is_empty()
             && !read.read.is_keyspace_read()
             && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
             && (read.after_write == 0
@@ -116,6 +132,7 @@ impl Core {
             (_, is_own) => is_own || self.routing.replicas(group).contains(&self.me),
         };
         let is_plain = is_here
+            && self.config.fast_paths.has(FastPath::DirectReads)
             && body.session == InSession::Connection
             && body.max_staleness_ms.is_none()
             && body.deadline_ms != Some(0)
@@ -166,6 +183,7 @@ impl Core {
             certificate,
             level,
             session,
+            safe,
             age_ms,
             lookups: answered.lookups,
         })
@@ -178,7 +196,7 @@ impl Core {
         wants_token: bool,
         found: DirectReadResult,
     ) {
-        let DirectReadResult { reply, certificate, level, session, age_ms, lookups } = found;
+        let DirectReadResult { reply, certificate, level, session, age_ms, lookups, .. } = found;
         let token = self.coordinator.record_direct_read(connection, session, lookups, wants_token);
         let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
         self.out.push(Output::Answer {

@@ -13,6 +13,7 @@ use crate::siblings::direct_read::{DirectRead, DirectReadResult};
 use crate::siblings::messages::WorkerMessage;
 use proto::command::{Command, Request};
 use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};
+use proto::level::Level;
 use proto::ops::Read;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -127,7 +128,14 @@ impl Core {
             remote.was_sent_back |= found.is_none();
             let is_last = remote.reads == 0;
             match found.filter(|_| !remote.was_sent_back) {
-                Some(found) => self.answer_directly(connection, request, body.wants_token, found),
+                Some(mut found) => {
+                    if found.level == Level::Sequential {
+                        // Its place follows the reads that have returned since it was sent.
+                        let earlier = self.coordinator.session_time(connection).min(found.safe);
+                        found.certificate.as_of = found.certificate.as_of.max(earlier);
+                    }
+                    self.answer_directly(connection, request, body.wants_token, found);
+                }
                 None => {
                     reached(Mark::SiblingReadSentBack);
                     self.coordinator.request(connection, request, body, self.now.mono, &self.routing);

@@ -236,6 +236,7 @@ impl RebuildingReplicas {
             hard_state,
             entries: Vec::new(),
             pace: config.pace,
+            fast_paths: config.fast_paths,
         };
         let mut group = Group::new(id, Replica::new(initial), machine, hard_state, index, (index, term));
         // For the simulator's checkers, a snapshot has replaced this replica's history.

@@ -24,6 +24,8 @@ pub(crate) struct DirectReadResult {
     pub(crate) level: Level,
     /// The time of the session afterwards.
     pub(crate) session: Timestamp,
+    /// The safe time of the state that was read.
+    pub(crate) safe: Timestamp,
     pub(crate) age_ms: u64,
     pub(crate) lookups: Lookups,
 }

@@ -15,6 +15,7 @@ use node::config::Config;
 use node::core::Core;
 use node::core::disk::recovery::StartError;
 use node::event::Event;
+use node::fast_paths::FastPaths;
 use node::io::{Input, Output};
 use node::planted::Planted;
 use proto::changed_keys::Change;
@@ -102,6 +103,8 @@ pub(crate) struct Cluster {
     pub(crate) changed: Vec<(usize, Change)>,
     /// The result of the newest request beside its reply.
     pub(crate) achieved: Achieved,
+    /// The same for each of `answers`.
+    pub(crate) achieved_by: BTreeMap<(usize, u64), Achieved>,
     /// A node that is partitioned from all others.
     pub(crate) cut: Option<usize>,
     /// Nodes that are partitioned together from the others.
@@ -120,6 +123,8 @@ pub(crate) struct Cluster {
     pub(crate) largest_job_bytes: usize,
     /// The newest version of the protocol that each node speaks from its next start on.
     pub(crate) speaks: Vec<u8>,
+    /// The fast paths that each node may take from its next start on.
+    pub(crate) fast_paths: FastPaths,
     /// The bug that is planted in every node.
     pub(crate) planted: Planted,
     /// Changes messages on the way to a node, counted from 0, like damaged memory. The checksums
@@ -187,6 +192,7 @@ impl Cluster {
             pushed: Vec::new(),
             changed: Vec::new(),
             achieved: Achieved::default(),
+            achieved_by: BTreeMap::new(),
             cut: None,
             apart: Vec::new(),
             delay_ms: 0,
@@ -197,6 +203,7 @@ impl Cluster {
             memory_limit_bytes,
             largest_job_bytes: 0,
             speaks: vec![Versions::OURS.newest; count],
+            fast_paths: FastPaths::default(),
             planted,
             tampers: None,
         };
@@ -221,6 +228,12 @@ impl Cluster {
 
     /// Starts a core on this node's data directory.
     pub(crate) fn begin(&mut self, at: usize) -> Result<Core, StartError> {
+        let (config, now) = (self.next_config(at), self.clocks_of(at));
+        Core::start(config, &mut self.data_dirs[at], now)
+    }
+
+    /// The settings for this node's next start.
+    pub(crate) fn next_config(&mut self, at: usize) -> Config {
         self.starts[at] += 1;
         let node = NodeId(at as u64 + 1);
         let identity = Identity {
@@ -234,10 +247,10 @@ impl Cluster {
         member.incarnation = identity.incarnation;
         let mut config = Config::new(identity, self.set.clone(), member, 42);
         config.memory_limit_bytes = self.memory_limit_bytes;
+        config.fast_paths = self.fast_paths;
         config.planted = self.planted;
         config.speaks = self.speaks[at];
-        let now = self.clocks_of(at);
-        Core::start(config, &mut self.data_dirs[at], now)
+        config
     }
 
     /// The time that a node's clocks show.
@@ -271,6 +284,11 @@ impl Cluster {
         self.now.wall_ms += 1;
         let due = self.delayed.iter().take_while(|(arrival, ..)| *arrival <= self.now.wall_ms).count();
         self.inputs.extend(self.delayed.drain(..due).map(|(_, to, input)| (to, input)));
+        self.step_and_flush();
+    }
+
+    /// A round in which no time passes.
+    pub(crate) fn step_and_flush(&mut self) {
         for (at, input) in std::mem::take(&mut self.inputs) {
             let now = self.clocks_of(at);
             if let Some(core) = &mut self.cores[at] {
@@ -288,6 +306,7 @@ impl Cluster {
                 match output {
                     Output::Answer { connection: _, request, outcome, achieved, .. } => {
                         self.answers.insert((at, request.0), outcome);
+                        self.achieved_by.insert((at, request.0), achieved.clone());
                         self.achieved = achieved;
                     }
                     Output::Send { to, frame } | Output::Relay { to, frame } => {

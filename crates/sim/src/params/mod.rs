@@ -17,11 +17,12 @@ use crate::faults::replica_moves::MoveParams;
 use crate::faults::upgrade::Protocol;
 use crate::faults::{FaultParams, Kind};
 use crate::params::aims::Aim;
-use crate::params::overrides::Limits;
+use crate::params::overrides::{Limits, Without};
 use crate::workload::tentative_mix::WeakParams;
 use crate::world::network::NetworkParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
+use node::fast_paths::{FastPath, FastPaths};
 use std::fmt;
 
 /// Sizes of a history of changes. With the smallest, watchers often fall too far behind.
@@ -114,6 +115,8 @@ pub struct Params {
     pub snapshot_log_bytes: u64,
     /// Whether linearizable reads may use a leader's lease.
     pub lease: bool,
+    /// The fast paths that the nodes may take.
+    pub fast_paths: FastPaths,
     /// The memory limit in bytes, if the run has one.
     pub memory_limit_bytes: Option<u64>,
     /// Whether clients enable eviction for some keys, if there is a memory limit.
@@ -213,6 +216,7 @@ impl Params {
             snapshot_log_bytes: *draw.pick(&[16, 64, 256]) * 1_024,
             // A separate random stream, so that this draw does not affect the others.
             lease: random.fork("lease", 0).chance(1, 3),
+            fast_paths: draw_fast_paths(&mut random.fork("fast paths", 0)),
             memory_limit_bytes: draw.chance(1, 8).then(|| draw.between(100, 600) * 256),
             has_cache: random.fork("cache", 0).chance(1, 2),
             moves,
@@ -311,6 +315,11 @@ impl Params {
     }
 }
 
+/// Turns each fast path off in one world in eight.
+fn draw_fast_paths(random: &mut Random) -> FastPaths {
+    FastPath::ALL.into_iter().filter(|_| random.chance(1, 8)).fold(FastPaths::default(), FastPaths::without)
+}
+
 impl fmt::Display for Params {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
@@ -362,6 +371,9 @@ impl fmt::Display for Params {
         }
         if self.max_cores > 1 {
             write!(f, ", up to {} cores", self.max_cores)?;
+        }
+        for path in FastPath::ALL.into_iter().filter(|path| !self.fast_paths.has(*path)) {
+            write!(f, ", no {}", Without::FastPath(path).word())?;
         }
         if self.keeps_few_replies {
             write!(f, ", few stored replies")?;
@@ -417,6 +429,11 @@ mod tests {
             assert!(drawn.iter().any(|params| params.nodes == nodes));
         }
         assert!((1..=8).all(|shards| drawn.iter().any(|params| params.shards == shards)));
+        for path in FastPath::ALL {
+            let without: Vec<_> = drawn.iter().filter(|params| !params.fast_paths.has(path)).collect();
+            assert!((30..100).contains(&without.len()), "{path:?} is off in {} worlds", without.len());
+            assert!(without[0].to_string().contains(Without::FastPath(path).word()));
+        }
         assert_eq!(drawn[7].to_string(), Params::draw(7).to_string());
     }
 

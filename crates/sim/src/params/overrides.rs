@@ -13,6 +13,7 @@ use crate::params::Params;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use clap::builder::PossibleValue;
 use clap::{Args, Command, FromArgMatches, ValueEnum};
+use node::fast_paths::FastPath;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -51,11 +52,13 @@ pub enum Without {
     Users,
     /// Watchers.
     Watchers,
+    /// A fast path.
+    FastPath(FastPath),
 }
 
 impl Without {
     /// All of them.
-    pub const ALL: [Without; 16] = [
+    pub const ALL: [Without; 19] = [
         Without::Loss,
         Without::Duplication,
         Without::Reordering,
@@ -72,9 +75,12 @@ impl Without {
         Without::Cores,
         Without::Users,
         Without::Watchers,
+        Without::FastPath(FastPath::SteadyReplication),
+        Without::FastPath(FastPath::ShortPath),
+        Without::FastPath(FastPath::DirectReads),
     ];
 
-    fn word(self) -> &'static str {
+    pub(super) fn word(self) -> &'static str {
         match self {
             Without::Loss => "loss",
             Without::Duplication => "duplication",
@@ -92,6 +98,9 @@ impl Without {
             Without::Cores => "cores",
             Without::Users => "users",
             Without::Watchers => "watchers",
+            Without::FastPath(FastPath::SteadyReplication) => "steady-replication",
+            Without::FastPath(FastPath::ShortPath) => "short-path",
+            Without::FastPath(FastPath::DirectReads) => "direct-reads",
         }
     }
 
@@ -117,6 +126,7 @@ impl Without {
             Without::Cores => params.max_cores = 1,
             Without::Users => params.administrators = 0,
             Without::Watchers => params.watch_history_bytes = None,
+            Without::FastPath(path) => params.fast_paths = params.fast_paths.without(path),
         }
     }
 }

@@ -99,6 +99,7 @@ impl World {
             config.request_id_quota.reply_bytes = 1_024;
             config.request_id_quota.client_bytes = 2_048;
         }
+        config.fast_paths = self.params.fast_paths;
         config.record_applied = true;
         config.watch_history_bytes = self.params.watch_history_bytes.unwrap_or(config.watch_history_bytes);
         config.tail_bytes = self.params.snapshot_log_bytes as usize;

@@ -188,6 +188,7 @@ impl Core {
         let seed = config.seed.wrapping_add(layout.me.0.into());
         let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
         coordinator.planted = config.planted;
+        coordinator.fast_paths = config.fast_paths;
         coordinator.shards = layout.shards;
         let snapshots = Snapshots::new(marks, &groups, now.mono);
         let mut core = Core {
@@ -521,6 +522,7 @@ fn recover_group(
         hard_state,
         entries: found.entries,
         pace: config.pace,
+        fast_paths: config.fast_paths,
     };
     let mut group = Group::new(id, Replica::new(initial), machine, hard_state, last, applied);
     group.recorded = config.record_applied.then(Vec::new);

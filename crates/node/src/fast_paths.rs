@@ -1,0 +1,42 @@
+//! Switches for the fast paths, so that tests can compare each with its general path.
+//!
+//! A path can be turned off only in unit tests and with the feature `marks`, which the simulator
+//! enables. Otherwise [`FastPaths::has`] is always true, so a release binary has no branch for it.
+
+/// A shortcut that must behave like the general path that it bypasses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FastPath {
+    /// Appends and acknowledgements bypass the Raft library (`consensus::replication`).
+    SteadyReplication,
+    /// Plain requests need no plan (`coordinator::short_path`).
+    ShortPath,
+    /// Reads that need not wait bypass the coordinator and the queues (`core::direct_reads`).
+    DirectReads,
+}
+
+impl FastPath {
+    /// All of them.
+    pub const ALL: [FastPath; 3] = [FastPath::SteadyReplication, FastPath::ShortPath, FastPath::DirectReads];
+}
+
+/// The fast paths that a core may take. The default is all of them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FastPaths {
+    /// One bit for each path that is turned off.
+    off: u8,
+}
+
+impl FastPaths {
+    /// The same paths without this one.
+    #[cfg(any(test, feature = "marks"))]
+    #[must_use]
+    pub fn without(self, path: FastPath) -> FastPaths {
+        FastPaths { off: self.off | 1 << path as u8 }
+    }
+
+    /// Whether this path may be taken.
+    #[inline(always)]
+    pub fn has(self, path: FastPath) -> bool {
+        !cfg!(any(test, feature = "marks")) || self.off & 1 << path as u8 == 0
+    }
+}

@@ -1,0 +1,44 @@
+//! Simulated worlds take every fast path unless it is turned off.
+
+use node::fast_paths::FastPaths;
+use node::marks::Mark;
+use sim::coverage::Family;
+use sim::faults::membership::MemberParams;
+use sim::faults::upgrade::Protocol;
+use sim::params::Params;
+use sim::params::overrides::Overrides;
+use sim::runner::{Options, run_with};
+use sim::world::schedule::SECOND;
+
+const MARKS: [Mark; 5] = [
+    Mark::SteadyAppend,
+    Mark::SteadyAcknowledgement,
+    Mark::RequestCompletesOnShortPath,
+    Mark::ReadAnsweredDirectly,
+    Mark::ForwardedReadAnsweredDirectly,
+];
+
+/// How often a short world with these overrides reaches each of `MARKS`.
+fn counts(overrides: &str) -> [u64; 5] {
+    let mut params = Params::draw(6);
+    (params.nodes, params.replicas, params.shards, params.max_cores) = (3, 3, 2, 2);
+    (params.members, params.protocol) = (MemberParams::default(), Protocol::Newest);
+    (params.fast_paths, params.lease) = (FastPaths::default(), true);
+    (params.safety_ns, params.workload.deadline_ms) = (4 * SECOND, 2_000);
+    Overrides::parse(overrides).expect(overrides).apply(&mut params);
+    let result = run_with(params, Options::default());
+    assert_eq!(result.failure, None);
+    let branches = result.coverage.of(Family::Branches);
+    MARKS.map(|mark| branches[mark as usize].1)
+}
+
+#[test]
+fn a_world_takes_every_fast_path() {
+    let counts = counts("");
+    assert!(counts.iter().all(|count| *count >= 10), "{MARKS:?}: {counts:?}");
+}
+
+#[test]
+fn a_world_passes_without_the_fast_paths() {
+    assert_eq!(counts("--no steady-replication,short-path,direct-reads"), [0; 5], "{MARKS:?}");
+}
