@@ -56,5 +56,7 @@
 }
 # The log cannot be turned off.
 /test {EXPIRES after AOF reload/,/^    }/s/appendonly no/appendonly yes/
+# The blocked client reads in an entry of its own, after the XADD.
+/test {XREADGROUP with NOACK creates consumer/,/^        }/s/set grpinfo/wait_for_blocked_clients_count 0; &/
 # The clients only need to grow older.
 /test .CLIENT KILL maxAGE/,/^    }/s/r debug sleep \(.*\)/after [expr {\1 * 1000}]/
