@@ -15,7 +15,7 @@ import tempfile
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients"))
+sys.path.append(str(Path(__file__).resolve().parent.parent / "clients"))
 
 from load import expect
 from nodes import ROOT, build_release
@@ -38,7 +38,6 @@ class Cluster(ExitStack):
         self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quartet-mixed-")))
         self.options = options
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        self.callback(lambda: [self.kill(node) for node in list(self.processes)])
 
     def start(self, node: int, binary: Path) -> None:
         self.kill(node)
@@ -47,6 +46,7 @@ class Cluster(ExitStack):
         command += f"--http-port {PORT + 100} --peer-port {PORT + 200}".split()
         with (self.directory / f"{node}.log").open("ab") as log:
             self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log)
+        self.callback(self.kill, node)
 
     def kill(self, node: int) -> None:
         if process := self.processes.pop(node, None):

@@ -96,7 +96,8 @@ fn a_backup_of_the_first_format_restores_and_a_new_one_carries_the_settings() {
     let client = old.client(0..1);
     assert_eq!(client.execute(&["GET", "a"]), Ok(Reply::Bulk("one".into())));
     assert_eq!(client.execute(&["LLEN", "list"]), Ok(Reply::Int(2)));
-    until("the setting is taken", || call(&old, "CONFIG SET notify-keyspace-events KEA") == Reply::OK);
+    assert_eq!(call(&old, "XLEN absent"), Reply::Int(0));
+    assert_eq!(call(&old, "CONFIG SET notify-keyspace-events KEA"), Reply::OK);
     let setting = call(&old, "CONFIG GET notify-keyspace-events");
     expect_exit(&old.quartet(0, &["settings", "--replace-after", "30m", "--deadline", "60s"]), 0);
     let backup = made(&run(&mut backup(&old, &old.data(9), &[]), b""));
