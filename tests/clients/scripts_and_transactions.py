@@ -145,6 +145,19 @@ def test_script_flush_keeps_its_place_in_a_transaction(cluster: Cluster) -> None
         same(wire.do("SCRIPT", "EXISTS", *names), [0, 0, 1])
 
 
+def test_script_flush_waits_for_the_commit(cluster: Cluster) -> None:
+    evals = [("EVAL", f"return {number}", 0) for number in (821, 822)]
+    names = [hashlib.sha1(source.encode()).hexdigest() for _, source, _ in evals]
+    with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as other:
+        wire.do(*evals[0])
+        wire.do("WATCH", "flush3")
+        other.do("SET", "flush3", 1)
+        same(transaction(wire, ("SCRIPT", "FLUSH")), None)
+        same(wire.do("SCRIPT", "EXISTS", *names), [1, 0])
+        same(transaction(wire, ("SCRIPT", "FLUSH"), evals[1]), [OK, 822])
+        same(wire.do("SCRIPT", "EXISTS", *names), [0, 1])
+
+
 def test_client_and_acl_commands_in_a_transaction(cluster: Cluster) -> None:
     with Wire(cluster.resp(0)) as wire, Wire(cluster.resp(0)) as other:
         number = other.do("CLIENT", "ID")

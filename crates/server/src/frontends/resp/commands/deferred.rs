@@ -30,6 +30,8 @@ pub(crate) type DeferredCommand = (usize, &'static Row, Vec<Bytes>);
 pub(crate) struct DeferredExec {
     pub(super) meta: CommandMeta,
     pub(super) commands: VecDeque<DeferredCommand>,
+    /// If SCRIPT FLUSH is queued: the scripts that run after it, which stay cached.
+    pub(super) scripts_after_flush: Option<Vec<Bytes>>,
     /// Builds the reply from that of the core.
     pub(super) transform: ReplyTransform,
     pub(super) level_chosen: bool,
@@ -75,6 +77,15 @@ fn changes_the_node(row: &Row, argv: &[Bytes]) -> bool {
 }
 
 impl DeferredExec {
+    /// Whether anything remains to be done after the commit.
+    pub(super) fn has_work(&self) -> bool {
+        !self.commands.is_empty() || self.scripts_after_flush.is_some()
+    }
+
+    fn has_committed(&self) -> bool {
+        matches!(self.reply, Reply::Array(_))
+    }
+
     /// Takes the outcome of the command at this position, or of the transaction itself.
     pub(crate) fn record(&mut self, position: Option<usize>, outcome: &Outcome) {
         let reply = match outcome {
@@ -85,7 +96,7 @@ impl DeferredExec {
             Some(at) => self.set(at, reply),
             None => {
                 self.reply = std::mem::take(&mut self.transform).apply(reply);
-                if !matches!(self.reply, Reply::Array(_)) {
+                if !self.has_committed() {
                     self.confirmations.clear();
                 }
             }
@@ -100,7 +111,7 @@ impl DeferredExec {
 
     /// The next command, if the transaction has committed.
     fn next_command(&mut self) -> Option<DeferredCommand> {
-        self.commands.pop_front().filter(|_| matches!(self.reply, Reply::Array(_)))
+        self.commands.pop_front().filter(|_| self.has_committed())
     }
 }
 
@@ -126,6 +137,12 @@ impl RespFrontend {
             connection.defer(exec);
             connection.is_parked = true;
             return self.parked.push((index_of(connection.id), connection.id));
+        }
+        if let Some(sources) = exec.scripts_after_flush.take().filter(|_| exec.has_committed()) {
+            self.forget_scripts_everywhere(core, now);
+            for source in sources {
+                self.cache_everywhere(&source, core, now);
+            }
         }
         while let Some((at, row, argv)) = exec.next_command() {
             let audited = Audited::of(connection, row, &argv).filter(|_| self.shared.security.audit.is_on());

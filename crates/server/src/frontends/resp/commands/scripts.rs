@@ -130,6 +130,13 @@ impl RespFrontend {
         self.send_to_nodes(&AdminMessage::ForgetScripts, core, now);
     }
 
+    /// Caches a script, and sends it to the other nodes if it is new.
+    pub(crate) fn cache_everywhere(&mut self, source: &Bytes, core: &mut Core, now: Now) {
+        if self.keep_script(source) {
+            self.share_script(source, core, now);
+        }
+    }
+
     /// Sends a script to the caches of the other nodes.
     pub(crate) fn share_script(&self, source: &Bytes, core: &mut Core, now: Now) {
         if source.len() <= MAX_SHARED_SCRIPT_BYTES {

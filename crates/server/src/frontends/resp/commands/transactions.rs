@@ -39,7 +39,7 @@ pub(crate) enum Queued {
     Data(Command),
     /// Runs in the core, as the translation of a frontend command.
     Translated(Command, ReplyTransform),
-    /// SCRIPT FLUSH: empties the caches at EXEC, and deletes the stored scripts in the core.
+    /// SCRIPT FLUSH: deletes the stored scripts in the core, and empties the caches after the commit.
     ScriptFlush(Command),
     /// Runs in the frontend, at EXEC.
     Own(&'static Row, Vec<Bytes>),
@@ -319,6 +319,7 @@ struct Prepared {
     /// Of a subscription command's confirmations, all but the first follow the reply of EXEC.
     confirmations: Vec<Reply>,
     deferred: VecDeque<DeferredCommand>,
+    scripts_after_flush: Option<Vec<Bytes>>,
 }
 
 impl RespFrontend {
@@ -390,11 +391,12 @@ impl RespFrontend {
             _ => None,
         });
         let checkpoint = self.checkpoint(connection, own);
-        let Prepared { commands, known, transforms, confirmations, deferred } =
+        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
             self.prepare(connection, queue.commands, core, others, now);
         let mut exec = DeferredExec {
             meta,
             commands: deferred,
+            scripts_after_flush,
             transform: ReplyTransform::Unchanged,
             level_chosen: false,
             reply: Reply::Nil,
@@ -413,7 +415,7 @@ impl RespFrontend {
             let listings = listings.map(|line| (Some(line.position), line.row, line.database)).collect();
             transform = ReplyTransform::HideKeys(Box::new(HiddenKeys { rights, listings, first: transform }));
         }
-        let is_deferred = !exec.commands.is_empty();
+        let is_deferred = exec.has_work();
         if is_deferred {
             (exec.transform, exec.level_chosen) =
                 (std::mem::take(&mut transform), parsed.request.level_chosen);
@@ -453,7 +455,8 @@ impl RespFrontend {
         now: Now,
     ) -> Prepared {
         let mut prepared = Prepared::default();
-        let Prepared { commands, known, transforms, confirmations, deferred } = &mut prepared;
+        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
+            &mut prepared;
         for (queued, at) in queue.into_iter().zip(0..) {
             match queued {
                 Queued::Data(Command::ToSubscribers(request)) => {
@@ -466,10 +469,11 @@ impl RespFrontend {
                     }
                 }
                 Queued::Data(command) => {
-                    if let Command::Script(script) = &command
-                        && self.keep_script(&script.source)
-                    {
-                        self.share_script(&script.source, core, now);
+                    if let Command::Script(script) = &command {
+                        match scripts_after_flush {
+                            Some(sources) => sources.push(script.source.clone()),
+                            None => self.cache_everywhere(&script.source, core, now),
+                        }
                     }
                     commands.push(command);
                 }
@@ -479,7 +483,7 @@ impl RespFrontend {
                 }
                 Queued::Known(reply) => known.push((at, reply)),
                 Queued::ScriptFlush(delete) => {
-                    self.forget_scripts_everywhere(core, now);
+                    *scripts_after_flush = Some(Vec::new());
                     commands.push(delete);
                     transforms.push((at, ReplyTransform::Replace(Reply::OK)));
                 }
@@ -521,7 +525,7 @@ impl RespFrontend {
 impl Connection {
     /// Sends the reply of EXEC, unless deferred commands must run first.
     fn finish_exec(&mut self, exec: DeferredExec, now: Now) -> Dispatch {
-        if !exec.commands.is_empty() {
+        if exec.has_work() {
             self.defer(Box::new(exec));
             return Dispatch::NoReply;
         }
