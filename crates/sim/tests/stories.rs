@@ -143,6 +143,7 @@ stories! {
         a_follower_behind_a_slow_link_does_not_delay_the_quorum
         a_large_value_moves_to_a_shard_behind_a_slow_link_once
         a_large_write_on_a_slow_link_is_sent_once_and_causes_no_election
+        a_node_without_a_replica_avoids_one_that_is_back_from_an_outage
         a_one_way_cut_is_routed_around
         a_returning_node_catches_up_on_a_slow_link_while_its_clients_write
         a_returning_node_resolves_its_backlog_while_the_others_write

@@ -1,0 +1,16 @@
+# Node 4 has no replica and normally reads at node 2, which returns but does not catch up yet.
+# Failure: node 2 serves the old value, or is still avoided long after its return.
+nodes 4 replicas=3
+1: SET k old
+4: GET@eventual k [who]
+isolate 2
+run 5s
+1: SET k new
+hold append to 2
+heal
+run 1s
+4: GET@eventual k [who]
+deliver
+run 10s
+4: GET@eventual k [who]
+---
