@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 12] = [
+const GAUGES: [Reading; 13] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -49,6 +49,11 @@ const GAUGES: [Reading; 12] = [
         |status, _| {
             status.shards.iter().filter_map(|shard| Some(shard.local.as_ref()?.request_ids?.bytes)).sum()
         },
+    ),
+    (
+        "independent_reply_spans",
+        "Periods in which a shard's replies depended on no tentative write; the most that one of this node's replicas remembers",
+        |_, stats| stats.independent_reply_spans,
     ),
     ("can_evict", "1 if this node can stay below its memory limit by evicting keys, else 0", |status, _| {
         u64::from(status.can_evict)

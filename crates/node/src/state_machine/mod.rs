@@ -164,7 +164,7 @@ pub struct ShardMachine {
     /// The recent changes, if any key is watched.
     pub(crate) history: Option<Box<ChangeHistory>>,
     /// Which replies of the dedup table had no dots. Not replicated.
-    independent_replies: IndependentReplies,
+    pub(crate) independent_replies: IndependentReplies,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.

@@ -30,6 +30,8 @@ pub struct InfoStats {
     pub step_downs: u64,
     /// How long this node has held its oldest unresolved write, apart from hints.
     pub oldest_unresolved: Duration,
+    /// The largest number of spans of independent replies in a local replica.
+    pub independent_reply_spans: u64,
     /// Keys with an expiry, in all local replicas.
     pub expiring_keys: u64,
     /// Their mean time to live in milliseconds; 0 if there are none.
@@ -81,6 +83,10 @@ impl<C: Borrow<Core>> WholeNode<C> {
                 + groups().map(|group| group.superseded_writes).sum::<u64>(),
             step_downs: self.cores().map(|core| core.coordinator.step_downs).sum(),
             oldest_unresolved: oldest.map_or(Duration::ZERO, |since| now.mono - since),
+            independent_reply_spans: groups()
+                .filter_map(|group| Some(group.machine.as_shard()?.independent_replies.len() as u64))
+                .max()
+                .unwrap_or(0),
             lookups,
             expired_keys,
             evicted_keys: self.cores().map(|core| core.memory.evicted_keys).sum(),

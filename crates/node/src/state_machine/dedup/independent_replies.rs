@@ -38,6 +38,11 @@ impl IndependentReplies {
         }
     }
 
+    /// The number of spans.
+    pub(crate) fn len(&self) -> usize {
+        self.spans.len()
+    }
+
     /// Whether the reply that was stored at this time is known to have had no dots.
     pub(crate) fn contains(&self, at: Timestamp) -> bool {
         self.spans
