@@ -19,12 +19,12 @@
 //! Timestamps are in `clock`. Leases depend only on the monotonic clock.
 
 use crate::event::Event;
+use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{Incarnation, NodeId};
 use proto::limits::MAX_CLOCK_OFFSET_MS;
 use proto::peer::{Announce, ClockReading, Echo};
 use proto::time::{Mono, Now};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Clocks agree if they differ by no more than this.
@@ -141,8 +141,8 @@ pub struct ClusterTime {
     /// Round trips that began before this moment include a time in which this node was busy.
     echoes_since: Mono,
     step: Step,
-    peers: BTreeMap<NodeId, Peer>,
-    clocks: BTreeMap<NodeId, ClockHealth>,
+    peers: SmallMap<NodeId, Peer>,
+    clocks: SmallMap<NodeId, ClockHealth>,
     dispute: ClockHealth,
 }
 
@@ -164,8 +164,8 @@ impl ClusterTime {
             looked: now.mono,
             echoes_since: Mono(0),
             step: Step::default(),
-            peers: BTreeMap::new(),
-            clocks: BTreeMap::new(),
+            peers: SmallMap::new(),
+            clocks: SmallMap::new(),
             dispute: ClockHealth::default(),
         }
     }

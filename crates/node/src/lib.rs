@@ -32,6 +32,7 @@ pub mod restore;
 pub(crate) mod sequencer;
 pub mod shared_log;
 pub mod siblings;
+pub mod small_map;
 pub mod state_machine;
 pub mod subscriber_counts;
 pub(crate) mod subscriptions;

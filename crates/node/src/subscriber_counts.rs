@@ -7,6 +7,7 @@
 //! heartbeats while it has subscribers. A receiver that finds a gap asks for all counts again, and
 //! drops those of a node that stops reporting. A cluster without subscribers sends nothing.
 
+use crate::small_map::SmallMap;
 use crate::subscriptions::{counts_reply, matches, of_channel};
 use bytes::Bytes;
 use proto::ids::{Incarnation, NodeId};
@@ -27,7 +28,7 @@ type Counts = BTreeMap<Subscription, u32>;
 
 /// One worker's copy of the counts.
 #[derive(Debug, Default)]
-pub struct SubscriberCounts(BTreeMap<NodeId, Counts>);
+pub struct SubscriberCounts(SmallMap<NodeId, Counts>);
 
 impl SubscriberCounts {
     /// Stores a node's report.
@@ -112,8 +113,8 @@ struct Received {
 pub(crate) struct CountExchange {
     unsent: Counts,
     next_heartbeat: Mono,
-    sent: BTreeMap<NodeId, Sent>,
-    received: BTreeMap<NodeId, Received>,
+    sent: SmallMap<NodeId, Sent>,
+    received: SmallMap<NodeId, Received>,
 }
 
 impl CountExchange {

@@ -11,6 +11,7 @@
 use crate::io::Output;
 use crate::resources::outbox::Outbox;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use bytes::Bytes;
 use proto::glob;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId, RequestId};
@@ -49,7 +50,7 @@ pub(crate) struct Subscriptions {
     broadcasts: BTreeMap<u64, Broadcast>,
     last: u64,
     /// The newest request of each node that was executed here.
-    newest: BTreeMap<NodeId, (Incarnation, u64)>,
+    newest: SmallMap<NodeId, (Incarnation, u64)>,
 }
 
 impl Subscriptions {

@@ -18,6 +18,7 @@ use crate::impossible::impossible;
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use crate::state_machine::{arbitration, query};
 use bytes::Bytes;
 use metadata::routing::Routing;
@@ -62,7 +63,7 @@ struct BlockedClient {
     /// The time of `Input::StopWaiting`, until the key versions have been compared with it.
     stopped: Option<Timestamp>,
     /// The leaders that have confirmed the registration, by group.
-    registered: BTreeMap<GroupId, (Term, NodeId)>,
+    registered: SmallMap<GroupId, (Term, NodeId)>,
     /// Whether the leaders of all its groups have had it in their queues. It then has its position,
     /// and keeps it when it registers again.
     is_queued: bool,
@@ -216,7 +217,7 @@ impl Coordinator {
             until,
             may_wait: until != Some(now),
             stopped: blocked.stopped.remove(&connection),
-            registered: BTreeMap::new(),
+            registered: SmallMap::new(),
             is_queued: false,
             sent: BTreeSet::new(),
         };
@@ -440,10 +441,13 @@ impl Coordinator {
         }
         if std::mem::take(&mut blocked.leaders_moved) {
             for (id, client) in &mut blocked.clients {
-                let moved = client
-                    .registered
-                    .extract_if(.., |group, registered| routing.group_leader(*group) != Some(*registered));
-                blocked.unconfirmed.extend(moved.map(|(group, _)| ((group, *id), ResendTimer::default())));
+                client.registered.retain(|group, registered| {
+                    let has_moved = routing.group_leader(*group) != Some(*registered);
+                    if has_moved {
+                        blocked.unconfirmed.insert((*group, *id), ResendTimer::default());
+                    }
+                    !has_moved
+                });
             }
         }
         for ((group, wait), timer) in blocked.unconfirmed.iter_mut().filter(|(_, timer)| timer.is_due(now)) {

@@ -5,6 +5,7 @@
 
 use crate::coordinator::transactions::cross_shard::{StepReplies, request_in};
 use crate::coordinator::{invalid, plain, scanning, stream_reads, transactions};
+use crate::small_map::SmallMap;
 use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::command::Command;
@@ -18,7 +19,7 @@ use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::slots::{slot_of, slot_of_pattern};
 use proto::versions::UPGRADE_INCOMPLETE;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use storage::state::Cursor;
 
 /// A part of a command, for one group.
@@ -75,7 +76,7 @@ pub fn plan(
         routing.map().shards.iter().map(|placement| (placement.shard.group(), operation.clone())).collect()
     };
     let by_group = |keys: &[Bytes]| {
-        let mut groups: BTreeMap<GroupId, (Vec<usize>, Vec<Bytes>)> = BTreeMap::new();
+        let mut groups: SmallMap<GroupId, (Vec<usize>, Vec<Bytes>)> = SmallMap::new();
         for (place, key) in keys.iter().enumerate() {
             let (places, part) = groups.entry(group_of(slot_of(key))).or_default();
             places.push(place);
@@ -99,7 +100,7 @@ pub fn plan(
             (Gather::Places(places), parts)
         }
         Command::MSet { pairs } => {
-            let mut groups: BTreeMap<GroupId, Vec<(Bytes, Bytes)>> = BTreeMap::new();
+            let mut groups: SmallMap<GroupId, Vec<(Bytes, Bytes)>> = SmallMap::new();
             for (key, value) in pairs {
                 groups.entry(group_of(slot_of(key))).or_default().push((key.clone(), value.clone()));
             }

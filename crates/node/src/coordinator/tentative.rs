@@ -23,6 +23,7 @@ use crate::coordinator::reads::next_replica;
 use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
+use crate::small_map::SmallMap;
 use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
@@ -84,7 +85,7 @@ pub(crate) struct PendingWeakWrites {
     /// The time of the first `send`.
     started: Option<Mono>,
     /// When each node that was once reachable became unreachable.
-    down_since: BTreeMap<NodeId, Mono>,
+    down_since: SmallMap<NodeId, Mono>,
 }
 
 impl PendingWeakWrites {

@@ -23,6 +23,7 @@
 use crate::coordinator::write_channel::PartId;
 use crate::coordinator::{ClientReply, Coordinator, plain};
 use crate::impossible::impossible;
+use crate::small_map::SmallMap;
 use crate::tentative::watermarks::Watermarks;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
@@ -42,7 +43,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct ConnectionWrites {
     /// For each shard, the newest commit timestamp and, per origin, the newest dot that was
     /// unresolved when it was acknowledged.
-    shards: BTreeMap<GroupId, Session>,
+    shards: SmallMap<GroupId, Session>,
     /// The dots of writes whose shards are not known. `None` if there never were such writes.
     unplaced: Option<Dots>,
 }

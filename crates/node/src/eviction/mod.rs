@@ -16,6 +16,7 @@ use crate::group::Group;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use crate::state_machine::access_table::AccessTable;
 use metadata::routing::Routing;
@@ -25,7 +26,6 @@ use proto::limits::MAX_VICTIMS;
 use proto::peer::Message;
 use proto::time::{Mono, Now};
 use sampling::Sampler;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// After this long, victims no longer hold back those of other shards.
@@ -61,7 +61,7 @@ struct Chosen {
 pub(crate) struct Eviction {
     settings: EvictionSettings,
     sampler: Sampler,
-    chosen: BTreeMap<GroupId, Chosen>,
+    chosen: SmallMap<GroupId, Chosen>,
     /// Since when memory has been short without a victim being removed.
     stalled_since: Option<Mono>,
     /// When to sample again, if the last sample had no victim.
@@ -75,7 +75,7 @@ impl Eviction {
         Eviction {
             settings: EvictionSettings::default(),
             sampler: Sampler::new(seed),
-            chosen: BTreeMap::new(),
+            chosen: SmallMap::new(),
             stalled_since: None,
             next_sample: None,
             accessed: Vec::new(),

@@ -4,6 +4,7 @@
 //! evictable keys ends after n samples, each of bounded size.
 
 use super::{Chosen, EvictionContext};
+use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::types::random::SeededRandom;
 use bytes::Bytes;
@@ -11,7 +12,6 @@ use proto::database::Database;
 use proto::eviction::{EvictionSettings, Order};
 use proto::ids::GroupId;
 use proto::limits::{MAX_VICTIM_NAME_BYTES, MAX_VICTIMS};
-use std::collections::BTreeMap;
 use storage::state::Item;
 
 const CANDIDATES_PER_VICTIM: usize = 8;
@@ -62,9 +62,9 @@ impl Sampler {
         &mut self,
         settings: &EvictionSettings,
         wanted_bytes: u64,
-        busy: &BTreeMap<GroupId, Chosen>,
+        busy: &SmallMap<GroupId, Chosen>,
         ctx: &EvictionContext<'_>,
-    ) -> BTreeMap<GroupId, Chosen> {
+    ) -> SmallMap<GroupId, Chosen> {
         let all = ctx.groups.iter().filter_map(|(id, group)| Some((*id, group.machine.as_shard()?)));
         let eligible =
             all.clone().filter(|(id, shard)| !busy.contains_key(id) && may_have_victims(settings, shard));
@@ -84,7 +84,7 @@ impl Sampler {
         let history_bytes: u64 = all.clone().map(|(_, shard)| shard.arbitration.bytes()).sum();
         let data_bytes: u64 = all.map(|(_, shard)| shard.state.bytes()).sum();
         let has_many_histories = history_bytes > data_bytes / DATA_PER_HISTORY_BYTE;
-        let mut found: BTreeMap<GroupId, Chosen> = BTreeMap::new();
+        let mut found: SmallMap<GroupId, Chosen> = SmallMap::new();
         let (mut count, mut bytes, mut name_bytes) = (0, 0, 0);
         while count < most && bytes < wanted_bytes && name_bytes < MAX_VICTIM_NAME_BYTES {
             let Candidate { group, shard, key, item, .. } = candidates[count];

@@ -2,9 +2,9 @@
 //! (`ChannelPosition::previous`), so that writes that are resent after a failover cannot reorder a
 //! connection's commands.
 
+use crate::small_map::SmallMap;
 use proto::ids::{CoordinatorId, Incarnation};
 use proto::log_entry::ChannelPosition;
-use std::collections::BTreeMap;
 
 /// The response to a forwarded write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Acceptance {
 
 /// The newest number that was accepted on each write channel, in this leadership.
 #[derive(Debug, Default)]
-pub(crate) struct AcceptedWrites(BTreeMap<CoordinatorId, (Incarnation, u64)>);
+pub(crate) struct AcceptedWrites(SmallMap<CoordinatorId, (Incarnation, u64)>);
 
 impl AcceptedWrites {
     /// Records a write if it is the next of its channel, which is applied up to `mark`. The caller

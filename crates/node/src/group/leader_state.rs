@@ -12,6 +12,7 @@ use crate::group::membership::Leaving;
 use crate::group::proposal::{GrowthRejection, Proposal, push_entry, weight};
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
+use crate::small_map::SmallMap;
 use crate::state_machine::dedup::RequestIds;
 use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
@@ -31,7 +32,7 @@ use proto::time::Mono;
 use proto::watch::Scope;
 use proto::wire::SharedOperation;
 use smallvec::SmallVec;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// The maximum size of the entries proposed in one batch.
@@ -81,7 +82,7 @@ pub struct LeaderState {
     /// The quota for request IDs that was proposed in this leadership.
     proposed_quota: Option<RequestIdQuota>,
     /// The newest rebuild of each replica that was proposed in this leadership.
-    rebuilds: BTreeMap<ReplicaId, Rebuild>,
+    rebuilds: SmallMap<ReplicaId, Rebuild>,
     /// The origins whose closing was proposed in this leadership.
     closed: BTreeSet<Origin>,
     /// The listings that were proposed to end in this leadership.

@@ -11,11 +11,12 @@
 use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::group::transfer_backoff::TransferBackoff;
+use crate::small_map::SmallMap;
 use metadata::planner;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A follower more entries behind than this does not get leadership.
@@ -33,9 +34,9 @@ pub struct Leadership {
     /// The metadata replicas for which the plan was made. The epoch does not cover them.
     metadata_replicas: Vec<NodeId>,
     since: Mono,
-    preferred: BTreeMap<GroupId, NodeId>,
+    preferred: SmallMap<GroupId, NodeId>,
     /// The groups that this node has tried to transfer under this plan.
-    backoffs: BTreeMap<GroupId, TransferBackoff>,
+    backoffs: SmallMap<GroupId, TransferBackoff>,
 }
 
 impl Leadership {

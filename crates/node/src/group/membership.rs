@@ -24,17 +24,17 @@ use crate::consensus::{Reconfiguration, Replica};
 use crate::group::{Group, GroupContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::small_map::SmallMap;
 use metadata::placement::{Placement, ReplicaSet};
 use proto::ids::{LogIndex, ReplicaId};
 use proto::peer::Configuration;
-use std::collections::BTreeMap;
 
 /// A learner that lags by more entries than this is not promoted.
 const CAUGHT_UP_ENTRIES: u64 = 256;
 
 /// The replicas that have asked this leader for permission to be deleted, each with the entry that
 /// a majority must first see committed.
-pub(crate) type Leaving = BTreeMap<ReplicaId, LogIndex>;
+pub(crate) type Leaving = SmallMap<ReplicaId, LogIndex>;
 
 /// A leader's report to the metadata group.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -25,6 +25,7 @@ use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
 use crate::shared_log::SharedLog;
+use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::tentative::Tentative;
@@ -33,7 +34,6 @@ use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
 use proto::time::Mono;
-use std::collections::BTreeMap;
 use storage::data_dir::DataDirState;
 use storage::log::{HardState, Record};
 
@@ -100,7 +100,7 @@ pub(crate) struct RebuiltReplica {
 /// The replicas of this node that are being rebuilt.
 #[derive(Debug, Default)]
 pub(crate) struct RebuildingReplicas {
-    replicas: BTreeMap<GroupId, Rebuilding>,
+    replicas: SmallMap<GroupId, Rebuilding>,
     /// Replicas whose new state is queued for the WAL.
     persisted: Vec<GroupId>,
     /// Replicas that were quarantined since the node started.

@@ -16,6 +16,7 @@
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::status::TransferStatus;
+use crate::small_map::SmallMap;
 use crate::state_machine::Frozen;
 use bytes::{Bytes, BytesMut};
 use proto::ids::{GroupId, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
@@ -177,11 +178,11 @@ impl CompleteSnapshot {
 /// All transfers of one node.
 #[derive(Default)]
 pub struct SnapshotTransfers {
-    outgoing: BTreeMap<(GroupId, ReplicaId), Outgoing>,
-    incoming: BTreeMap<GroupId, Incoming>,
+    outgoing: SmallMap<(GroupId, ReplicaId), Outgoing>,
+    incoming: SmallMap<GroupId, Incoming>,
     /// Slots that earlier transfers left behind.
-    kept: BTreeMap<GroupId, BTreeMap<Slot, Arc<SlotState>>>,
-    partials: BTreeMap<GroupId, Partial>,
+    kept: SmallMap<GroupId, BTreeMap<Slot, Arc<SlotState>>>,
+    partials: SmallMap<GroupId, Partial>,
     next_transfer: u64,
     /// Bytes of slots received since the node started.
     pub(crate) received_bytes: u64,
@@ -195,7 +196,7 @@ impl SnapshotTransfers {
     /// between incarnations.
     pub fn new(
         start: u64,
-        recovered: BTreeMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
+        recovered: SmallMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
     ) -> SnapshotTransfers {
         let mut transfers = SnapshotTransfers { next_transfer: start << 32, ..SnapshotTransfers::default() };
         for (group, (partial, slots)) in recovered {

@@ -16,12 +16,12 @@ use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::group::snapshot_pace::PIECES_PER_TICK;
 use crate::shared_log::SharedLog;
+use crate::small_map::SmallMap;
 use proto::ids::{GroupId, LogIndex};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
 use proto::time::Mono;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::disk::DiskOp;
 use storage::log::Record;
@@ -60,9 +60,9 @@ pub struct Snapshots {
     in_progress: Option<InProgress>,
     rest_ticks: u64,
     /// For each group the last entry in its durable snapshot.
-    durable: BTreeMap<GroupId, LogIndex>,
+    durable: SmallMap<GroupId, LogIndex>,
     /// For each group the size of the data in that snapshot.
-    data_bytes: BTreeMap<GroupId, u64>,
+    data_bytes: SmallMap<GroupId, u64>,
     /// Groups whose next snapshot frees disk space, and when they were chosen.
     reclaiming: Vec<GroupId>,
     reclaimed_at: Mono,
@@ -74,7 +74,7 @@ pub struct Snapshots {
 
 impl Snapshots {
     /// Begins with the snapshots that were found at the start. `groups` have their states.
-    pub fn new(durable: BTreeMap<GroupId, LogIndex>, groups: &GroupMap<Group>, now: Mono) -> Snapshots {
+    pub fn new(durable: SmallMap<GroupId, LogIndex>, groups: &GroupMap<Group>, now: Mono) -> Snapshots {
         let data_bytes = groups.iter().map(|(id, group)| (*id, group.machine.bytes())).collect();
         Snapshots { durable, data_bytes, reclaimed_at: now, ..Snapshots::default() }
     }

@@ -21,11 +21,12 @@ use crate::by_group::GroupMap;
 use crate::event::Event;
 use crate::group::Group;
 use crate::resources::outbox::Outbox;
+use crate::small_map::SmallMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::peer::{Message, StateDigest};
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Every replica of a group hashes its state at each multiple of this many entries.
@@ -44,7 +45,7 @@ type Point = (LogIndex, u128);
 #[derive(Debug, Default)]
 struct GroupDigests {
     own: VecDeque<Point>,
-    others: BTreeMap<NodeId, VecDeque<Point>>,
+    others: SmallMap<NodeId, VecDeque<Point>>,
     sent: LogIndex,
     /// The last applied entry in the last round.
     previous_applied: LogIndex,
@@ -78,11 +79,11 @@ pub(crate) struct DigestContext<'a> {
 /// The hashes of all groups.
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
-    groups: BTreeMap<GroupId, GroupDigests>,
+    groups: SmallMap<GroupId, GroupDigests>,
     next: Mono,
     rounds: u64,
     /// Local replicas to quarantine as soon as no operation in flight needs them.
-    diverged: BTreeMap<GroupId, LogIndex>,
+    diverged: SmallMap<GroupId, LogIndex>,
 }
 
 fn keep(points: &mut VecDeque<Point>, point: Point) {
@@ -188,7 +189,7 @@ impl Digests {
     /// Sends new digests to the other replicas, and periodically resends the newest.
     fn send_digests(&mut self, ctx: &mut DigestContext<'_>) {
         let (again, me) = (self.rounds.is_multiple_of(RESEND_EVERY_ROUNDS), ctx.outbox.me());
-        let mut outgoing: BTreeMap<NodeId, Vec<StateDigest>> = BTreeMap::new();
+        let mut outgoing: SmallMap<NodeId, Vec<StateDigest>> = SmallMap::new();
         for (id, known) in &mut self.groups {
             let Some((newest, _)) = known.own.back().copied() else { continue };
             for &(index, digest) in &known.own {

@@ -27,12 +27,13 @@
 mod pulse;
 mod routes;
 
+use crate::small_map::SmallMap;
 use proto::ids::{Incarnation, NodeId};
 use proto::limits::MAX_NODES;
 use proto::peer::LinkState;
 use proto::time::Mono;
 use pulse::{LinkHealth, Pulse};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A node's newest link state.
@@ -53,13 +54,13 @@ pub(crate) struct Mesh {
     /// Peers to which the driver has a link.
     linked: BTreeSet<NodeId>,
     /// Links from peers on which a frame has arrived.
-    link_health: BTreeMap<NodeId, LinkHealth>,
+    link_health: SmallMap<NodeId, LinkHealth>,
     /// The peers from which this node was receiving frames at the last update.
     hears: BTreeSet<NodeId>,
-    states: BTreeMap<NodeId, PeerLinkState>,
+    states: SmallMap<NodeId, PeerLinkState>,
     fresh: BTreeSet<NodeId>,
     /// The first hop to each node that can be reached.
-    hops: BTreeMap<NodeId, NodeId>,
+    hops: SmallMap<NodeId, NodeId>,
     stale: bool,
     /// Messages from other nodes since the node started.
     pub(crate) received: u64,
@@ -87,11 +88,11 @@ impl Mesh {
             silence,
             number: 0,
             linked: BTreeSet::new(),
-            link_health: BTreeMap::new(),
+            link_health: SmallMap::new(),
             hears: BTreeSet::new(),
-            states: BTreeMap::new(),
+            states: SmallMap::new(),
             fresh: BTreeSet::new(),
-            hops: BTreeMap::new(),
+            hops: SmallMap::new(),
             stale: false,
             received: 0,
         }
@@ -189,7 +190,7 @@ impl Mesh {
     fn route(&mut self) -> Changes {
         // For each node, the nodes that receive from it, according to their fresh link states. A
         // peer without a fresh link state is tried directly, if no route to it is known.
-        let mut heard_by: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+        let mut heard_by: SmallMap<NodeId, BTreeSet<NodeId>> = SmallMap::new();
         for node in self.fresh.iter().filter(|node| !self.is_gone(**node)) {
             for (peer, _) in &self.states[node].state.hears {
                 if *peer != self.me || self.linked.contains(node) {
@@ -210,7 +211,7 @@ impl Mesh {
                 Some(_) => {}
             }
         }
-        changes.lost = before.into_keys().filter(|node| !self.hops.contains_key(node)).collect();
+        changes.lost = before.keys().copied().filter(|node| !self.hops.contains_key(node)).collect();
         changes
     }
 
@@ -228,7 +229,7 @@ impl Mesh {
     }
 
     /// The first hop to each node that can be reached.
-    pub(crate) fn hops(&self) -> &BTreeMap<NodeId, NodeId> {
+    pub(crate) fn hops(&self) -> &SmallMap<NodeId, NodeId> {
         &self.hops
     }
 

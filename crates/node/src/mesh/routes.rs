@@ -5,16 +5,17 @@
 //! ID, so routing is deterministic. Each relay runs its own search on the same link states. While
 //! these still differ, a frame may take a detour, which its hop limit bounds.
 
+use crate::small_map::SmallMap;
 use proto::ids::NodeId;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 /// For each node that can be reached from `me`, the first hop towards it. `heard_by(n)` returns the
 /// nodes that receive from `n`.
 pub(super) fn first_hops(
     me: NodeId,
     heard_by: impl Fn(NodeId) -> BTreeSet<NodeId>,
-) -> BTreeMap<NodeId, NodeId> {
-    let mut hops = BTreeMap::new();
+) -> SmallMap<NodeId, NodeId> {
+    let mut hops = SmallMap::new();
     let mut queue = VecDeque::from([(me, None)]);
     while let Some((node, first)) = queue.pop_front() {
         for next in heard_by(node) {

@@ -1,6 +1,7 @@
 //! Tests with small clusters of meshes that exchange link states, without the rest of a node.
 
 use super::*;
+use crate::small_map::SmallMap;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const SILENCE: Duration = Duration::from_millis(1_000);
@@ -8,7 +9,7 @@ const SILENCE: Duration = Duration::from_millis(1_000);
 /// Meshes in steps of 10 ms. A message arrives in the next step, unless its direction is cut.
 struct World {
     now: Mono,
-    meshes: BTreeMap<NodeId, Mesh>,
+    meshes: SmallMap<NodeId, Mesh>,
     cut: BTreeSet<(u64, u64)>,
     in_flight: Vec<(NodeId, NodeId, Vec<LinkState>)>,
     states_sent: usize,
@@ -18,7 +19,7 @@ impl World {
     fn new(nodes: u64) -> World {
         let ids = || (1..=nodes).map(NodeId);
         let now = Mono(1_000_000_000);
-        let mut meshes: BTreeMap<NodeId, Mesh> =
+        let mut meshes: SmallMap<NodeId, Mesh> =
             ids().map(|id| (id, Mesh::new(id, Incarnation(1), INTERVAL, SILENCE))).collect();
         for (id, mesh) in &mut meshes {
             ids().filter(|peer| peer != id).for_each(|peer| mesh.set_linked(peer, true, now));

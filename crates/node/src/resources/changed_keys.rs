@@ -11,13 +11,14 @@
 //!
 //! The Redis frontend in `server` tracks which client has read which key.
 
+use crate::small_map::SmallMap;
 use crate::state_machine::Touched;
 use proto::changed_keys::{Cause, Change, ChangedKeysStep};
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId};
 use proto::limits::MAX_REMEMBERED_CHANGES;
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 /// The newest changes of a shard.
 #[derive(Debug)]
@@ -44,13 +45,13 @@ pub struct ChangedKeys {
     pub(crate) followers: BTreeSet<CoreId>,
     pub(crate) pending: Vec<(GroupId, Change)>,
     /// The times up to which the changes of these shards are complete, once `pending` is reported.
-    pub(crate) pending_up_to: BTreeMap<GroupId, Timestamp>,
+    pub(crate) pending_up_to: SmallMap<GroupId, Timestamp>,
     /// The times up to which this worker has reported all changes.
-    pub(crate) reported_up_to: BTreeMap<GroupId, Timestamp>,
+    pub(crate) reported_up_to: SmallMap<GroupId, Timestamp>,
     /// The newest changes reported by siblings, with the time after which none is missing.
-    pub(crate) at_siblings: BTreeMap<GroupId, (Timestamp, VecDeque<Change>)>,
-    pub(crate) remembered: BTreeMap<GroupId, ChangeHistory>,
-    pub(crate) elsewhere: BTreeMap<GroupId, RemoteShard>,
+    pub(crate) at_siblings: SmallMap<GroupId, (Timestamp, VecDeque<Change>)>,
+    pub(crate) remembered: SmallMap<GroupId, ChangeHistory>,
+    pub(crate) elsewhere: SmallMap<GroupId, RemoteShard>,
 }
 
 impl ChangedKeys {

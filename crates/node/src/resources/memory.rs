@@ -19,12 +19,13 @@
 //!
 //! Groups with a waiting write take turns, so that many small writes cannot starve a large one.
 
+use crate::small_map::SmallMap;
 use crate::state_machine::growth::{Growth, weigh};
 use bytes::Bytes;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::{MAX_MEMORY_MARGIN_BYTES, MAX_REPLICAS};
 use proto::ops::Write;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use storage::state::{LazyFree, ShardState};
 
 /// If there are more pairs of keys to compare than this, the write waits.
@@ -69,7 +70,7 @@ pub struct Memory {
     /// Bytes of the groups' data.
     used_bytes: u64,
     /// The data size last reported by each of the node's other workers.
-    elsewhere: BTreeMap<CoreId, u64>,
+    elsewhere: SmallMap<CoreId, u64>,
     /// Their sum.
     elsewhere_bytes: u64,
     /// The size that this worker last reported to them.
@@ -88,7 +89,7 @@ pub struct Memory {
     /// The one that this worker last reported to its siblings.
     reported_eviction: EvictionState,
     /// The one that each of them last reported.
-    eviction_elsewhere: BTreeMap<CoreId, EvictionState>,
+    eviction_elsewhere: SmallMap<CoreId, EvictionState>,
     /// Keys that were evicted in shards while this worker led them.
     pub(crate) evicted_keys: u64,
     /// Replies of request IDs that these shards dropped for their quota.

@@ -13,6 +13,7 @@ use super::send_window::SendWindow;
 use crate::io::Output;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use proto::changed_keys::ChangedKeysStep;
 use proto::frame::{Frame, FrameBuilder, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, ReplicaId};
@@ -24,7 +25,7 @@ use proto::subscribers::{SubscribersStep, ToSubscribers};
 use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 /// A frame has messages of at most this size, or a single one.
 const FRAME_TARGET_BYTES: usize = 4 * 1024 * 1024;
@@ -35,11 +36,11 @@ const KEPT_MESSAGES: usize = 1_024;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Routes {
     /// The first hop to each node that can be reached.
-    hops: BTreeMap<NodeId, NodeId>,
+    hops: SmallMap<NodeId, NodeId>,
     silent: BTreeSet<NodeId>,
     /// The last worker of each node that has several. If this is stale, that node forwards the
     /// messages internally.
-    last_cores: BTreeMap<NodeId, CoreId>,
+    last_cores: SmallMap<NodeId, CoreId>,
     round_trips: RoundTrips,
 }
 
@@ -55,11 +56,11 @@ pub struct Outbox {
     /// For each worker of this node.
     worker_messages: Vec<Vec<WorkerMessage>>,
     /// For direct peers, and only over their own link.
-    direct: BTreeMap<NodeId, Vec<Message>>,
+    direct: SmallMap<NodeId, Vec<Message>>,
     loopback: VecDeque<Message>,
     routes: Routes,
     /// For each peer that was sent a frame.
-    windows: BTreeMap<NodeId, SendWindow>,
+    windows: SmallMap<NodeId, SendWindow>,
     /// Bytes of bulk data that were sent since the node started.
     bulk_bytes: u64,
     /// The version in which frames are written. Every member reads it.
@@ -102,7 +103,7 @@ impl Outbox {
     }
 
     /// Sets the nodes that can be reached from now on, each with its first hop.
-    pub fn set_hops(&mut self, hops: &BTreeMap<NodeId, NodeId>) {
+    pub fn set_hops(&mut self, hops: &SmallMap<NodeId, NodeId>) {
         self.routes.hops.clone_from(hops);
         self.drop_unroutable_frames();
     }
@@ -341,7 +342,7 @@ impl Outbox {
 
     /// Makes frames of all queued messages.
     pub fn flush(&mut self, now: Now, out: &mut Vec<Output>) {
-        while let Some((to, messages)) = self.direct.pop_first() {
+        for (to, messages) in std::mem::take(&mut self.direct) {
             let first = (to, CoreId::FIRST);
             if self.routes.hops.get(&to) == Some(&to) {
                 // They join this flush's frame for the same link.

@@ -6,10 +6,11 @@
 //! links that the frames take.
 
 use crate::event::Event;
+use crate::small_map::SmallMap;
 use proto::ids::{LogIndex, NodeId};
 use proto::peer::Announce;
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
@@ -22,7 +23,7 @@ struct Peer {
 /// The state of all peers.
 #[derive(Clone, Debug, Default)]
 pub struct Peers {
-    peers: BTreeMap<NodeId, Peer>,
+    peers: SmallMap<NodeId, Peer>,
 }
 
 impl Peers {

@@ -13,9 +13,9 @@
 //! on these values.
 
 use super::resend_timer::MAX_BACKOFF;
+use crate::small_map::SmallMap;
 use proto::ids::NodeId;
 use proto::time::Mono;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The shortest wait for any reply.
@@ -74,7 +74,7 @@ impl RoundTrip {
 /// The measurements of one node. There is at most one entry for each member.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoundTrips {
-    peers: BTreeMap<NodeId, RoundTrip>,
+    peers: SmallMap<NodeId, RoundTrip>,
     /// The greatest minimum among the peers with a recent sample.
     farthest: Duration,
     /// The last fsyncs of the WAL, the newest first.

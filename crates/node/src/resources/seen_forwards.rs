@@ -10,8 +10,9 @@
 //!
 //! Duplicates from before a restart of this node cannot arrive, because no link survives a restart.
 
+use crate::small_map::SmallMap;
 use proto::ids::{CoordinatorId, Incarnation};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The number of IDs remembered individually for each coordinator.
 const MAX_REMEMBERED: usize = 16_384;
@@ -29,7 +30,7 @@ struct Received {
 /// The forwards of all coordinators.
 #[derive(Debug, Default)]
 pub struct SeenForwards {
-    coordinators: BTreeMap<CoordinatorId, Received>,
+    coordinators: SmallMap<CoordinatorId, Received>,
 }
 
 impl SeenForwards {

@@ -13,6 +13,7 @@ use super::watches::ContendedKeys;
 use super::{SequencerContext, Unavailable, group_of};
 use crate::coordinator::write_channel::no_quorum;
 use crate::marks::{Mark, reached};
+use crate::small_map::SmallMap;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
@@ -21,7 +22,6 @@ use proto::reply::Reply;
 use proto::sequencer::{BatchMessage, CrossShardRequest, SequencerReply};
 use proto::tentative::Dots;
 use proto::time::Mono;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What a batch waits for.
@@ -72,7 +72,7 @@ pub(super) struct Batch {
     /// For each request, whether the parts contain it. A live request that they do not contain has
     /// a changed watched key.
     pub(super) executed: Vec<bool>,
-    pub(super) participants: BTreeMap<GroupId, Participant>,
+    pub(super) participants: SmallMap<GroupId, Participant>,
     /// How often parts were sent.
     pub(super) rounds: u32,
     /// How often the present votes were checked.
@@ -107,7 +107,7 @@ impl Batch {
             fetcher: Fetcher::default(),
             run: Run::default(),
             executed: Vec::new(),
-            participants: BTreeMap::new(),
+            participants: SmallMap::new(),
             rounds: 0,
             checks: 0,
             needs_all_shards: false,

@@ -7,6 +7,7 @@
 //! The cache has two generations. A copy that no batch uses is dropped with the older one.
 
 use super::copies::{KeyCopy, Source};
+use crate::small_map::SmallMap;
 use bytes::Bytes;
 use proto::batch::Vote;
 use proto::ids::GroupId;
@@ -28,7 +29,7 @@ pub(super) struct CopyCache {
     young_since: Mono,
     old: BTreeMap<Bytes, KeyCopy>,
     /// The keys of each shard whose source is `Source::LeftBy`.
-    unresolved: BTreeMap<GroupId, Vec<Bytes>>,
+    unresolved: SmallMap<GroupId, Vec<Bytes>>,
 }
 
 impl CopyCache {

@@ -10,6 +10,7 @@ use super::copies::{KeyCopy, Source};
 use super::{SequencerContext, group_of};
 use crate::coordinator::plain;
 use crate::planted::Planted;
+use crate::small_map::SmallMap;
 use crate::state_machine::arbitration::keys_of;
 use bytes::Bytes;
 use proto::batch::BatchCommit;
@@ -29,7 +30,7 @@ use proto::tentative::Dots;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The replies of one shard's steps that no request has taken yet, and the dots of its keys.
-type ShardReplies = BTreeMap<GroupId, (std::vec::IntoIter<Reply>, Dots)>;
+type ShardReplies = SmallMap<GroupId, (std::vec::IntoIter<Reply>, Dots)>;
 
 impl Batch {
     /// Builds the replies, and queues the commit entry at the home shard.

@@ -7,6 +7,7 @@ use super::cache::CopyCache;
 use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::marks::{Mark, reached};
+use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use bytes::Bytes;
 use proto::batch::{BatchId, Vote};
@@ -133,12 +134,12 @@ pub(super) struct BatchCopy {
 #[derive(Debug, Default)]
 pub(super) struct Copies {
     pub(super) keys: BTreeMap<Bytes, BatchCopy>,
-    pub(super) images: BTreeMap<GroupId, Image>,
+    pub(super) images: SmallMap<GroupId, Image>,
     /// Whether images must have the numbered databases too.
     pub(super) needs_all_databases: bool,
     /// For the shards that are locked as a whole, the time of a state that has that lock. A copy
     /// from that state or a later one is current.
-    pub(super) locked_since: BTreeMap<GroupId, Timestamp>,
+    pub(super) locked_since: SmallMap<GroupId, Timestamp>,
     /// The keys of which an excerpt suffices.
     pub(super) excerpts: BTreeMap<Bytes, Excerpt>,
     /// The keys whose values are too large to fetch.

@@ -11,6 +11,7 @@ use super::lending::LendingMessage;
 use crate::marks::{Mark, reached};
 use crate::resources::resend_timer::ResendTimer;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use bytes::Bytes;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
@@ -42,7 +43,7 @@ struct Want {
 /// The outstanding needs of a batch.
 #[derive(Debug, Default)]
 pub(super) struct Fetcher {
-    wants: BTreeMap<GroupId, Want>,
+    wants: SmallMap<GroupId, Want>,
     /// The number of messages sent.
     sent: u64,
     /// The bytes of all pages.

@@ -13,6 +13,7 @@ use crate::group::Group;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::types::keys::excerpt_of;
 use bytes::{Bytes, BytesMut};
@@ -22,7 +23,7 @@ use proto::ids::{CoreId, GroupId};
 use proto::limits::{MAX_BATCH_BYTES, MAX_PINNED_VALUES, MAX_TRANSFERRED_BYTES};
 use proto::sequencer::{BatchMessage, ChunkId, Excerpt, FetchedItem, ItemDigest};
 use proto::time::Mono;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 use storage::state::{Cursor, Item, LazyFree, encode_chunk, encode_item};
 
@@ -46,9 +47,9 @@ pub(crate) enum LendingMessage {
 #[derive(Debug, Default)]
 pub(crate) struct Lender {
     /// The requests that wait for a replica to catch up: at most one for each shard.
-    waiting: BTreeMap<GroupId, (CoreId, Timestamp)>,
+    waiting: SmallMap<GroupId, (CoreId, Timestamp)>,
     /// The pinned items of each shard, the oldest first.
-    pins: BTreeMap<GroupId, VecDeque<Pin>>,
+    pins: SmallMap<GroupId, VecDeque<Pin>>,
 }
 
 #[derive(Debug)]

@@ -41,6 +41,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::siblings::Layout;
+use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::BatchStatus;
 use crate::subscriber_counts::SubscriberCounts;
@@ -59,7 +60,7 @@ use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
 use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use queue::Queue;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use watches::ContendedKeys;
 
@@ -123,7 +124,7 @@ fn group_of(routing: &Routing, key: &[u8]) -> GroupId {
 
 /// The shards that did not respond, each with a time. A shard is available again once its log has
 /// reached that time.
-type Unavailable = BTreeMap<GroupId, Timestamp>;
+type Unavailable = SmallMap<GroupId, Timestamp>;
 
 /// The volatile state of the sequencer. It is empty on a worker that does not lead the home shard.
 #[derive(Debug, Default)]

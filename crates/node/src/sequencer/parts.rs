@@ -9,6 +9,7 @@ use super::{SequencerContext, group_of};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::batch::locks::keys_of_step;
 use crate::state_machine::split::Cause;
@@ -20,7 +21,6 @@ use proto::ids::{GroupId, NodeId, Term};
 use proto::ops::{KeyWrite, Step, Write};
 use proto::sequencer::{BatchMessage, CrossShardRequest};
 use proto::time::Mono;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
@@ -155,7 +155,7 @@ impl Batch {
 
     /// The same watches may now belong to requests at other indexes, and the same placeholders may
     /// stand for other values.
-    fn keep_parts(&mut self, drafts: BTreeMap<GroupId, Draft>) {
+    fn keep_parts(&mut self, drafts: SmallMap<GroupId, Draft>) {
         for (participant, draft) in self.participants.values_mut().zip(drafts.into_values()) {
             (participant.watchers, participant.upload) = (draft.watchers, draft.upload);
         }
@@ -201,8 +201,8 @@ impl Batch {
 
     /// One part for each shard that the last run needs or that has an earlier part. Also determines
     /// which requests are executed.
-    fn draft_parts(&mut self, ctx: &SequencerContext<'_>) -> BTreeMap<GroupId, Draft> {
-        let mut drafts: BTreeMap<GroupId, Draft> =
+    fn draft_parts(&mut self, ctx: &SequencerContext<'_>) -> SmallMap<GroupId, Draft> {
+        let mut drafts: SmallMap<GroupId, Draft> =
             self.participants.keys().map(|group| (*group, Draft::default())).collect();
         if self.needs_all_shards {
             shards(ctx.routing).for_each(|group| drafts.entry(group).or_default().part.locks_shard = true);
@@ -266,7 +266,7 @@ fn shards(routing: &Routing) -> impl Iterator<Item = GroupId> {
 /// Adds an effect to the part of its shard. A flush goes to the shards of its databases, and spares
 /// stored scripts.
 fn add_effect(
-    drafts: &mut BTreeMap<GroupId, Draft>,
+    drafts: &mut SmallMap<GroupId, Draft>,
     write: &Write,
     cause: Option<&Cause>,
     routing: &Routing,

@@ -11,10 +11,10 @@ mod journals;
 pub(crate) use journals::Journals;
 
 use crate::siblings::Layout;
+use crate::small_map::SmallMap;
 use crate::tentative::JOURNAL;
 use proto::ids::{CoreId, GroupId, LogIndex, ReplicaId, ShardId};
 use proto::peer::ConsensusEntry;
-use std::collections::BTreeMap;
 use storage::log::{Log, Record};
 
 /// One worker's handle on the WAL.
@@ -25,7 +25,7 @@ enum Role {
     Owner(Box<Log>, Option<Journals>),
     Remote {
         records: Vec<Record>,
-        groups: BTreeMap<GroupId, GroupState>,
+        groups: SmallMap<GroupId, GroupState>,
         stats: LogStats,
     },
 }
@@ -44,7 +44,7 @@ pub(crate) struct LogStats {
     disk_bytes: u64,
     pin: Option<(GroupId, LogIndex)>,
     /// For each group its mark, and the bytes since.
-    grown: BTreeMap<GroupId, (LogIndex, u64)>,
+    grown: SmallMap<GroupId, (LogIndex, u64)>,
 }
 
 fn shards_of(layout: Layout) -> impl Iterator<Item = GroupId> {

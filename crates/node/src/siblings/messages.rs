@@ -11,6 +11,7 @@ use crate::resources::peers::Peers;
 use crate::sequencer::lending::LendingMessage;
 use crate::shared_log::LogStats;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
+use crate::small_map::SmallMap;
 use crate::subscriptions::Requester;
 use crate::tentative::OriginShare;
 use metadata::state::MetadataState;
@@ -22,7 +23,6 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
 use proto::tentative::Watermark;
-use std::collections::BTreeMap;
 use storage::log::Record;
 
 /// All messages from one flush of a worker to one sibling.
@@ -92,7 +92,7 @@ pub(crate) enum WorkerMessage {
     /// These keys have changed.
     Changed(Vec<(GroupId, Change)>),
     /// The sender has reported all changes of these shards up to these times.
-    ChangedUpTo(BTreeMap<GroupId, Timestamp>),
+    ChangedUpTo(SmallMap<GroupId, Timestamp>),
 
     /// To the first worker: an output for its driver.
     Output(Output),

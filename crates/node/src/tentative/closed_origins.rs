@@ -18,17 +18,18 @@ use super::replicate::LAST_NUMBER;
 use super::{Tentative, TentativeContext};
 use crate::planted::Planted;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The responses that a leader has about origins that are gone.
 #[derive(Debug, Default)]
 pub(super) struct Leftovers {
     query: ResendTimer,
     /// For each origin the nodes that hold no unresolved write of it.
-    clear: BTreeMap<Origin, BTreeSet<NodeId>>,
+    clear: SmallMap<Origin, BTreeSet<NodeId>>,
 }
 
 impl Tentative {

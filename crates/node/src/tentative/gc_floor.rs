@@ -17,16 +17,17 @@ use super::{Pending, Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The promises that a leader collects.
 #[derive(Debug, Default)]
 pub(super) struct FloorCollection {
-    promises: BTreeMap<Origin, Timestamp>,
+    promises: SmallMap<Origin, Timestamp>,
     query: ResendTimer,
     /// The leader that asked this node last, and receives its promise.
     asker: Option<NodeId>,

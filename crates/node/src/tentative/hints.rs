@@ -32,6 +32,7 @@ use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use crate::state_machine::apply::single_key;
 use crate::state_machine::arbitration::overlay;
@@ -48,7 +49,6 @@ use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
-use std::collections::BTreeMap;
 
 /// The hints of one shard.
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ pub(super) struct Hints {
     origin: Origin,
     /// The newest number that was used.
     pub(super) newest: u64,
-    shards: BTreeMap<GroupId, ShardHints>,
+    shards: SmallMap<GroupId, ShardHints>,
     /// Whether hints wait for room in a send window.
     pub(super) wait_for_room: bool,
 }
@@ -88,7 +88,7 @@ pub(super) struct Hints {
 impl Hints {
     /// Creates an empty set of hints for this origin.
     pub(super) fn new(origin: Origin) -> Hints {
-        Hints { origin, newest: 0, shards: BTreeMap::new(), wait_for_room: false }
+        Hints { origin, newest: 0, shards: SmallMap::new(), wait_for_room: false }
     }
 
     /// Restores a hint from the journal at startup.
@@ -392,7 +392,7 @@ impl Tentative {
 /// Reports to the nodes that sent hints here how many of them are resolved now.
 pub(super) fn report_resolved(
     group: GroupId,
-    hinters: &mut BTreeMap<Origin, u64>,
+    hinters: &mut SmallMap<Origin, u64>,
     marks: &Dots,
     outbox: &mut Outbox,
 ) {

@@ -23,6 +23,7 @@ use super::Tentative;
 use crate::by_id::IdMap;
 use crate::marks::{Mark, reached};
 use crate::shared_log::SharedLog;
+use crate::small_map::SmallMap;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
@@ -119,8 +120,8 @@ pub struct Journal {
     mark: LogIndex,
     live: BTreeMap<LogIndex, Live>,
     places: IdMap<(GroupId, Dot), LogIndex>,
-    promises: BTreeMap<GroupId, LogIndex>,
-    handed: BTreeMap<GroupId, LogIndex>,
+    promises: SmallMap<GroupId, LogIndex>,
+    handed: SmallMap<GroupId, LogIndex>,
     numbers: Option<LogIndex>,
 }
 

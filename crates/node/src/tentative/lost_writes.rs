@@ -13,8 +13,8 @@
 
 use crate::group::leader_state::LeaderState;
 use crate::marks::{Mark, reached};
+use crate::small_map::SmallMap;
 use proto::tentative::{Dot, Dots, Operation, Origin};
-use std::collections::BTreeMap;
 
 /// How often a write must arrive without progress before its predecessors count as lost. Holders
 /// resend it at most every 300 ms.
@@ -24,7 +24,7 @@ const TRIES: u32 = 20;
 #[derive(Debug, Default)]
 pub(super) struct TooEarly {
     /// The earliest held write of each origin, if its predecessors are missing.
-    earliest: BTreeMap<Origin, Early>,
+    earliest: SmallMap<Origin, Early>,
     /// The newest write of each origin that any node has sent.
     sent: Dots,
     /// Writes of these origins up to these numbers are lost, and other writes do not wait for them.

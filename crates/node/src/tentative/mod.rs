@@ -60,6 +60,7 @@ use crate::planted::Planted;
 use crate::resources::resend_timer::ResendTimer;
 use crate::resources::seen_forwards::SeenForwards;
 use crate::siblings::Layout;
+use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::tentative::watermarks::Watermarks;
 use hints::Hints;
@@ -72,7 +73,7 @@ use proto::peer::Message;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use storage::log::RecoveredGroup;
 use streams::Streams;
 
@@ -139,20 +140,20 @@ pub struct Shard {
     /// Waiting causal and eventual requests.
     pub waiting: Waiting,
     /// The progress of each origin that has unresolved writes here.
-    oldest: BTreeMap<Origin, retransmit::Oldest>,
+    oldest: SmallMap<Origin, retransmit::Oldest>,
     /// When to ask again for what requests wait for, or about writes that were left behind.
     query: ResendTimer,
     /// Since when the shard lists this origin, as reported by its leader after the local replica
     /// was removed.
     listed: Option<Timestamp>,
     /// When each replica may be told again that its message left a gap.
-    gap_reports: BTreeMap<NodeId, ResendTimer>,
+    gap_reports: SmallMap<NodeId, ResendTimer>,
     gc_floor: gc_floor::FloorCollection,
     leftovers: closed_origins::Leftovers,
     too_early: lost_writes::TooEarly,
     /// The hint origins that have sent hints here, with the number up to which they were reported
     /// as resolved.
-    hinters: BTreeMap<Origin, u64>,
+    hinters: SmallMap<Origin, u64>,
 }
 
 impl Tentative {

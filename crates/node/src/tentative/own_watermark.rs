@@ -13,18 +13,19 @@ use super::replicate::LAST_NUMBER;
 use super::{Tentative, TentativeContext};
 use crate::event::Event;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{PendingWatermark, Watermark};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The record of this origin's own writes.
 #[derive(Debug, Default)]
 pub(super) struct OwnWatermark {
     unresolved: BTreeSet<u64>,
     /// The shards with durable writes that are unresolved, each with the number of the newest one.
-    shards: BTreeMap<GroupId, u64>,
+    shards: SmallMap<GroupId, u64>,
     at: Timestamp,
     /// The durable and resolved numbers that were last announced.
     told: (u64, u64),
@@ -186,7 +187,7 @@ mod tests {
         own.durable(SHARD, 2);
         own.durable(GroupId(2), 3);
         own.mark_resolved(SHARD, 2, Timestamp(20));
-        assert_eq!(own.shards, BTreeMap::from([(GroupId(2), 3)]));
+        assert_eq!(own.shards, SmallMap::from([(GroupId(2), 3)]));
         own.mark_resolved(GroupId(2), 3, Timestamp(30));
         assert_eq!(own.resolved(3), 0, "the first is unresolved");
         own.mark_resolved(SHARD, 1, Timestamp(25));

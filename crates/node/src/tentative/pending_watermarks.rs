@@ -21,6 +21,7 @@ use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
@@ -34,7 +35,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(super) struct PendingWatermarks {
     /// Per origin, in ascending order.
-    pending: BTreeMap<Origin, Vec<PendingWatermark>>,
+    pending: SmallMap<Origin, Vec<PendingWatermark>>,
     /// Reports from the leaders of other shards: the number up to which all writes are resolved,
     /// and by when.
     resolved: BTreeMap<(GroupId, Origin), (u64, Timestamp)>,

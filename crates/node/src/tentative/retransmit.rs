@@ -16,12 +16,12 @@ use super::{JOURNAL, Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use proto::ids::{GroupId, NodeId, Term};
 use proto::limits::MAX_BUSY_MS;
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
 use proto::time::Mono;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// After this many timeouts without progress, a holder no longer relies on a live origin. That node
@@ -171,7 +171,7 @@ impl Tentative {
         // Coordinators extend their deadlines while a node is busy.
         let is_awaited = |deadline: Mono| ctx.now.mono - deadline <= Duration::from_millis(MAX_BUSY_MS);
         self.pending_replies.retain(|waiting| waiting.required_replicas <= 1 || is_awaited(waiting.deadline));
-        let mut awaited: BTreeMap<GroupId, u64> = BTreeMap::new();
+        let mut awaited: SmallMap<GroupId, u64> = SmallMap::new();
         for waiting in self.pending_replies.iter().filter(|waiting| waiting.required_replicas > 1) {
             if waiting.number <= self.durable {
                 awaited.entry(waiting.group).or_insert(waiting.number);

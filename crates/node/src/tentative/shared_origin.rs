@@ -21,9 +21,10 @@ use super::{Tentative, TentativeContext};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// One worker's state of the shared origin.
 #[derive(Debug, Default)]
@@ -40,7 +41,7 @@ pub(super) struct SharedOrigin {
     /// At the first worker: the highest number broadcast.
     passed_on: u64,
     /// At the first worker: the last share of each sibling.
-    pub(super) shares: BTreeMap<CoreId, OriginShare>,
+    pub(super) shares: SmallMap<CoreId, OriginShare>,
 }
 
 /// The progress of one worker's writes.

@@ -16,6 +16,7 @@ use super::Unresolved;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use proto::ids::{GroupId, NodeId};
 use proto::tentative::Origin;
 use proto::time::Mono;
@@ -69,7 +70,7 @@ impl Stream {
 pub(super) struct Streams {
     streams: BTreeMap<StreamId, Stream>,
     /// For each peer, the streams that may have unsent writes.
-    ready: BTreeMap<NodeId, BTreeSet<StreamId>>,
+    ready: SmallMap<NodeId, BTreeSet<StreamId>>,
 }
 
 impl Streams {

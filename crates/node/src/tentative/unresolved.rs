@@ -12,6 +12,7 @@
 //!   read.
 
 use crate::marks::{Mark, reached};
+use crate::small_map::SmallMap;
 use crate::state_machine::origins::Origins;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -59,13 +60,13 @@ struct OriginWrites {
 /// The unresolved writes of one shard.
 #[derive(Debug, Default)]
 pub struct Unresolved {
-    by_origin: BTreeMap<Origin, OriginWrites>,
+    by_origin: SmallMap<Origin, OriginWrites>,
     /// By the hash of the key.
     by_key: BTreeSet<(u64, Dot)>,
     count: usize,
     bytes: usize,
     /// For each other replica the number up to which it holds this origin's writes durably.
-    acknowledged: BTreeMap<NodeId, u64>,
+    acknowledged: SmallMap<NodeId, u64>,
     /// This origin's newest promise: it accepts no write with a lower `seen`.
     pub promised: Timestamp,
 }

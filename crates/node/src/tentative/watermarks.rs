@@ -14,15 +14,15 @@
 //!
 //! `tentative::own_watermark` computes this node's watermark.
 
+use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_WATERMARKS_PER_ORIGIN;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Origin, Watermark};
-use std::collections::BTreeMap;
 
 /// The watermarks of each origin, in ascending order.
 #[derive(Clone, Debug, Default)]
-pub struct Watermarks(BTreeMap<Origin, Vec<Watermark>>);
+pub struct Watermarks(SmallMap<Origin, Vec<Watermark>>);
 
 impl Watermarks {
     /// Adds a watermark. Returns whether it is newer than the known ones.

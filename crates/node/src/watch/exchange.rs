@@ -3,13 +3,13 @@
 
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId, Term};
 use proto::limits::MAX_WATCH_SILENCE_MS;
 use proto::peer::Message;
 use proto::time::Mono;
 use proto::watch::{Pull, PullId, PullKind, Scope};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a leader holds a pull for which it has no changes.
@@ -25,7 +25,7 @@ pub(super) fn groups_of(scope: &Scope, routing: &Routing) -> Vec<GroupId> {
 
 /// At most one open pull for each shard.
 #[derive(Debug, Default)]
-pub(super) struct Exchange(BTreeMap<GroupId, OpenPull>);
+pub(super) struct Exchange(SmallMap<GroupId, OpenPull>);
 
 #[derive(Debug)]
 struct OpenPull {

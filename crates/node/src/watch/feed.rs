@@ -11,13 +11,14 @@ use super::ReaderId;
 use super::exchange::Exchange;
 use crate::impossible::impossible;
 use crate::planted::Planted;
+use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use proto::time::Mono;
 use proto::watch::{PullKind, Scope, StoredChange, position};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 /// The size of the pages of all shards together.
 const PULL_BYTES: usize = 2 * 1024 * 1024;
@@ -48,7 +49,7 @@ pub(super) struct Feed {
     pub(super) readers: BTreeSet<ReaderId>,
     /// When it last had a reader.
     pub(super) used: Mono,
-    shards: BTreeMap<GroupId, ShardProgress>,
+    shards: SmallMap<GroupId, ShardProgress>,
     from: Timestamp,
     up_to: Timestamp,
     /// The time that a change or a reader waits for.

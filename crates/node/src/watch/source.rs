@@ -8,6 +8,7 @@ use super::exchange::HOLD;
 use crate::clock::Clock;
 use crate::group::Group;
 use crate::resources::outbox::Outbox;
+use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, LogIndex};
@@ -34,7 +35,7 @@ pub(crate) struct SourceContext<'a> {
 
 /// The pulls that this worker's leaders hold.
 #[derive(Debug, Default)]
-pub(crate) struct Sources(BTreeMap<GroupId, Source>);
+pub(crate) struct Sources(SmallMap<GroupId, Source>);
 
 #[derive(Debug, Default)]
 struct Source {

@@ -46,6 +46,7 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::lending::Lender;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
+use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use crate::subscriber_counts::{CountExchange, SubscriberCounts};
 use crate::subscriptions::Subscriptions;
@@ -158,7 +159,7 @@ struct Replicas {
     /// Events for the groups that were force-recovered.
     force_recovered: Vec<Event>,
     /// The slots that interrupted transfers have left behind.
-    partials: BTreeMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
+    partials: SmallMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
 }
 
 impl Core {
@@ -190,7 +191,7 @@ impl Core {
         coordinator.planted = config.planted;
         coordinator.fast_paths = config.fast_paths;
         coordinator.shards = layout.shards;
-        let snapshots = Snapshots::new(marks, &groups, now.mono);
+        let snapshots = Snapshots::new(marks.into_iter().collect(), &groups, now.mono);
         let mut core = Core {
             tentative,
             me,

@@ -12,8 +12,9 @@ use crate::event::Event;
 use crate::group::Group;
 use crate::planted::Planted;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use proto::ids::{CoreId, GroupId, LogIndex};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use storage::disk::{DiskOp, Lane};
 use storage::log::{BatchNumber, Log, Record};
 
@@ -24,7 +25,7 @@ pub(in crate::core) struct Batch {
     bytes: u64,
     own: Completion,
     /// How many record messages from each sibling it contains.
-    messages: BTreeMap<CoreId, usize>,
+    messages: SmallMap<CoreId, usize>,
 }
 
 /// The work that one worker does when its records are durable.
@@ -46,7 +47,7 @@ pub(in crate::core) struct Handovers {
     /// On other workers: one entry for each record message that is not yet durable.
     parts: VecDeque<Completion>,
     /// On the first worker: the number of queued record messages from each sibling.
-    messages: BTreeMap<CoreId, usize>,
+    messages: SmallMap<CoreId, usize>,
     /// The replies to tentative writes that wait for those records.
     answers: usize,
 }

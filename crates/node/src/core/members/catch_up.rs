@@ -18,6 +18,7 @@
 
 use crate::core::Core;
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_LEADER_WAIT_MS};
@@ -26,7 +27,6 @@ use proto::outcome::Outcome;
 use proto::peer::{Message, ReadRequirement};
 use proto::tentative::Dots;
 use proto::time::Mono;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The n-th round is short if it takes at most n times this.
@@ -41,9 +41,9 @@ pub(in crate::core) struct CatchUp {
     /// The number of the current round, and its start. `None` before the first.
     round: Option<(u32, Mono)>,
     /// The targets that leaders have returned in this round.
-    targets: BTreeMap<GroupId, Timestamp>,
+    targets: SmallMap<GroupId, Timestamp>,
     /// Since when each group has been without a reachable leader.
-    leaderless_since: BTreeMap<GroupId, Mono>,
+    leaderless_since: SmallMap<GroupId, Mono>,
     /// The number of this worker's groups that the round waits for.
     awaited: usize,
     is_complete: bool,

@@ -27,6 +27,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
 use metadata::capacity::Capacities;
 use metadata::moves::{Planned, Situation, plan};
@@ -34,7 +35,7 @@ use metadata::state::{Change, MetadataState};
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::peer::Message;
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::log::Record;
 
@@ -47,15 +48,15 @@ const FORCED_RECOVERY_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(in crate::core) struct ReplicaChanges {
     /// When each local replica asks again for permission to be deleted.
-    asked: BTreeMap<GroupId, ResendTimer>,
+    asked: SmallMap<GroupId, ResendTimer>,
     /// When a leader here reports its configuration again.
-    reported: BTreeMap<GroupId, ResendTimer>,
+    reported: SmallMap<GroupId, ResendTimer>,
     planned: Mono,
     /// Whether this node was asked to leave the cluster (`self_removal`).
     pub(in crate::core) is_to_leave: bool,
     pub(in crate::core) version_proposer: VersionProposer,
     /// Since when each silent node has been silent.
-    silent_since: BTreeMap<NodeId, Mono>,
+    silent_since: SmallMap<NodeId, Mono>,
     /// Since when a forced recovery has been pending on this node.
     forced_recovery_since: Option<Mono>,
     pub(in crate::core) takeover: Takeover,
@@ -65,7 +66,7 @@ pub(in crate::core) struct ReplicaChanges {
 }
 
 /// Whether a message about a group is due again. If so, records it as sent now.
-fn is_due(timers: &mut BTreeMap<GroupId, ResendTimer>, id: GroupId, now: Mono, outbox: &Outbox) -> bool {
+fn is_due(timers: &mut SmallMap<GroupId, ResendTimer>, id: GroupId, now: Mono, outbox: &Outbox) -> bool {
     timers.entry(id).or_default().poll(now, outbox.round_trips().request_timeout(outbox.me()))
 }
 

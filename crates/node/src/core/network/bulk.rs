@@ -5,8 +5,9 @@
 //! follower. None of them can therefore starve another.
 
 use crate::core::Core;
+use crate::small_map::SmallMap;
 use proto::ids::{GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 /// The groups in which one peer lacks entries that were not sent to it.
@@ -28,7 +29,7 @@ impl Lagging {
 /// Whose turn it is. It has at most one entry for each follower of a group that this worker leads.
 #[derive(Debug, Default)]
 pub(in crate::core) struct BulkTurns {
-    lagging: BTreeMap<NodeId, Lagging>,
+    lagging: SmallMap<NodeId, Lagging>,
     /// The kind of data that goes first.
     first_kind: usize,
 }

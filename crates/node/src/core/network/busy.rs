@@ -14,10 +14,10 @@
 use crate::core::Core;
 use crate::io::{Busy, Input};
 use crate::siblings::messages::WorkerMessage;
+use crate::small_map::SmallMap;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
 use proto::peer::Announce;
 use proto::time::Mono;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A report covers this much time. The driver repeats it more often.
@@ -27,7 +27,7 @@ const REPORT_SPAN: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(in crate::core) struct BusyReports {
     /// When each peer was last reported.
-    peers: BTreeMap<NodeId, Mono>,
+    peers: SmallMap<NodeId, Mono>,
     last_flush: Mono,
     /// Deadlines were extended for the time up to this moment.
     credited_until: Mono,
@@ -122,7 +122,7 @@ impl Core {
     fn hold_elections(&mut self, node: NodeId) {
         // A node that has stepped down must not keep its followers waiting just by being busy.
         let announced = self.peers.get(node, self.now.mono).map(|(_, _, announce)| &announce.leads);
-        let leads: BTreeMap<GroupId, Term> = announced.into_iter().flatten().copied().collect();
+        let leads: SmallMap<GroupId, Term> = announced.into_iter().flatten().copied().collect();
         for (id, group) in self.groups.iter_mut() {
             let view = group.view();
             if view.leads {

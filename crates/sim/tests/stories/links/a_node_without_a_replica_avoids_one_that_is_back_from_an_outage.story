@@ -14,3 +14,8 @@ deliver
 run 10s
 4: GET@eventual k [who]
 ---
+1: SET k old → OK
+4: GET@eventual k → "old" (from 2)
+1: SET k new → OK
+4: GET@eventual k → "new" (from 3)
+4: GET@eventual k → "new" (from 2)
