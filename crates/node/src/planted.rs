@@ -23,6 +23,7 @@ macro_rules! planted {
             pub const ALL: &'static [Planted] = &[$(Planted::$name,)*];
 
             /// Whether this bug is planted.
+            #[inline(always)]
             pub fn is(self, bug: Planted) -> bool {
                 self == bug
             }

@@ -44,7 +44,8 @@ pub use functions::{FunctionInfo, Library, load_library};
 
 /// The SHA-1 that identifies a script, in lower-case hexadecimal.
 pub fn sha1_hex(source: &[u8]) -> String {
-    format!("{:x}", Sha1::digest(source))
+    let digits = Sha1::digest(source).into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
 /// The setting `script-budget` of a node. Clones share the value.

@@ -5,7 +5,6 @@ mod story_runner;
 mod fast_paths;
 mod fixed_seeds;
 mod partitions;
-mod planted;
 mod planted_stories;
 mod same_seed;
 mod shiviz;

@@ -10,7 +10,6 @@
 //! `crates/node/tests/arbitration.rs` catches them. `NumbersForgotten` needs thousands of seeds, so
 //! `crates/node/tests/leaving.rs` catches it.
 
-#![cfg(feature = "planted")]
 #![allow(clippy::print_stdout, reason = "prints the seed to record")]
 
 use node::planted::Planted;

@@ -1,11 +1,9 @@
 //! For each planted bug, a story whose output changes when every node has that bug. This shows that
 //! the stories can detect real bugs.
 //!
-//! Built only with the feature `planted` (`docs/internals/simulator.md`). Seeds that catch the same
-//! bugs are in `planted.rs`, but no bug depends on a pinned seed: one without a story has a
+//! Seeds that catch the same bugs (`docs/internals/simulator.md`)
+//! are in `planted.rs`, but no bug depends on a pinned seed: one without a story has a
 //! scenario in `crates/node/tests`, listed in `every_bug_has_its_story`, or is in `WATCH_BUGS`.
-
-#![cfg(feature = "planted")]
 
 use crate::story_runner::StoryRunner;
 use node::planted::Planted;
@@ -23,6 +21,7 @@ const WATCH_BUGS: [Planted; 5] = [
 ];
 
 #[test]
+#[ignore = "ci: repeats a simulation"]
 fn watchers_detect_the_bugs_of_watches() {
     let world = Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() };
     let seeds = WATCH_BUGS.map(|planted| {
@@ -47,6 +46,7 @@ fn ends_as_recorded(planted: Planted, name: &str) -> bool {
 macro_rules! caught {
     ($($planted:ident by $test:ident: $dir:literal;)*) => {
         $(#[test]
+        #[ignore = "ci: repeats a simulation"]
         fn $test() {
             let name = concat!($dir, "/", stringify!($test));
             assert!(ends_as_recorded(Planted::Nothing, name), "{name} differs from its recording even without the bug");
@@ -148,6 +148,7 @@ caught! {
 
 /// This story catches a second bug.
 #[test]
+#[ignore = "ci: repeats a simulation"]
 fn a_read_that_does_not_join_its_dots_is_caught_too() {
     assert!(!ends_as_recorded(
         Planted::ReadDoesNotJoinDots,
@@ -157,6 +158,7 @@ fn a_read_that_does_not_join_its_dots_is_caught_too() {
 
 /// This story also catches a node that drops its outbox together with its replica.
 #[test]
+#[ignore = "ci: repeats a simulation"]
 fn a_write_that_goes_with_its_replica_is_caught_too() {
     assert!(!ends_as_recorded(
         Planted::OutboxGoesWithReplica,
@@ -167,6 +169,7 @@ fn a_write_that_goes_with_its_replica_is_caught_too() {
 /// A leader whose replica moves transfers its leadership in the joint configuration, so the move
 /// completes only if its successor leaves that configuration.
 #[test]
+#[ignore = "ci: repeats a simulation"]
 fn a_successor_that_stays_in_the_joint_configuration_is_caught() {
     assert!(!ends_as_recorded(
         Planted::OnlyBeginnerLeavesJoint,

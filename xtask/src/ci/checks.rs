@@ -3,8 +3,7 @@
 //! They must finish within 25 minutes on two CPUs without a build cache, and give the same result
 //! every time. Anything slower, and anything that uses a random seed, belongs in `soak.rs`.
 //!
-//! Builds take most of the time, so the steps share the build of `cargo test --workspace`. Only the
-//! crates with planted bugs are built a second time.
+//! Builds take most of the time, so the steps share the build of `cargo test --workspace`.
 
 use super::step::Step;
 use super::tools::{
@@ -59,7 +58,11 @@ fn lints() -> Vec<Step> {
         },
         Step {
             name: "clippy",
-            commands: &["cargo clippy --locked --workspace --all-targets -- -D warnings"],
+            commands: &[
+                "cargo clippy --locked --workspace --all-targets -- -D warnings",
+                // A target with `test = false` is checked only by name.
+                "cargo clippy --locked --workspace --test planted -- -D warnings",
+            ],
             ..Step::FATAL
         },
         Step {
@@ -92,15 +95,6 @@ fn rust_tests() -> Vec<Step> {
         },
         // `cargo test` runs the seeds before these.
         Step { name: "fixed-seeds", commands: &["{target}/debug/sim --from 5 --seeds 4"], ..Step::TEST },
-        Step {
-            name: "planted-stories",
-            environment: &[("CARGO_INCREMENTAL", "0")],
-            tools: &[NEXTEST],
-            commands: &[
-                "cargo nextest run --workspace --locked --features sim/planted,node/planted --test simulation --test scenarios --config .config/unoptimized.toml -E {tests:planted}",
-            ],
-            ..Step::DEFAULT
-        },
     ]
 }
 

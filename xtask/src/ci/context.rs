@@ -57,15 +57,7 @@ impl Context {
                 word = word.replace(placeholder, &tiers::filter(&self.files, tier));
             }
         }
-        word.replace("{tests:planted}", &self.planted_filter())
-    }
-
-    fn planted_filter(&self) -> String {
-        let planting = self.files.iter().filter(|(_, text)| text.contains("Planted"));
-        let modules = planting
-            .filter_map(|(path, _)| path.strip_prefix("crates/node/tests/")?.split(['/', '.']).next());
-        let modules: Vec<&str> = modules.chain(["planted_stories"]).collect();
-        format!("test(/^({})::/)", modules.join("|"))
+        word
     }
 
     fn scripts(&self, extension: &str) -> Vec<String> {
@@ -130,16 +122,6 @@ mod tests {
     fn placeholders_are_replaced() {
         let context = Context { seed: 7, ..Context::of(&[]) };
         assert_eq!(context.expand("{target}/debug/sim --from {seed}"), ["/t/debug/sim", "--from", "7"]);
-    }
-
-    #[test]
-    fn the_scenarios_that_plant_a_bug_are_selected() {
-        let files = [
-            ("crates/node/tests/cuts.rs", "Planted::CutTooLate"),
-            ("crates/node/tests/model.rs", ""),
-            ("crates/node/tests/sub/mod.rs", "Planted"),
-        ];
-        assert_eq!(Context::of(&files).expand("{tests:planted}"), ["test(/^(cuts|sub|planted_stories)::/)"]);
     }
 
     #[test]

@@ -16,8 +16,7 @@ const TEST: Step = Step { build: Some(Build::Test), ..LONG };
 const THREE_CORES: &[(&str, &str)] = &[("QUARTET_CORES", "3")];
 /// Builds the `sim` command together with its tests, so that all simulations share one build. The
 /// feature `planted` changes nothing unless a bug is selected.
-const BUILD_SIMULATOR: &str =
-    "cargo test --profile soak --locked -p sim --features planted --test simulation --no-run";
+const BUILD_SIMULATOR: &str = "cargo test --profile soak --locked -p sim --test planted --no-run";
 
 /// Every step of the soak.
 pub(super) fn steps() -> Vec<Step> {
@@ -198,7 +197,7 @@ fn simulation() -> Vec<Step> {
             name: "planted-seeds",
             tools: &[NEXTEST],
             commands: &[
-                "cargo nextest run --cargo-profile soak --locked -p sim --features planted --test simulation --profile soak -E test(/^planted::/)",
+                "cargo nextest run --cargo-profile soak --locked -p sim --test planted --profile soak",
             ],
             ..LONG
         },

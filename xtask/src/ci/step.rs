@@ -9,7 +9,6 @@
 //! | `{xtask}` | this program |
 //! | `{seed}` | a random seed |
 //! | `{tests:ci}`, `{tests:soak}` | a nextest filter for the ignored tests of that tier |
-//! | `{tests:planted}` | a nextest filter for the stories and scenarios that plant a bug |
 //! | `{scripts:py}`, `{scripts:js}`, `{scripts:sh}` | the scripts to lint, one argument each |
 //!
 //! Every command has `PYTHONPATH`, `NODE_PATH` and `REDIS_SOURCE` in its environment. A step with a

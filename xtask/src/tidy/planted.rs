@@ -1,8 +1,8 @@
 //! The release binary cannot contain a planted bug.
 //!
-//! Planted bugs are behind the feature `planted`, which is enabled only on the command line. Cargo
-//! unifies the features of everything that it builds together. So no default feature and no
-//! dependency, not even a dev-dependency, may enable it, and the product's outer crates must not
+//! Planted bugs are behind the feature `planted`. Cargo unifies the features of everything that it
+//! builds together, but uses dev-dependencies only for the tests of their own package. So nothing
+//! may enable it except a dev-dependency of the simulator, and the product's outer crates must not
 //! declare it.
 
 use std::collections::BTreeSet;
@@ -23,7 +23,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
             report(format!("the default features of `{}` enable planted bugs; remove them", package.name));
         }
         for dependency in &package.dependencies {
-            if dependency.features.iter().any(|feature| is_planted(feature)) {
+            let is_for_tests = package.name == "sim" && dependency.kind == "dev";
+            if !is_for_tests && dependency.features.iter().any(|feature| is_planted(feature)) {
                 report(format!(
                     "the dependency on `{}` enables `{FEATURE}` for the whole build; forward it in [features] instead",
                     dependency.name
@@ -91,6 +92,10 @@ mod tests {
     fn a_dependency_line_that_asks_for_it_is_found() {
         let mut tree = Tree::default().with_crate("sim", &["node"]);
         tree.workspace.members[0].dependencies[0].features.push("planted".into());
+        assert_eq!(check(&tree).len(), 1);
+        tree.workspace.members[0].dependencies[0].kind = "dev".into();
+        assert!(check(&tree).is_empty());
+        tree.workspace.members[0].name = "quartet".into();
         assert_eq!(check(&tree).len(), 1);
     }
 

@@ -11,7 +11,7 @@
 //!
 //! During a rotation a node has two secrets. It sends a proof for each, and accepts either.
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::fmt;
 
