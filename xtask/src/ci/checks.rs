@@ -93,8 +93,15 @@ fn rust_tests() -> Vec<Step> {
             commands: &["python3 tests/instructions/run.py {target}/debug/examples/hot_paths"],
             ..Step::TEST
         },
-        // `cargo test` runs the seeds before these.
-        Step { name: "fixed-seeds", commands: &["{target}/debug/sim --from 5 --seeds 4"], ..Step::TEST },
+        Step {
+            name: "fixed-seeds",
+            commands: &[
+                // `cargo test` runs the seeds before these.
+                "{target}/debug/sim --from 5 --seeds 4",
+                "{target}/debug/sim --from 9 --seeds 24 --short --cores 4",
+            ],
+            ..Step::TEST
+        },
     ]
 }
 
