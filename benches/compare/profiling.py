@@ -37,6 +37,9 @@ def profile(options):
     if not all(map(shutil.which, ("perf", "addr2line", "readelf"))):
         raise SystemExit("`profile` needs perf and binutils: apt-get install linux-perf binutils")
     builds, runs = {"Quartet": options.quartet, **options.before}, defaultdict(list)
+    for binary in builds.values():
+        if ".debug_line" not in stores.says("readelf", "-SW", binary):
+            raise SystemExit(f"{binary} has no line numbers; build it with CARGO_PROFILE_RELEASE_DEBUG=line-tables-only")
     for _ in range(options.runs):
         for who, binary in builds.items():
             runs[who].append(parts_us(options, binary))

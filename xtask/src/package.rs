@@ -4,8 +4,7 @@
 //! Both are built from one list of files. The binary generates the man pages and completions, so
 //! they cover all its commands. Without `dpkg-deb`, only the tar file is built.
 //!
-//! The packaged binary keeps its symbols for backtraces. Its debug information, four fifths of its
-//! size, is stripped.
+//! The packaged binary keeps its symbols for backtraces. Any debug information is stripped.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
