@@ -1,0 +1,119 @@
+//! What a core does as time passes: deadlines, ticks, and the end of a graceful stop.
+
+use super::Core;
+use crate::event::Event;
+use crate::eviction::Eviction;
+use crate::group::Group;
+use crate::io::Output;
+use proto::ids::GroupId;
+use std::time::Duration;
+
+/// The maximum time that a stopping node waits for leadership transfers and client requests to
+/// finish.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stopping node keeps running after its last leadership is gone, so that its messages
+/// still reach its peers.
+const STOP_LINGER: Duration = Duration::from_millis(100);
+
+impl Core {
+    pub(super) fn timers(&mut self) {
+        let now = self.now.mono;
+        if self.coordinator.next_deadline().is_some_and(|deadline| deadline <= now) {
+            self.coordinator.timers(now, &self.routing);
+        }
+        if self.delayed_outcomes.due.is_some_and(|due| due <= now) {
+            self.release_outcomes();
+        }
+        if now >= self.next_tick {
+            // Ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8).
+            // Each group gets at most one for each flush.
+            self.next_tick = now + self.config.tick;
+            self.tick();
+        }
+        if now >= self.next_announce || self.announce_soon {
+            self.next_announce = now + self.config.announce_interval;
+            self.announce_soon = false;
+            self.announce();
+            self.resize_histories();
+        }
+    }
+
+    fn tick(&mut self) {
+        let now = self.now.mono;
+        if self.layout.is_first() {
+            self.update_links();
+        }
+        self.outbox.follow_echoes();
+        self.expire_broadcasts();
+        self.poll_changes();
+        self.watch_sources.retain(|id| self.groups.contains_key(id));
+        self.coordinator.timers(now, &self.routing);
+        for (group, to) in self.transfers.tick(now) {
+            self.report_transfer(group, to, false);
+        }
+        for (id, group) in self.groups.iter_mut() {
+            group.replica().set_preferred(self.leadership.preferred(*id) == Some(self.me));
+            group.tick(now, &self.config, self.lease, &self.outbox);
+            group.safe_reads.drop_overdue(now);
+            // Sessions never read the cluster metadata.
+            if group.view().serves && *id != GroupId::METADATA {
+                let newest = self.clock.newest_seen();
+                group.leader_state.keep_up(group.machine.last(), newest, now, self.config.safe_time_interval);
+            }
+            self.dirty.insert(*id);
+        }
+        let has_some = |group: &Group| {
+            group.machine.as_shard().is_some_and(|shard| !shard.two_phase.is_empty()) && group.view().serves
+        };
+        let with_transactions: Vec<GroupId> =
+            self.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();
+        for id in with_transactions {
+            self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
+        }
+        self.tick_batches();
+        self.memory.begin_count();
+        self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
+        let change = self.memory.end_count().filter(|_| self.layout.is_first());
+        self.events.extend(change.map(|reached| Event::MemoryLimit { reached }));
+        if self.eviction.is_on() {
+            self.with_eviction(Eviction::tick);
+        }
+        self.check_disk();
+        self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
+        self.quarantine_diverged();
+        self.with_digests(|digests, ctx| digests.compare(ctx));
+        self.with_tentative(|tentative, ctx| tentative.tick(ctx));
+        self.broadcast_commit();
+        self.drive_snapshots();
+        self.advance_point_in_time();
+        self.stop_if_done();
+        if self.layout.is_first() {
+            self.broadcast_view();
+        }
+    }
+
+    /// A stopping node is done when it leads no group, has replied to its clients and has no WAL
+    /// write in flight, or after `STOP_TIMEOUT`.
+    pub(super) fn stop_if_done(&mut self) {
+        let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
+        let now = self.now.mono;
+        let others_live = !self.peers.eligible().is_empty();
+        let leads = others_live && self.groups.values().any(|group| group.view().leads);
+
+        let busy = leads
+            || self.coordinator.in_progress() > 0
+            || !self.sibling_reads.is_empty()
+            || self.is_syncing();
+        if busy {
+            self.leaderless_since = None;
+        } else {
+            self.leaderless_since.get_or_insert(now);
+        }
+        let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= STOP_LINGER);
+        let is_last = !self.layout.is_first() || self.cores[1..].iter().all(|core| core.has_stopped);
+        if lingered && is_last || now - since > STOP_TIMEOUT {
+            self.stopped = true;
+            self.out.push(Output::Stopped);
+        }
+    }
+}
