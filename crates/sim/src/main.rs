@@ -205,7 +205,7 @@ fn report(result: &RunResult, overrides: &Overrides, options: Options) -> u8 {
         |output| String::from_utf8_lossy(&output.stdout).trim().to_owned(),
     );
     print_error(&format!(
-        "{}\n{failure}\n  at {}.{:03} virtual seconds; commit {commit}; reproduce with: cargo run --release -p sim -- --seed {seed}{arguments}{overrides} --trace\n\n",
+        "{}\n{failure}\n  at {}.{:03} virtual seconds; commit {commit}; reproduce with: cargo run --profile soak -p sim -- --seed {seed}{arguments}{overrides} --trace\n\n",
         result.params,
         result.virtual_ns / SECOND,
         result.virtual_ns % SECOND / 1_000_000,

@@ -9,7 +9,7 @@ use sim::world::schedule::SECOND;
 
 fn passes(seed: u64) {
     let result = run(seed, Options::default());
-    assert_eq!(result.failure, None, "repeat it with: cargo run --release -p sim -- --seed {seed}");
+    assert_eq!(result.failure, None, "repeat it with: cargo run --profile soak -p sim -- --seed {seed}");
 }
 
 #[test]
