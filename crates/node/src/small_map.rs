@@ -2,8 +2,8 @@
 //!
 //! It replaces `BTreeMap` where the keys are such IDs. Every pair of key and value type
 //! instantiates the whole B-tree, and those copies were half of this crate's machine code and
-//! compile time. Two sorted vectors need a fraction of that. An insertion or removal moves the later
-//! entries, so a table that grows with clients or data must remain a `BTreeMap`.
+//! compile time. Two sorted vectors need a fraction of that. An insertion or removal moves the
+//! later entries, so a table that grows with clients or data must remain a `BTreeMap`.
 //!
 //! Invariant: `keys` ascends strictly, and `values[i]` belongs to `keys[i]`.
 

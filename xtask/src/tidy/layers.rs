@@ -43,7 +43,12 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
                 ),
             ));
         }
-        for dependency in package.dependencies.iter().filter(|dependency| dependency.ours) {
+        // A crate depends on itself only to enable a feature for its tests.
+        for dependency in package
+            .dependencies
+            .iter()
+            .filter(|dependency| dependency.ours && dependency.name != package.name)
+        {
             let whom = &dependency.name;
             let lower = match (layer, layer_of(whom)) {
                 // A package outside the layers (`xtask`, benchmarks) may import any layer.

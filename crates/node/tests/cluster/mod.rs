@@ -160,7 +160,12 @@ impl Cluster {
         Cluster::with(nodes, shards, memory_limit_bytes, Planted::Nothing)
     }
 
-    pub(crate) fn with(nodes: u16, shards: u32, memory_limit_bytes: Option<u64>, planted: Planted) -> Cluster {
+    pub(crate) fn with(
+        nodes: u16,
+        shards: u32,
+        memory_limit_bytes: Option<u64>,
+        planted: Planted,
+    ) -> Cluster {
         let address = |port| Address::new("127.0.0.1", port);
         let members = (1..=nodes)
             .map(|i| BootstrapNode {

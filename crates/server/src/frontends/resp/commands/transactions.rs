@@ -39,7 +39,8 @@ pub(crate) enum Queued {
     Data(Command),
     /// Runs in the core, as the translation of a frontend command.
     Translated(Command, ReplyTransform),
-    /// SCRIPT FLUSH: deletes the stored scripts in the core, and empties the caches after the commit.
+    /// SCRIPT FLUSH: deletes the stored scripts in the core, and empties the caches after the
+    /// commit.
     ScriptFlush(Command),
     /// Runs in the frontend, at EXEC.
     Own(&'static Row, Vec<Bytes>),
