@@ -70,6 +70,7 @@ fn main() {
     let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
     let (times, value): (usize, _) = (times.parse().expect("TIMES must be a number"), "v".repeat(100));
     let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value));
+    cluster.is_measured = true;
     serve(&mut cluster, &sets, KEYS, 1);
     // Every piece starts just after an announcement, so that it has the same timers in each build.
     cluster.until("the next period", |cluster| cluster.now.mono.0 % 100_000_000 == 10_000_000);

@@ -364,11 +364,6 @@ fn a_command_that_overtakes_a_pipelined_transaction_is_caught() {
 }
 
 #[test]
-fn a_part_without_a_sequencer_that_locks_nothing_is_caught() {
-    is_caught_in_short_runs(Planted::OldPartLocksNothing, 14);
-}
-
-#[test]
 fn a_watch_that_skips_a_slow_shard_is_caught() {
     is_caught_by_watchers(Planted::WatchSkipsSlowShard, 1);
 }

@@ -130,6 +130,8 @@ pub(crate) struct Cluster {
     /// Changes messages on the way to a node, counted from 0, like damaged memory. The checksums
     /// are made afterwards and fit.
     pub(crate) tampers: Option<Tampers>,
+    /// Instructions are being counted, so invariants are not checked and `achieved_by` stays empty.
+    pub(crate) is_measured: bool,
 }
 
 pub(crate) type Lost = Box<dyn FnMut(&Message) -> bool>;
@@ -211,6 +213,7 @@ impl Cluster {
             fast_paths: FastPaths::default(),
             planted,
             tampers: None,
+            is_measured: false,
         };
         for at in 0..count {
             cluster.start(at);
@@ -305,13 +308,17 @@ impl Cluster {
             let now = self.clocks_of(at);
             let Some(core) = &mut self.cores[at] else { continue };
             let outputs = core.flush(now);
-            // The clock counts the rounds.
-            core.sample_invariants(self.now.mono.0 / 1_000_000);
+            if !self.is_measured {
+                // The clock counts the rounds.
+                core.sample_invariants(self.now.mono.0 / 1_000_000);
+            }
             for output in outputs {
                 match output {
                     Output::Answer { connection: _, request, outcome, achieved, .. } => {
                         self.answers.insert((at, request.0), outcome);
-                        self.achieved_by.insert((at, request.0), achieved.clone());
+                        if !self.is_measured {
+                            self.achieved_by.insert((at, request.0), achieved.clone());
+                        }
                         self.achieved = achieved;
                     }
                     Output::Send { to, frame } | Output::Relay { to, frame } => {
@@ -489,7 +496,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if !std::thread::panicking() {
+        if !self.is_measured && !std::thread::panicking() {
             self.cores.iter().flatten().for_each(Core::check_invariants);
         }
     }

@@ -115,9 +115,8 @@ impl Item {
     #[inline]
     fn head(&self, key: &[u8], continues: u8) -> ([u8; MAX_HEAD_BYTES], usize) {
         let mut head = [0; MAX_HEAD_BYTES];
-        let mut rest = &mut head[..];
-        rest.put_u8(FORMAT);
-        rest.put_u8(match &self.value {
+        head[0] = FORMAT;
+        head[1] = match &self.value {
             Value::String(_) => KIND_STRING,
             Value::Set(_) => KIND_SET,
             Value::Hash(hash) if hash.first_expiry_ms().is_some() => KIND_EXPIRING_HASH,
@@ -125,17 +124,19 @@ impl Item {
             Value::List(_) => KIND_LIST,
             Value::SortedSet(_) => KIND_SORTED_SET,
             Value::Stream(_) => KIND_STREAM,
-        });
+        };
         let expires = if self.expires_at_ms.is_some() { FLAG_EXPIRES } else { 0 };
         let edited = if self.is_edited() { FLAG_EDITED } else { 0 };
-        rest.put_u8(expires | edited | continues);
-        rest.put_u64_le(self.version.0);
+        head[2] = expires | edited | continues;
+        head[3..11].copy_from_slice(&self.version.0.to_le_bytes());
+        let mut end = 11;
         if let Some(at) = self.expires_at_ms {
-            rest.put_u64_le(at.get());
+            head[11..19].copy_from_slice(&at.get().to_le_bytes());
+            end = 19;
         }
-        rest.put_u32_le(u32::try_from(key.len()).expect("keys are bounded"));
-        let unused = rest.len();
-        (head, MAX_HEAD_BYTES - unused)
+        let length = u32::try_from(key.len()).expect("keys are bounded");
+        head[end..end + 4].copy_from_slice(&length.to_le_bytes());
+        (head, end + 4)
     }
 
     /// The item's contribution to its slot's digest. This never iterates over a collection.
