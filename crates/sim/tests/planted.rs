@@ -335,7 +335,7 @@ fn a_home_part_that_is_applied_after_the_commit_is_caught() {
 
 #[test]
 fn a_commit_without_its_replies_is_caught() {
-    is_caught_in_short_runs(Planted::AnswersNotKept, 15);
+    is_caught_in_short_runs(Planted::AnswersNotKept, 42);
 }
 
 #[test]

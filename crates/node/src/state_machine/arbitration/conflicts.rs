@@ -98,11 +98,11 @@ pub(super) struct Conflicts {
 
 impl Conflicts {
     pub(super) fn note(&mut self, conflict: Conflict) {
-        self.bytes += conflict.weight();
+        self.bytes = self.bytes.saturating_add(conflict.weight());
         self.newest.push_back(Arc::new(conflict));
         while self.newest.len() > MAX_CONFLICTS || self.bytes > MAX_CONFLICT_BYTES {
             let Some(oldest) = self.newest.pop_front() else { return impossible() };
-            self.bytes -= oldest.weight();
+            self.bytes = self.bytes.saturating_sub(oldest.weight());
         }
     }
 

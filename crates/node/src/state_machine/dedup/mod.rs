@@ -10,6 +10,8 @@
 //! rejected, never applied again. For a client this holds until it has been idle for
 //! `IDEMPOTENT_REPLY_RETENTION_MS`.
 //!
+//! The counts of bytes come from snapshots too, so their arithmetic saturates instead of panicking.
+//!
 //! State digests cover the stored replies, including their error texts. Changing such a text would
 //! make replicas of different releases diverge.
 
@@ -111,7 +113,7 @@ impl DedupTable {
     /// Records that the write at `position` was applied, with its outcome.
     pub fn applied(&mut self, position: &ChannelPosition, outcome: Outcome) {
         let coordinator = self.passed(position);
-        coordinator.reply_bytes += weight(&outcome);
+        coordinator.reply_bytes = coordinator.reply_bytes.saturating_add(weight(&outcome));
         coordinator.replies.push_back((position.number, outcome));
         while let Some((number, oldest)) = coordinator.replies.front() {
             let newest = *number == coordinator.mark;
@@ -119,7 +121,7 @@ impl DedupTable {
             {
                 break;
             }
-            coordinator.reply_bytes -= weight(oldest);
+            coordinator.reply_bytes = coordinator.reply_bytes.saturating_sub(weight(oldest));
             coordinator.replies.pop_front();
         }
     }
@@ -195,6 +197,17 @@ mod tests {
         assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Next);
         dedup.applied(&position(1, 0, 0), done(10));
         assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Repeat(Some(done(10))));
+    }
+
+    #[test]
+    fn a_wrong_count_of_bytes_from_a_snapshot_causes_no_panic() {
+        for wrong in [0, usize::MAX] {
+            let mut dedup = DedupTable::default();
+            (1..=3).for_each(|number| dedup.applied(&position(number, number - 1, 0), done(1)));
+            dedup.coordinators.values_mut().for_each(|row| row.reply_bytes = wrong);
+            dedup.applied(&position(4, 3, 3), done(4));
+            assert_eq!(dedup.place(&position(4, 3, 3)), ChannelOrder::Repeat(Some(done(4))));
+        }
     }
 
     #[test]

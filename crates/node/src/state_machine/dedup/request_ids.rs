@@ -225,8 +225,8 @@ impl RequestIds {
         self.numbers += 1;
         let Some(outcome) = outcome else { return client.dropped.insert(dropped_place, number) };
         let bytes = weight(&outcome);
-        client.reply_bytes += bytes;
-        self.reply_bytes += bytes;
+        client.reply_bytes = client.reply_bytes.saturating_add(bytes);
+        self.reply_bytes = self.reply_bytes.saturating_add(bytes);
         self.by_reply_age.insert((time_of(&outcome), name.clone(), number));
         if client.replies.is_empty() {
             client.replies.reserve_exact(1);
@@ -253,8 +253,8 @@ impl RequestIds {
     fn drop_reply(&mut self, name: &Bytes, client: &mut Client, place: usize) {
         let (number, outcome) = client.replies.remove(place).expect("the reply exists");
         let bytes = weight(&outcome);
-        client.reply_bytes -= bytes;
-        self.reply_bytes -= bytes;
+        client.reply_bytes = client.reply_bytes.saturating_sub(bytes);
+        self.reply_bytes = self.reply_bytes.saturating_sub(bytes);
         self.by_reply_age.remove(&(time_of(&outcome), name.clone(), number));
         client.dropped.insert(client.dropped.partition_point(|lower| *lower < number), number);
         if client.replies.len() <= client.replies.capacity() / 4 {
@@ -265,7 +265,7 @@ impl RequestIds {
     /// Removes the client that has been idle for longest.
     fn remove_oldest(&mut self) -> Option<(Bytes, Client)> {
         let (name, client) = self.clients.remove_entry(&self.by_age.pop_first()?.1)?;
-        self.reply_bytes -= client.reply_bytes;
+        self.reply_bytes = self.reply_bytes.saturating_sub(client.reply_bytes);
         self.numbers -= client.len() as u64;
         for (number, outcome) in &client.replies {
             self.by_reply_age.remove(&(time_of(outcome), name.clone(), *number));
@@ -303,7 +303,7 @@ impl RequestIds {
     }
 
     fn counted_reply_bytes(&self) -> u64 {
-        self.reply_bytes as u64 + self.by_reply_age.len() as u64 * REPLY_BYTES
+        (self.reply_bytes as u64).saturating_add(self.by_reply_age.len() as u64 * REPLY_BYTES)
     }
 
     fn counted_client_bytes(&self) -> u64 {
@@ -394,7 +394,7 @@ impl RequestIds {
 
     /// About how much memory the table occupies.
     pub fn bytes(&self) -> u64 {
-        self.counted_reply_bytes() + self.counted_client_bytes() + self.hashes.bytes()
+        self.counted_reply_bytes().saturating_add(self.counted_client_bytes() + self.hashes.bytes())
     }
 
     /// Whether writes with new IDs are being rejected.

@@ -124,7 +124,7 @@ impl ChangeHistory {
     /// Appends a change, which must not be earlier than the last one.
     fn push(&mut self, change: StoredChange) {
         self.header.checksum = xxh3_64_with_seed(&change.key, self.header.checksum ^ change.at.0);
-        self.header.bytes += change.weight_bytes() as u64;
+        self.header.bytes = self.header.bytes.saturating_add(change.weight_bytes() as u64);
         self.changes.push_back(change);
         self.trim();
     }
@@ -133,7 +133,10 @@ impl ChangeHistory {
     fn take_after(&mut self, time: Timestamp) -> Vec<StoredChange> {
         let first = self.changes.partition_point(|change| change.at <= time);
         let taken: Vec<StoredChange> = self.changes.drain(first..).collect();
-        self.header.bytes -= taken.iter().map(|change| change.weight_bytes() as u64).sum::<u64>();
+        self.header.bytes = self
+            .header
+            .bytes
+            .saturating_sub(taken.iter().map(|change| change.weight_bytes() as u64).sum::<u64>());
         taken
     }
 
@@ -141,7 +144,7 @@ impl ChangeHistory {
         while self.header.bytes > self.header.max_bytes
             && let Some(oldest) = self.changes.pop_front()
         {
-            self.header.bytes -= oldest.weight_bytes() as u64;
+            self.header.bytes = self.header.bytes.saturating_sub(oldest.weight_bytes() as u64);
             self.mark_incomplete(oldest.at, |scope| scope.contains(&oldest.key));
         }
     }
