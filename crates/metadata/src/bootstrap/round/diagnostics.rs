@@ -205,6 +205,10 @@ fn unconfirmed(bootstrap: &BootstrapRound, set: &BootstrapSet) -> String {
             Some(view) => match &view.stage {
                 Stage::Joining | Stage::Welcome { .. } | Stage::Rejected { .. } | Stage::Discovering => {}
                 Stage::Seeking { .. } => parts.push(format!("{peer} has not confirmed yet.")),
+                // Its message arrived before this node had stored the set. The next one counts.
+                Stage::Confirmed { set: theirs } | Stage::Bootstrapped { set: theirs } if theirs == set => {
+                    parts.push(format!("{peer} has not repeated its confirmation yet."));
+                }
                 Stage::Confirmed { .. } | Stage::Bootstrapped { .. } | Stage::OtherCluster { .. } => {
                     bound_elsewhere.push(peer);
                     parts.push(format!("{peer} has confirmed a different set of initial members."));

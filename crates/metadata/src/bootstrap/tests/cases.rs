@@ -30,6 +30,26 @@ fn a_node_alone_is_a_cluster_of_one_at_once() {
 }
 
 #[test]
+fn no_data_directory_is_to_be_emptied_if_the_first_to_confirm_dies() {
+    for seed in 0..20 {
+        let mut world = World::new(seed, 5, 5);
+        world.start_all();
+        while world.confirmations.is_empty() {
+            world.tick();
+        }
+        world.crash(0);
+        for _ in 0..60 {
+            world.tick();
+            let advice = world.nodes.iter().find(|node| node.waiting.contains("empty the data"));
+            assert_eq!(advice.map(|node| &node.waiting), None, "seed {seed}");
+        }
+        world.start(0);
+        world.run(60);
+        assert!(world.nodes.iter().all(|node| node.bootstrapped.is_some()), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_dead_initial_member_blocks_bootstrap_and_is_logged() {
     let mut world = World::new(3, 3, 3);
     world.start(0);
