@@ -82,6 +82,7 @@ stories! {
         a_leader_cut_off_from_its_followers_steps_down
         a_leader_steps_down_after_a_long_pause
         a_leader_transfers_leadership_before_it_stops
+        a_distant_successor_keeps_leading_a_joint_configuration
         a_leader_is_elected_despite_long_round_trips
         a_leader_is_elected_despite_slow_disks
         a_minority_elects_no_leader

@@ -47,15 +47,20 @@ impl Replica {
         if self.stretch.measured_ticks <= self.initial.pace.election_timeout_ticks {
             return;
         }
-        let (view, voters) = (self.last_view, &raft.store().point().configuration.voters);
-        let others = voters.iter().filter(|voter| **voter != self.id() && **voter != view.leader);
-        let responding = others.map(|voter| voter.node()).filter(|node| outbox.may_hand_to(*node));
-        let mut distances: SmallVec<[Duration; 4]> =
-            responding.map(|node| round_trips.minimum(node)).collect();
-        distances.sort_unstable();
-        distances.truncate(if view.leads { voters.len() } else { voters.len() / 2 });
-        let to_leader = round_trips.minimum(view.leader.node());
-        self.stretch.measured_ticks = ticks(needed(distances.into_iter().fold(to_leader, Duration::max)));
+        let (view, configuration) = (self.last_view, &raft.store().point().configuration);
+        let mut round_trip = round_trips.minimum(view.leader.node());
+        // A joint configuration needs a quorum of each set.
+        for voters in [&configuration.voters, &configuration.voters_outgoing] {
+            let others = voters.iter().filter(|voter| **voter != self.id() && **voter != view.leader);
+            let responding = others.map(|voter| voter.node()).filter(|node| outbox.may_hand_to(*node));
+            let mut distances: SmallVec<[Duration; 4]> =
+                responding.map(|node| round_trips.minimum(node)).collect();
+            distances.sort_unstable();
+            let needed_votes = voters.len() / 2 + usize::from(!voters.contains(&self.id()));
+            distances.truncate(if view.leads { voters.len() } else { needed_votes });
+            round_trip = distances.into_iter().fold(round_trip, Duration::max);
+        }
+        self.stretch.measured_ticks = ticks(needed(round_trip));
     }
 
     /// The current election timeout, before it is randomized.
