@@ -7,7 +7,6 @@ use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
 use proto::ids::NodeId;
 use proto::limits::{DISK_RESERVE_BYTES, MAX_TAIL_BYTES_PER_GROUP, VALUE_CHUNK_BYTES};
-use proto::log_entry::RequestIdQuota;
 use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -71,8 +70,9 @@ pub struct Config {
     pub tail_bytes: usize,
     /// If more keys than this expire together in a shard, each entry removes only some of them.
     pub expired_at_once: u32,
-    /// The memory for request IDs that this node proposes for the shards that it leads.
-    pub request_id_quota: RequestIdQuota,
+    /// The memory for the bookkeeping of all shards, in place of a share of the memory limit. For
+    /// tests.
+    pub bookkeeping_bytes: Option<u64>,
     /// The sequencer transfers values of this size or more in chunks of about this size.
     pub value_chunk_bytes: usize,
     /// The size of each shard's history of changes, unless the memory limit is low.
@@ -118,7 +118,7 @@ impl Config {
             snapshot_min_log_bytes: 1024 * 1024,
             tail_bytes: MAX_TAIL_BYTES_PER_GROUP,
             expired_at_once: 64,
-            request_id_quota: RequestIdQuota::DEFAULT,
+            bookkeeping_bytes: None,
             value_chunk_bytes: VALUE_CHUNK_BYTES,
             watch_history_bytes: proto::limits::MAX_WATCH_HISTORY_BYTES as u64,
             record_applied: false,

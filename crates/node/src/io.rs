@@ -272,5 +272,5 @@ const _: () = {
     assert!(size_of::<Input>() <= 408);
     assert!(size_of::<Output>() <= 224);
     assert!(size_of::<proto::peer::Message>() <= 248);
-    assert!(size_of::<proto::log_entry::LogEntry>() <= 296);
+    assert!(size_of::<proto::log_entry::LogEntry>() <= 304);
 };

@@ -138,5 +138,12 @@ kinds! {
         SequencerReplies "sequencer-replies" = Message::SequencerReplies { .. },
         Ping "ping" = Message::Ping { .. },
         Pong "pong" = Message::Pong { .. },
+        QuotaReport "quota-report" = Message::QuotaReport { .. },
+        ChangeQuota "change-quota" = Message::ChangeQuota { .. },
+        HintPromiseWanted "hint-promise-wanted" = Message::HintPromiseWanted { .. },
+        HintPromise "hint-promise" = Message::HintPromise { .. },
+        CopiesWanted "copies-wanted" = Message::CopiesWanted { .. },
+        Copies "copies" = Message::Copies { .. },
+        ForwardTentativeSteps "forward-tentative-steps" = Message::ForwardTentativeSteps { .. },
     }
 }

@@ -27,6 +27,7 @@ pub mod kinds;
 pub mod marks;
 mod mesh;
 pub mod planted;
+mod quotas;
 pub mod resources;
 pub mod restore;
 pub(crate) mod sequencer;

@@ -257,4 +257,30 @@ planted! {
     WatchReadyEarly,
     /// A watcher omits the changes that were made while it listed the keys.
     ListingWithoutReplay,
+    /// A weak request evaluates expiry at the replica's safe time, which can stand still.
+    WeakReadBySafeTime,
+    /// A new expiry does not move the lifetimes of the unresolved writes before it.
+    LifetimeNotMoved,
+    /// A write whose value has expired is applied to a later value of its key.
+    ClosedWindowCounts,
+    /// The log ignores the copy of an expired value.
+    CopyNotRestored,
+    /// A copy is restored although the key has had a strong write that it lacks.
+    CopyOverStrongWrite,
+    /// A change of the expiry supersedes older writes of the key's fields.
+    ExpirySupersedesFields,
+    /// A write that missed its value's expiry creates a permanent key.
+    MissedExpiryIgnored,
+    /// A shard's histories and filters grow beyond its quota.
+    QuotaNotEnforced,
+    /// The rules ignore the filters of compacted histories.
+    FilterNotRead,
+    /// A request ID that leaves the dedup table enters no origin's filter.
+    IdForgotten,
+    /// A write that does not take effect gets no record for the conflict file.
+    LossNotRecorded,
+    /// Unresolved writes do not count toward the memory limit.
+    HeldWritesNotCounted,
+    /// The writes of a weak transaction win or lose one by one.
+    TransactionInParts,
 }

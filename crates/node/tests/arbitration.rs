@@ -58,6 +58,7 @@ fn operation(node: u64, number: u64, time: u64, text: &str) -> Operation {
         dep_hlc: Timestamp::ZERO,
         dots: Dots::NONE,
         client: None,
+        details: None,
         write: tentative.into_iter().next().expect("of one key"),
     }
 }
@@ -611,28 +612,27 @@ fn the_overlay_never_shows_a_superseded_write() {
 }
 
 #[test]
-fn an_estimate_counts_what_is_shown_and_changes_nothing() {
+fn a_read_counts_what_is_shown_and_changes_nothing() {
     let mut shard = Shard::new();
     shard.strong("SET n 5");
     let seen = shard.now();
     let digest = shard.machine.digest();
     let more = Operation { seen, dep_hlc: Timestamp(60), ..operation(1, 1, 9, "INCR n") };
-    let estimate = overlay::estimate(shard.shard(), &[&more], &write("INCRBY n 10"));
-    assert_eq!(estimate.reply, Reply::Int(16));
-    assert_eq!((estimate.version, estimate.seen, estimate.dots), (seen, Timestamp(60), dots([dot(1, 1)])));
+    let shown = shard.shown(&[&more], &get("n"));
+    assert_eq!(shown.reply, Reply::bulk("6"));
+    assert_eq!((shown.version, shown.seen, shown.dots), (seen, Timestamp(60), dots([dot(1, 1)])));
     assert_eq!(shard.machine.digest(), digest);
 }
 
 #[test]
-fn the_overlay_shows_the_key_space_too() {
+fn keys_expire_by_the_clock_while_the_log_stands_still() {
     let mut shard = Shard::new();
-    shard.strong("SET a v");
-    let (one, two) =
-        (operation(1, 1, 9, "SET b v"), Operation { seen: shard.now(), ..operation(2, 1, 9, "DEL a") });
-    let shown = shard.shown(&[&two, &one], &Read::Key(KeyRead::Keys { pattern: key("*") }));
-    assert_eq!(shown.reply, Reply::Array(vec![Reply::bulk("b")]));
-    assert_eq!(shown.dots, dots([dot(1, 1), dot(2, 1)]));
-    assert_eq!(shard.get("a").as_deref(), Some("v"));
+    shard.strong("SET a v PXAT 150");
+    let keys = Read::Key(KeyRead::Keys { pattern: key("*") });
+    let replies =
+        |now_ms| [&get("a"), &keys].map(|read| overlay::read(shard.shard(), &[], now_ms, read).reply);
+    assert_eq!(replies(149), [Reply::bulk("v"), Reply::Array(vec![Reply::bulk("a")])]);
+    assert_eq!(replies(150), [Reply::Nil, Reply::Array(Vec::new())]);
 }
 
 #[test]
@@ -641,11 +641,11 @@ fn a_tentative_value_past_its_expiry_is_gone_and_its_reader_has_seen_the_expiry(
     shard.at(100);
     let short = operation(1, 1, 9, "SET k v PXAT 150");
     assert_eq!(text(shard.shown(&[&short], &get("k")).reply).as_deref(), Some("v"));
-    assert!(overlay::needs_empty_entry(shard.shard(), &[&short], 150));
+    let early = overlay::read(shard.shard(), &[&short], 150, &get("k"));
+    assert_eq!((early.reply, early.seen), (Reply::Nil, Timestamp::ZERO), "the log has not reached it");
     shard.at(200);
     let shown = shard.shown(&[&short], &get("k"));
     assert_eq!((shown.reply, shown.seen), (Reply::Nil, Timestamp::from_wall_ms(150)));
-    assert!(!overlay::needs_empty_entry(shard.shard(), &[&short], 300));
 }
 
 #[test]
@@ -795,6 +795,7 @@ impl Origins {
             dep_hlc: Timestamp(now.0 / 2),
             dots: if carries { marks } else { Dots::NONE },
             client: None,
+            details: None,
             write,
         }
     }

@@ -145,6 +145,7 @@ fn the_cache_keeps_most_of_its_memory_while_a_node_is_down() {
 fn weak_writes_wait_for_eviction_and_fail_without_a_quorum() {
     let mut cluster = cache("allkeys-lru");
     write(&mut cluster, 0..1_500, |key| set("SET@eventual", &format!("cache:{key}")));
+    assert!(percent_used(&cluster, 0) > 60, "{} %", percent_used(&cluster, 0));
     let change = Change::Setting { name: MAXMEMORY.into(), value: "100000".into() };
     cluster.inputs.push_back((0, Input::Change { change }));
     cluster.until("the node is above its new limit", |cluster| percent_used(cluster, 0) > 200);

@@ -306,20 +306,17 @@ fn a_write_that_a_replica_may_have_accepted_does_not_become_a_hint() {
 }
 
 #[test]
-fn a_node_at_its_hint_limit_rejects_more() {
-    let mut cluster = split();
+fn hints_count_toward_the_memory_limit() {
+    let mut cluster = Cluster::with_memory(5, 8, Some(1_000_000));
+    cluster.ready();
+    cut_off(&mut cluster);
     let name = elsewhere(&cluster, "k");
-    let value = "v".repeat(7 << 20);
-    let mut taken = 0;
-    let refused = loop {
-        let outcome = cluster.outcome(HOLDER, &format!("SET@eventual {name} {value}"));
-        if let proto::outcome::Outcome::Failed(failure) = outcome {
-            break failure;
-        }
-        taken += 1;
-        assert!(taken < 20, "no hint is rejected");
+    let line = format!("SET@eventual {name} {}", "v".repeat(100_000));
+    let outcomes: Vec<_> = (0..11).map(|_| cluster.outcome(HOLDER, &line)).collect();
+    let Some(proto::outcome::Outcome::Failed(refused)) = outcomes.last() else {
+        panic!("no hint is rejected")
     };
-    assert_eq!((refused.kind, hints(&cluster)), (ErrorKind::Retry, taken));
+    assert_eq!((refused.kind, hints(&cluster)), (ErrorKind::OutOfMemory, 10));
     heal(&mut cluster);
     assert_eq!(cluster.call(HOLDER, &format!("DEL@eventual {name}")), Reply::Int(1), "there is room again");
 }
@@ -375,6 +372,7 @@ impl Shard {
             dep_hlc: Timestamp::ZERO,
             dots: Dots::NONE,
             client: None,
+            details: None,
             write: tentative.into_iter().next().expect("of one key"),
         };
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {

@@ -111,6 +111,7 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
             dep_hlc: Timestamp::ZERO,
             dots: Dots::NONE,
             client: None,
+            details: None,
             write: Write::String(StringWrite::IncrBy { key, delta: 1 }),
         };
         postcard::to_stdvec(&LogEntry::Tentative { proposed: Timestamp(number), operation })

@@ -26,7 +26,7 @@ fn fill_table(cluster: &mut Cluster) {
 
 #[test]
 fn an_upgrade_frees_a_full_table_and_its_ids_stay_applied() {
-    let mut cluster = Cluster::new(1, 1).speaking(Versions::REQUEST_ID_QUOTA - 1).upgraded();
+    let mut cluster = Cluster::new(1, 1).speaking(Versions::QUOTA - 1).upgraded();
     fill_table(&mut cluster);
     assert_eq!(cluster.fails(0, INCREMENT), ErrorKind::Retry);
     cluster.kill(0);

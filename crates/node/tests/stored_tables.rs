@@ -15,9 +15,10 @@ use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry, RequestIdQuota};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::Write;
 use proto::outcome::Outcome;
+use proto::quota::Quota;
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
 use proto::watch::Scope;
@@ -79,6 +80,7 @@ impl Life {
             dep_hlc: Timestamp::ZERO,
             dots: [Dot { number: 3, ..self::dot(8, 3) }].into_iter().collect(),
             client,
+            details: None,
             write: write(text).into_tentative(0).expect("the command supports weak levels").remove(0),
         };
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {
@@ -263,20 +265,24 @@ fn entries_of_protocol_13_keep_their_effect_on_a_full_table_of_request_ids() {
     assert_eq!(format!("{:032x}", life.0.digest()), "79bf4dfbff3fd37feae94dc4cd800cd9");
 }
 
-/// The tables have a reply, a number without its reply, shortened and whole hashes, and a floor.
+/// The tables have a reply, a number without its reply, shortened and whole hashes, and compacted
+/// histories.
 #[test]
-fn the_encoding_of_request_ids_under_a_quota_is_unchanged() {
+fn the_encoding_of_a_shard_with_a_quota_is_unchanged() {
     const RECORDED: &str = include_str!("fixtures/shard-tables-quota.txt");
     let increment = || EntryAction::Apply(write("INCR n"));
     let mut before = Life(new_shard(), 0);
-    let set_quota = |life: &mut Life, hash_bytes| {
-        let quota = RequestIdQuota { reply_bytes: 300, client_bytes: 1_400, hash_bytes };
-        life.enter(&LogEntry::RequestIdQuota { proposed: Timestamp::ZERO, quota });
+    let set_quota = |life: &mut Life, filter_bytes| {
+        let quota = Quota { history_bytes: 1_000, reply_bytes: 2_200, filter_bytes };
+        life.enter(&LogEntry::Quota { proposed: Timestamp::ZERO, quota, seed: 7 });
     };
-    set_quota(&mut before, 400);
+    set_quota(&mut before, 1_500);
     let ids = (1..=65).map(|number| id("busy", number)).chain(["a", "b", "c"].map(|name| id(name, 1)));
     ids.for_each(|id| assert_eq!(error(before.strong(id, increment())), None));
     set_quota(&mut before, 4_000);
+    for line in ["SET a 1", "PEXPIREAT a 900000", "GETDEL b", "GETDEL c", "SET d 1", "PEXPIREAT d 900000"] {
+        before.strong(None, EntryAction::Apply(write(line)));
+    }
     before.strong(id("d", 1), increment());
     // A new incarnation of the coordinator replaces its replies.
     let position = ChannelPosition {
@@ -294,11 +300,11 @@ fn the_encoding_of_request_ids_under_a_quota_is_unchanged() {
     let mut after = Life(new_shard(), 0);
     assert!(after.0.restore(frozen.slots.into_iter().collect(), &unhex(RECORDED)), "the tables decode");
     assert_eq!(after.0.digest(), before.0.digest());
-    for (number, name) in (1..).zip(["a", "b", "d"]) {
-        assert_eq!(after.weak_with(id(name, 1), dot(1, number), 200, "INCR n"), Verdict::Applied);
+    assert_eq!(after.weak_with(id("d", 1), dot(1, 1), 200, "INCR n"), Verdict::Applied);
+    for (number, id) in (2..).zip([id("a", 1), id("busy", 1), id("busy", 9)]) {
+        let uncertain = after.weak_with(id, dot(1, number), 2, "INCR n");
+        assert!(matches!(uncertain, Verdict::Superseded(SupersedeReason::Floor(_))), "{uncertain:?}");
     }
-    let uncertain = after.weak_with(id("busy", 9), dot(1, 4), 200, "INCR n");
-    assert!(matches!(uncertain, Verdict::Superseded(SupersedeReason::Floor(_))), "{uncertain:?}");
     let version = |life: &Life| life.0.as_shard().expect("a shard").state.version_of(b"n");
     assert_eq!(version(&after), version(&before), "no attempt has taken effect");
 }

@@ -16,6 +16,7 @@ use crate::ops::{
     ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StreamWrite, StringRead, StringWrite, TypeFilter,
     Watch, Write,
 };
+use crate::ops::{ReadScope, scope_of, single_key};
 use crate::script::Script;
 use crate::slots::slot_of;
 use crate::subscribers::ToSubscribers;
@@ -160,7 +161,26 @@ impl Across {
     }
 }
 
+/// Whether these commands of a transaction support the weak levels, and all have the same key.
+fn are_weak_steps(commands: &[Command]) -> bool {
+    let key = commands.first().and_then(Command::weak_key);
+    key.is_some() && commands.iter().all(|command| command.weak_key() == key)
+}
+
 impl Command {
+    /// The only key of a command that supports the weak levels.
+    fn weak_key(&self) -> Option<&Bytes> {
+        let keys = match self {
+            Command::Write { write, .. } => {
+                return single_key(write).filter(|_| write.supports_weak_levels());
+            }
+            Command::Read { read, .. } if let ReadScope::Keys(keys) = scope_of(read) => keys,
+            Command::Del { keys } | Command::Exists { keys } | Command::MGet { keys } => keys,
+            _ => return None,
+        };
+        keys.first().filter(|_| keys.len() == 1)
+    }
+
     /// The command for an operation that needs all these keys.
     pub fn of_keys(keys: Vec<Bytes>, step: Step) -> Command {
         let first = keys.first().map(|key| slot_of(key));
@@ -178,9 +198,11 @@ impl Command {
         match self {
             Command::Write { write, .. } => !level.is_weak() || write.supports_weak_levels(),
             Command::Across(across) if matches!(across.step, Step::Read(Read::Stream(_))) => true,
+            Command::Transaction { commands, watches, .. } => {
+                !level.is_weak() || watches.is_empty() && are_weak_steps(commands)
+            }
             Command::FlushAll
             | Command::FlushMain
-            | Command::Transaction { .. }
             | Command::Script(_)
             | Command::Blocking(_)
             | Command::Across(_)

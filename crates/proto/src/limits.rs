@@ -230,16 +230,12 @@ pub const MAX_DEDUP_REPLY_BYTES: usize = 4 * 1024 * 1024;
 
 /// Clients with idempotent writes that one shard's dedup table tracks, until its log has a quota.
 pub const MAX_IDEMPOTENT_CLIENTS: usize = 65_536;
-/// Bytes of such clients under a quota. Beyond that the longest idle ones are replaced by hashes.
-pub const MAX_IDEMPOTENT_CLIENT_BYTES: u64 = 24 * 1024 * 1024;
-/// Bytes of these hashes. Beyond that they are shortened, and can match new request IDs.
-pub const MAX_REQUEST_ID_HASH_BYTES: u64 = 16 * 1024 * 1024;
 /// Request IDs and replies retained for one such client.
 pub const MAX_REPLIES_PER_CLIENT: usize = 64;
 /// Bytes of replies retained for one such client.
 pub const MAX_REPLY_BYTES_PER_CLIENT: usize = 1024 * 1024;
-/// Bytes of replies retained for all such clients of one shard. Beyond that the shard drops the
-/// oldest replies. Until its log has a quota, it rejects idempotent writes instead.
+/// Bytes of replies retained for all such clients of one shard, until its log has a quota. Further
+/// idempotent writes are rejected.
 pub const MAX_IDEMPOTENT_REPLY_BYTES: usize = 16 * 1024 * 1024;
 /// How long the replies to idempotent writes are retained, in milliseconds of commit time.
 pub const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;
@@ -285,12 +281,16 @@ pub const MAX_SESSION_DOTS: usize = 12;
 /// Shards for which a coordinator keeps what one connection wrote there, for `WAIT`. Beyond that
 /// `WAIT` counts no more nodes than the majority that committed the writes.
 pub const MAX_WRITTEN_SHARDS: usize = 64;
-/// Unresolved tentative writes of one shard that one node holds. Further ones are rejected until
-/// some are resolved.
-pub const MAX_HELD_OPERATIONS: usize = 65_536;
-/// Unresolved tentative writes of one key that one node holds. Each read of the key examines all of
-/// them.
-pub const MAX_HELD_OF_KEY: usize = 1_024;
+/// The memory for the histories, request IDs and filters of all shards, if no node has a memory
+/// limit. Beyond a shard's quota its oldest records become hashes, and those are shortened.
+pub const MAX_BOOKKEEPING_BYTES: u64 = 128 * 1024 * 1024;
+/// With a memory limit, they get the smallest limit divided by this.
+pub const BOOKKEEPING_SHARE: u64 = 8;
+/// The encoded copy of an expired value that a tentative write can bring into the log. A larger
+/// value is not restored, and its origin records it as a conflict.
+pub const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
+/// Writes whose copies a leader requests at once.
+pub const MAX_COPIES_WANTED: usize = 1_024;
 /// Watermarks of one origin that a node keeps. Beyond that it drops every second one. A dot that
 /// only a dropped watermark covered maps to the later time of the next one.
 pub const MAX_WATERMARKS_PER_ORIGIN: usize = 64;
@@ -312,17 +312,13 @@ pub const MAX_KEPT_INVALIDATIONS: usize = 65_536;
 /// The newest writes of a tracking client that the node recognizes as its own. Older ones may cause
 /// a redundant invalidation.
 pub const MAX_TRACKED_OWN_WRITES: usize = 1_024;
-/// Bytes of the unresolved tentative writes of one shard that one node holds.
-pub const MAX_HELD_BYTES: usize = 64 * 1024 * 1024;
-/// Unresolved hints that one node holds, for all shards together: eventual writes to shards of
-/// which it reached no replica. Further ones are rejected.
-pub const MAX_HINTS: usize = 16_384;
-/// Bytes of these hints.
-pub const MAX_HINT_BYTES: usize = 64 * 1024 * 1024;
+/// The memory for the unresolved tentative writes and hints of a node without a memory limit, with
+/// the values that they renew. Further weak writes get `OOM`. With a limit, they count as data.
+pub const MAX_HELD_BYTES: u64 = 1024 * 1024 * 1024;
 /// Causal and eventual reads and writes that wait at one replica of a shard for their session's
 /// dependencies.
 pub const MAX_WAITING_TENTATIVE: usize = 16_384;
-/// Keys and fields of one shard whose history is kept: deletions and tentative winners. Beyond that
+/// Keys and fields whose history a shard keeps until its log has a quota. Beyond that
 /// the shard drops the oldest, and an assignment that had not seen them is superseded.
 pub const MAX_MARKS: usize = 262_144;
 /// Bytes of the absent keys that a shard's leader tracks for `WATCH`. Beyond that it drops the
@@ -334,6 +330,14 @@ pub const WATCHED_ABSENT_RETENTION_MS: u64 = 5 * 60 * 1_000;
 pub const MAX_CONFLICTS: usize = 1_024;
 /// Bytes of these superseded writes.
 pub const MAX_CONFLICT_BYTES: usize = 1024 * 1024;
+/// The conflict file of one node. Beyond that it drops its oldest records, first those of expired
+/// writes and duplicates.
+pub const MAX_CONFLICT_FILE_BYTES: u64 = 1024 * 1024 * 1024;
+/// Records that wait to be written to it. Further ones are dropped and counted, first those of
+/// expired writes and duplicates.
+pub const MAX_QUEUED_CONFLICT_BYTES: usize = 64 * 1024 * 1024;
+/// One page of a listing of that file. A larger record is a page of its own.
+pub const MAX_CONFLICT_PAGE_BYTES: usize = 1024 * 1024;
 /// The default deadline of a request, in milliseconds.
 pub const DEFAULT_DEADLINE_MS: u64 = 2_000;
 /// The longest deadline that a request may name, in milliseconds.

@@ -11,8 +11,8 @@ use crate::entry_run;
 use crate::eviction::Victims;
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
-use crate::limits::{MAX_IDEMPOTENT_CLIENT_BYTES, MAX_IDEMPOTENT_REPLY_BYTES, MAX_REQUEST_ID_HASH_BYTES};
 use crate::ops::{Read, Transaction, Write};
+use crate::quota::Quota;
 use crate::script::Program;
 use crate::sequencer::CrossShardRequest;
 use crate::tentative::{Operation, Origin, Watermark};
@@ -60,26 +60,6 @@ pub struct ClientRequestId {
     pub client: Bytes,
     /// The client's sequence number for the write, increasing from 1.
     pub number: u64,
-}
-
-/// The memory that a shard may use to recognize request IDs, in three parts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RequestIdQuota {
-    /// For replies.
-    pub reply_bytes: u64,
-    /// For the names of clients, with their newest numbers.
-    pub client_bytes: u64,
-    /// For the hashes of the IDs of further clients.
-    pub hash_bytes: u64,
-}
-
-impl RequestIdQuota {
-    /// The quota of every shard, except in tests.
-    pub const DEFAULT: RequestIdQuota = RequestIdQuota {
-        reply_bytes: MAX_IDEMPOTENT_REPLY_BYTES as u64,
-        client_bytes: MAX_IDEMPOTENT_CLIENT_BYTES,
-        hash_bytes: MAX_REQUEST_ID_HASH_BYTES,
-    };
 }
 
 /// The action of a write entry. Every action consumes the entry's number in the write channel. Only
@@ -340,13 +320,27 @@ pub enum LogEntry {
         /// The size of the shard's whole history from now on.
         max_bytes: u64,
     },
-    /// Sets the memory for request IDs (`Versions::REQUEST_ID_QUOTA`). From a shard's first such
-    /// entry on, a full table drops old replies instead of rejecting new IDs.
-    RequestIdQuota {
+    /// Sets the memory for the shard's bookkeeping (`Versions::QUOTA`). A shard's first such entry
+    /// ends the rules of protocol 13 for histories and request IDs.
+    Quota {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The quota from now on.
-        quota: RequestIdQuota,
+        quota: Quota,
+        /// The key of the filters' hashes. Only that of the first entry counts.
+        seed: u64,
+    },
+    /// Records the promises of some origins. It replaces `GcFloor` in a shard with a quota, whose
+    /// GC floor is the lowest promise.
+    Promises {
+        /// The leader's clock when it proposed: later than all watermarks.
+        proposed: Timestamp,
+        /// No unresolved or future write of each origin has a lower `seen`.
+        promises: Vec<(Origin, Timestamp)>,
+        /// No unresolved or future hint has a request ID that was used up to this time.
+        hints: Timestamp,
+        /// The newest watermarks that the leader has.
+        watermarks: Vec<Watermark>,
     },
 }
 
@@ -365,7 +359,8 @@ impl LogEntry {
             | LogEntry::Expire { proposed, .. }
             | LogEntry::Evict { proposed, .. }
             | LogEntry::RecordChanges { proposed, .. }
-            | LogEntry::RequestIdQuota { proposed, .. }
+            | LogEntry::Quota { proposed, .. }
+            | LogEntry::Promises { proposed, .. }
             | LogEntry::Admitted { proposed, .. }
             | LogEntry::Left { proposed, .. }
             | LogEntry::Decided { proposed, .. }
@@ -380,7 +375,7 @@ impl LogEntry {
     /// acknowledged a tentative write, and the sequencer a batch. GC floors and expiries are
     /// housekeeping.
     pub fn is_background(bytes: &[u8]) -> bool {
-        matches!(bytes, [3 | 4 | 8 | 10 | 12, ..] | [15, 0, ..] | [entry_run::TAG, 0, ..])
+        matches!(bytes, [3 | 4 | 8 | 10 | 12 | 19, ..] | [15, 0, ..] | [entry_run::TAG, 0, ..])
     }
 
     /// Whether these bytes encode the part or the commit of a batch, for which all cross-shard
@@ -428,6 +423,7 @@ mod tests {
             dep_hlc: proposed,
             dots: Dots::NONE,
             client: None,
+            details: None,
             write,
         };
         let position = ChannelPosition {
@@ -442,6 +438,8 @@ mod tests {
         };
         assert!(is_background(&LogEntry::Tentative { proposed, operation }));
         assert!(is_background(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
+        let (promises, watermarks) = (vec![], vec![]);
+        assert!(is_background(&LogEntry::Promises { proposed, promises, hints: proposed, watermarks }));
         assert!(is_background(&LogEntry::Expire { proposed, most: 9 }));
         assert!(is_background(&LogEntry::Finished { proposed, ids: vec![] }));
         let id = TransactionId::default();

@@ -13,6 +13,7 @@
 
 use crate::hlc::Timestamp;
 use crate::reply::Reply;
+use crate::tentative::SupersedeReason;
 use bytes::Bytes;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
@@ -59,6 +60,20 @@ pub enum SupersededBy {
     },
     /// The command fails on the value that the key held when the write was resolved.
     Value,
+    /// The value has expired, and the origin had not seen that it got an expiry.
+    Expiry,
+}
+
+impl From<SupersedeReason> for SupersededBy {
+    fn from(why: SupersedeReason) -> SupersededBy {
+        match why {
+            SupersedeReason::Strong(at) => SupersededBy::StrongWrite { at },
+            SupersedeReason::Newer { dot, at } => SupersededBy::NewerWrite { operation: dot.to_string(), at },
+            SupersedeReason::Floor(at) => SupersededBy::Floor { at },
+            SupersedeReason::Rejected => SupersededBy::Value,
+            SupersedeReason::MissedExpiry => SupersededBy::Expiry,
+        }
+    }
 }
 
 impl SupersededBy {
@@ -69,6 +84,7 @@ impl SupersededBy {
             SupersededBy::NewerWrite { .. } => "newer write",
             SupersededBy::Floor { .. } => "floor",
             SupersededBy::Value => "value",
+            SupersededBy::Expiry => "expiry",
         }
     }
 
@@ -76,7 +92,7 @@ impl SupersededBy {
     pub fn operation(&self) -> Option<&str> {
         match self {
             SupersededBy::NewerWrite { operation, .. } => Some(operation),
-            SupersededBy::StrongWrite { .. } | SupersededBy::Floor { .. } | SupersededBy::Value => None,
+            _ => None,
         }
     }
 
@@ -86,7 +102,7 @@ impl SupersededBy {
             SupersededBy::StrongWrite { at }
             | SupersededBy::NewerWrite { at, .. }
             | SupersededBy::Floor { at } => Some(*at),
-            SupersededBy::Value => None,
+            SupersededBy::Value | SupersededBy::Expiry => None,
         }
     }
 }
@@ -104,6 +120,7 @@ impl fmt::Display for SupersededBy {
             SupersededBy::Value => {
                 f.write_str("what the key held when it was decided: the command answers an error there")
             }
+            SupersededBy::Expiry => f.write_str("an expiry of the key that it had not seen"),
         }
     }
 }
@@ -153,6 +170,7 @@ impl Superseded {
             }
             "floor" => SupersededBy::Floor { at: time("by time")? },
             "value" => SupersededBy::Value,
+            "expiry" => SupersededBy::Expiry,
             _ => return None,
         };
         Some(Superseded {
@@ -210,6 +228,7 @@ mod tests {
             SupersededBy::NewerWrite { operation: "n2.0.1:5".to_owned(), at },
             SupersededBy::Floor { at: Timestamp(u64::MAX) },
             SupersededBy::Value,
+            SupersededBy::Expiry,
         ] {
             let superseded = Superseded {
                 key: Bytes::from_static(b"k\xff"),

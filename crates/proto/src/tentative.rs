@@ -12,6 +12,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
+use crate::lifetime::{Details, Found, Lifetime};
 use crate::log_entry::ClientRequestId;
 use crate::ops::Write;
 use serde::{Deserialize, Serialize};
@@ -166,7 +167,8 @@ pub struct PendingWatermark {
 }
 
 /// A tentative write, as its origin accepted it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(from = "StoredOperation")]
 pub struct Operation {
     /// The write's dot.
     pub dot: Dot,
@@ -186,14 +188,107 @@ pub struct Operation {
     pub dots: Dots,
     /// The request ID, if the client gave one.
     pub client: Option<ClientRequestId>,
-    /// The write itself. It has one key and supports the weak levels ([`Write::into_tentative`]).
+    /// What an origin adds from `Versions::LIFETIMES` on. A write without it keeps the expiry rules
+    /// of protocol 13.
+    pub details: Option<Box<Details>>,
+    /// The write itself, or the first one of a transaction. It has one key and supports the weak
+    /// levels ([`Write::into_tentative`]).
     pub write: Write,
 }
 
 impl Operation {
     /// The approximate size in bytes, for limits.
     pub fn weight_bytes(&self) -> usize {
-        256 + self.write.weight_bytes() + 32 * (self.dots.len() + self.held.len())
+        let details = self.details.as_deref().map_or(0, Details::weight_bytes);
+        256 + self.write.weight_bytes() + 32 * (self.dots.len() + self.held.len()) + details
+    }
+
+    /// Its writes, in order. There are several if it is a transaction.
+    pub fn writes(&self) -> impl DoubleEndedIterator<Item = &Write> + Clone {
+        std::iter::once(&self.write).chain(self.details.as_ref().map_or(&[][..], |it| &it.later_writes))
+    }
+
+    /// Its position in the order in which the newest write wins.
+    pub fn stamp(&self) -> Stamp {
+        (self.time, self.dot)
+    }
+
+    /// The lifetime that it had when it was accepted or sent.
+    pub fn lifetime(&self) -> Option<Lifetime> {
+        self.details.as_ref().map(|details| details.lifetime)
+    }
+
+    /// The value that its origin saw, unless there was none or the write replaces it.
+    pub fn found(&self) -> Option<Found> {
+        self.details.as_ref()?.found
+    }
+
+    /// Whether it leaves nothing of the earlier value.
+    pub fn replaces_value(&self) -> bool {
+        self.writes().any(Write::replaces_value)
+    }
+
+    /// Whether it changes the expiry of a value that its origin saw.
+    pub fn is_renewal(&self) -> bool {
+        self.found().is_some() && self.writes().any(Write::changes_only_expiry)
+    }
+
+    /// Whether, with this lifetime, it continues a value that may expire in the log before the
+    /// write is resolved. The log then needs a copy of the value.
+    pub fn may_need_copy(&self, lifetime: &Lifetime) -> bool {
+        let expires = |found: Found| {
+            found.expires_at_ms.is_some() || lifetime.renewed_by.is_some() || self.is_renewal()
+        };
+        self.found().is_some_and(expires) && !self.dot.origin.is_hints()
+    }
+}
+
+/// The time and the dot of a write. Of two assignments, the one with the greater stamp wins.
+pub type Stamp = (Timestamp, Dot);
+
+/// The encoding of an [`Operation`].
+#[derive(Deserialize)]
+struct StoredOperation {
+    dot: Dot,
+    predecessor: u64,
+    time: Timestamp,
+    seen: Timestamp,
+    held: Dots,
+    dep_hlc: Timestamp,
+    dots: Dots,
+    additions: Additions<ClientRequestId, Box<Details>>,
+    write: Write,
+}
+
+/// The first two variants are encoded like the optional request ID of protocol 13.
+#[derive(Serialize, Deserialize)]
+enum Additions<Id, D> {
+    None,
+    Id(Id),
+    Details(Option<Id>, D),
+}
+
+impl From<StoredOperation> for Operation {
+    fn from(stored: StoredOperation) -> Operation {
+        let StoredOperation { dot, predecessor, time, seen, held, dep_hlc, dots, additions, write } = stored;
+        let (client, details) = match additions {
+            Additions::None => (None, None),
+            Additions::Id(client) => (Some(client), None),
+            Additions::Details(client, details) => (client, Some(details)),
+        };
+        Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, details, write }
+    }
+}
+
+impl Serialize for Operation {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, details, write } = self;
+        let additions = match (client.as_ref(), details) {
+            (None, None) => Additions::None,
+            (Some(client), None) => Additions::Id(client),
+            (client, Some(details)) => Additions::Details(client, details),
+        };
+        (dot, predecessor, time, seen, held, dep_hlc, dots, additions, write).serialize(serializer)
     }
 }
 
@@ -210,11 +305,14 @@ pub enum SupersedeReason {
         /// Its commit timestamp.
         at: Timestamp,
     },
-    /// The origin's safe time was below this GC floor.
+    /// The shard no longer knows exactly what happened up to this time, and the origin had seen
+    /// less.
     Floor(Timestamp),
     /// The command fails on the key's current value, for example because of a wrong type or an
     /// overflow.
     Rejected,
+    /// The value has expired, and the origin had not seen that it got an expiry.
+    MissedExpiry,
 }
 
 #[cfg(test)]

@@ -23,8 +23,10 @@ impl Versions {
     pub const OURS: Versions = Versions { oldest: 13, newest: 14 };
     /// The first version in which peers reply to pings, for flow control.
     pub const PINGS: u8 = 14;
-    /// The first version in which a request ID outlives its reply.
-    pub const REQUEST_ID_QUOTA: u8 = 14;
+    /// The first version in which shards have a quota for their bookkeeping.
+    pub const QUOTA: u8 = 14;
+    /// The first version in which a tentative write carries its lifetime.
+    pub const LIFETIMES: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

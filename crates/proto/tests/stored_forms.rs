@@ -198,6 +198,7 @@ fn operation() -> Operation {
         dep_hlc: at(1_699_999_999_500),
         dots: [dot(3, 1)].into_iter().collect(),
         client: Some(ClientRequestId { client: b("me"), number: 8 }),
+        details: None,
         write: Write::String(StringWrite::IncrBy { key: b("k"), delta: 1 }),
     }
 }
@@ -293,11 +294,14 @@ fn samples() -> Vec<(String, LogEntry)> {
                 max_bytes: 9,
             },
         ),
+        ("quota", LogEntry::Quota { proposed, quota: proto::quota::Quota::of_parts([1, 2, 3]), seed: 4 }),
         (
-            "request ID quota",
-            LogEntry::RequestIdQuota {
+            "promises",
+            LogEntry::Promises {
                 proposed,
-                quota: proto::log_entry::RequestIdQuota { reply_bytes: 1, client_bytes: 2, hash_bytes: 3 },
+                promises: vec![(Origin::of_data_dir(NodeId(2), 2), at(5))],
+                hints: at(3),
+                watermarks: Vec::new(),
             },
         ),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),

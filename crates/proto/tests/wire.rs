@@ -71,7 +71,8 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
     for write in writes() {
         let (held, dots, client) = (Dots::from_iter([dot]), dots.clone(), client.clone());
         let (time, seen, dep_hlc) = (Timestamp(a), Timestamp(b), Timestamp(d));
-        let operation = Operation { dot, predecessor: e, time, seen, held, dep_hlc, dots, client, write };
+        let operation =
+            Operation { dot, predecessor: e, time, seen, held, dep_hlc, dots, client, details: None, write };
         entries.push(LogEntry::Tentative { proposed, operation: operation.clone() });
         messages.push(Message::ProposeTentative { group, operations: vec![operation.clone().into(); 2] });
         messages.push(Message::ReplicateTentative {

@@ -190,6 +190,9 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::Heartbeat
             | MessageKind::HeartbeatResponse
             | MessageKind::StateDigests
+            | MessageKind::QuotaReport
+            | MessageKind::HintPromiseWanted
+            | MessageKind::HintPromise
             | MessageKind::GcFloorWanted
             | MessageKind::GcFloorPromise
     )

@@ -56,6 +56,7 @@ pub(crate) fn winner(by: &SupersededBy) -> String {
         SupersededBy::Floor { at } => {
             format!("garbage collection: it had not seen all deletions up to {}", utc(*at))
         }
+        SupersededBy::Expiry => "an expiry that it had not seen".to_owned(),
         SupersededBy::Value => by.to_string(),
     }
 }

@@ -146,8 +146,9 @@ fn comparable(response: &web::Response) -> Value {
         match value {
             Value::Array(items) => items.into_iter().map(without_times).collect(),
             Value::Object(fields) => {
-                let is_kept =
-                    |name: &str| !["token", "session", "as_of", "age_ms", "applied"].contains(&name);
+                let is_kept = |name: &str| {
+                    !["token", "session", "as_of", "age_ms", "applied", "applied_at_ms"].contains(&name)
+                };
                 let kept = fields.into_iter().filter(|(name, _)| is_kept(name));
                 kept.map(|(name, value)| (name, without_times(value))).collect()
             }

@@ -65,6 +65,7 @@ use crate::impossible::impossible;
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
+use crate::tentative::WeakAction;
 use crate::tentative::watermarks::Watermarks;
 use bytes::Bytes;
 use metadata::routing::Routing;
@@ -433,27 +434,28 @@ impl Coordinator {
         let level = flight.ladder_position.level();
         let mut connection = self.connections.get_mut(&flight.connection);
         let mut failed = Vec::new();
-        for (number, (part, mut action)) in flight.parts.iter_mut().zip(writes).enumerate() {
+        for (number, (part, action)) in flight.parts.iter_mut().zip(writes).enumerate() {
             let (waiter, group) = (PartId { flight: flight_id, part: number }, part.group);
-            if level.is_weak()
-                && let EntryAction::Apply(write) = action
-            {
-                let id = self.tentative.ask(WeakWrite {
-                    part: waiter,
-                    connection: flight.connection,
-                    group,
-                    write,
-                    session: (level == Level::Causal).then(|| flight.session.clone()),
-                    client: flight.client.clone(),
-                    acks: flight.acks,
-                    until: flight.until,
-                });
-                part.what = PartOperation::Tentative(id);
-                if let Some(connection) = connection.as_deref_mut() {
-                    connection.record_weak_write(group, id);
+            let mut action = match if level.is_weak() { WeakAction::try_from(action) } else { Err(action) } {
+                Err(action) => action,
+                Ok(action) => {
+                    let id = self.tentative.ask(WeakWrite {
+                        part: waiter,
+                        connection: flight.connection,
+                        group,
+                        action,
+                        session: (level == Level::Causal).then(|| flight.session.clone()),
+                        client: flight.client.clone(),
+                        acks: flight.acks,
+                        until: flight.until,
+                    });
+                    part.what = PartOperation::Tentative(id);
+                    if let Some(connection) = connection.as_deref_mut() {
+                        connection.record_weak_write(group, id);
+                    }
+                    continue;
                 }
-                continue;
-            }
+            };
             if self.has_no_room {
                 failed.push((waiter, no_room()));
                 continue;

@@ -16,6 +16,7 @@ use crate::coordinator::tentative::WeakWrite;
 use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::coordinator::{ClientReply, Coordinator, busy};
 use crate::marks::{Mark, reached};
+use crate::tentative::WeakAction;
 use metadata::routing::Routing;
 use proto::command::{Command, InSession, Request};
 use proto::hlc::Timestamp;
@@ -149,8 +150,17 @@ impl Coordinator {
             return None;
         }
         let (part, write) = (PartId { flight: self.next_flight, part: 0 }, write.clone().seeded(self.seed));
-        let asked = WeakWrite { part, connection, group, write, session: None, client: None, acks: 1, until };
-        let (is_record, id) = (!asked.write.announces(), self.tentative.ask(asked));
+        let (is_record, action) = (!write.announces(), WeakAction::Command(write));
+        let id = self.tentative.ask(WeakWrite {
+            part,
+            connection,
+            group,
+            action,
+            session: None,
+            client: None,
+            acks: 1,
+            until,
+        });
         known.begin(group, EVENTUAL);
         known.record_weak_write(group, id);
         if is_record {

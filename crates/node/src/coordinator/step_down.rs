@@ -86,9 +86,7 @@ impl Coordinator {
                 PartOperation::Write(number) => {
                     writes.extend(channels.get_mut(&part.group).and_then(|channel| channel.withdraw(number)));
                 }
-                PartOperation::Tentative(id) => {
-                    writes.extend(self.tentative.withdraw(id).map(EntryAction::Apply))
-                }
+                PartOperation::Tentative(id) => writes.extend(self.tentative.withdraw(id)),
                 PartOperation::Placed(_) | PartOperation::Postponed(_) => {}
             }
         }

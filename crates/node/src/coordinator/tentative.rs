@@ -13,7 +13,7 @@
 //! happens if this node has no replica of the shard, and either has reached none for a while or the
 //! deadline is close. The node waits first because links recover, and a hint is the weakest write:
 //! as an assignment it loses to any strong write. A write with ACKS above 1 never becomes a hint,
-//! nor does one that would overtake another write of its connection.
+//! nor does one that must read its key, or that would overtake another write of its connection.
 //!
 //! Invariants: at most one node has a write at a time. The writes of one group are sent to a node
 //! in the order in which the clients sent them.
@@ -24,14 +24,15 @@ use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::small_map::SmallMap;
+use crate::tentative::WeakAction;
 use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
-use proto::log_entry::ClientRequestId;
-use proto::ops::Write;
+use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::peer::Message;
 use proto::session::Session;
 use proto::time::Mono;
+use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -52,8 +53,8 @@ pub(crate) struct WeakWrite {
     pub(crate) connection: ConnectionId,
     /// The group of its shard.
     pub(crate) group: GroupId,
-    /// The write itself.
-    pub(crate) write: Write,
+    /// The command or the transaction.
+    pub(crate) action: WeakAction,
     /// The session on which it depends. `None` for an eventual write.
     pub(crate) session: Option<Session>,
     /// The client's request ID.
@@ -141,12 +142,15 @@ impl PendingWeakWrites {
                 let has_waited = now - self.unreachable_since(replicas) >= HINT_DELAY;
                 asked.session.is_none()
                     && asked.acks <= 1
+                    && !asked.action.reads_at_origin()
                     && (has_waited || asked.until - now <= DEADLINE_MARGIN)
                     && !waiting.contains(&place)
             };
             let target = next_replica(replicas, entry.rejected_by, outbox);
             let target = target.or_else(|| is_hint().then(|| outbox.me()));
-            let is_time = now >= entry.send_at && now < asked.until;
+            let is_understood =
+                matches!(asked.action, WeakAction::Command(_)) || routing.protocol() >= Versions::LIFETIMES;
+            let is_time = now >= entry.send_at && now < asked.until && is_understood;
             let Some(target) = target.filter(|target| is_time && outbox.may_hand_to(*target)) else {
                 still_unsent.insert(id);
                 waiting.insert(place);
@@ -156,16 +160,31 @@ impl PendingWeakWrites {
             let asked = &entry.asked;
             entry.holder = Some(target);
             let left = asked.until - now;
-            let message = Message::ForwardTentative {
-                group: asked.group,
-                id,
-                incarnation,
-                deadline_ms: u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis())
-                    .unwrap_or(u64::MAX),
-                session: asked.session.clone(),
-                client: asked.client.clone(),
-                acks: asked.acks,
-                write: asked.write.clone(),
+            let deadline_ms =
+                u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX);
+            let (group, session, client, acks) =
+                (asked.group, asked.session.clone(), asked.client.clone(), asked.acks);
+            let message = match asked.action.clone() {
+                WeakAction::Command(write) => Message::ForwardTentative {
+                    group,
+                    id,
+                    incarnation,
+                    deadline_ms,
+                    session,
+                    client,
+                    acks,
+                    write,
+                },
+                WeakAction::Transaction(steps) => Message::ForwardTentativeSteps {
+                    group,
+                    id,
+                    incarnation,
+                    deadline_ms,
+                    session,
+                    client,
+                    acks,
+                    steps,
+                },
             };
             outbox.send(target, message);
         }
@@ -212,12 +231,12 @@ impl PendingWeakWrites {
     }
 
     /// Withdraws a write that no node has.
-    pub(crate) fn withdraw(&mut self, id: u64) -> Option<Write> {
+    pub(crate) fn withdraw(&mut self, id: u64) -> Option<EntryAction> {
         if !self.can_withdraw(id) {
             return None;
         }
         self.unsent.remove(&id);
-        self.entries.remove(&id).map(|entry| entry.asked.write)
+        self.entries.remove(&id).map(|entry| entry.asked.action.into())
     }
 
     /// Expires a write at its deadline. Returns the error for the client.
@@ -286,7 +305,7 @@ mod tests {
     use metadata::bootstrap::{BootstrapNode, BootstrapSet};
     use metadata::state::MetadataState;
     use proto::ids::{ClusterId, ShardId};
-    use proto::ops::StringWrite;
+    use proto::ops::{StringWrite, Write};
 
     const INCARNATION: Incarnation = Incarnation(1);
 
@@ -312,7 +331,10 @@ mod tests {
             part: PartId { flight: 1, part: 0 },
             connection: ConnectionId(1),
             group: ShardId(0).group(),
-            write: Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
+            action: WeakAction::Command(Write::String(StringWrite::IncrBy {
+                key: Bytes::from_static(b"k"),
+                delta: 1,
+            })),
             session: Some(Session::default()),
             client: None,
             acks: 1,

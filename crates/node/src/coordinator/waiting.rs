@@ -37,6 +37,7 @@ use proto::outcome::Outcome;
 use proto::session::{Session, TokenKey};
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
+use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 
 /// Whether a request's session allows it to start.
 enum Readiness {
@@ -415,6 +416,12 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
         .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;
     let strongest = ladder_position.steps()[0].level;
     let weakest = ladder_position.steps().last().map_or(strongest, |step| step.level);
+    if strongest.is_weak()
+        && matches!(body.command, Command::Transaction { .. })
+        && routing.protocol() < Versions::LIFETIMES
+    {
+        return Err(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
+    }
     if !is_read && weakest.is_weak() {
         let replicas = |group: &GroupId| routing.replicas(*group).len();
         let fewest = operations.iter().map(|(group, _)| replicas(group)).min().unwrap_or(1);
@@ -436,7 +443,7 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
                 // A write whose reply depends on the state may have to wait for its session. The
                 // replica would then accept later writes first.
                 && operations.iter().all(|(group, operation)| {
-                    let may_wait = matches!(operation, Operation::Write(write) if write.reply_depends_on_state());
+                    let may_wait = !matches!(operation, Operation::Write(write) if !write.reply_depends_on_state());
                     is_here(group) && (strongest == Level::Eventual || !may_wait)
                 });
             OrderingClass::Weak(keeps_order.then_some(strongest))

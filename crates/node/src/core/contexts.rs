@@ -8,7 +8,7 @@ use crate::eviction::{Eviction, EvictionContext};
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
 use crate::group::state_digests::{DigestContext, Digests};
 use crate::group::{Group, GroupContext};
-use crate::resources::disk_health::{DiskContext, DiskHealth, growth_rejection};
+use crate::resources::disk_health::{DiskContext, DiskHealth};
 use crate::sequencer::{Sequencer, SequencerContext};
 use crate::tentative::{Groups, Tentative, TentativeContext};
 use proto::ids::GroupId;
@@ -30,7 +30,9 @@ impl Core {
             events: &mut self.events,
             lease: self.lease,
             expired_at_once: self.config.expired_at_once,
-            request_id_quota: &self.config.request_id_quota,
+            config: &self.config,
+            shards: self.routing.map().shards.len(),
+            conflict_records: &mut self.conflict_records,
             effort: &mut self.effort,
             memory: &mut self.memory,
             takes_entries: !self.disk_health.is_out(),
@@ -98,8 +100,9 @@ impl Core {
             time: &self.time,
             clock: &mut self.clock,
             takes_entries: !self.disk_health.is_out(),
-            rejection: growth_rejection(self.memory.is_full() && !self.memory.can_evict(), &self.disk_health),
-            awaits_eviction: self.memory.is_full() && self.memory.can_evict(),
+            is_disk_low: self.disk_health.is_low(),
+            memory: &mut self.memory,
+            conflict_records: &mut self.conflict_records,
             log: &mut self.log,
             outbox: &mut self.outbox,
             events: &mut self.events,

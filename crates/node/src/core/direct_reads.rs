@@ -157,7 +157,7 @@ impl Core {
         let may_answer = match level {
             Level::Linearizable => group.is_newest_at(if is_stale { self.stepped_at } else { self.now.mono }),
             Level::Sequential => true,
-            Level::Causal | Level::Eventual => self.tentative.overlay(id, read, shard).is_empty(),
+            Level::Causal | Level::Eventual => !self.tentative.has_overlay(id, read, shard),
         };
         if !may_answer || !self.time.is_known_for_logs() || shard.is_locked(read) {
             return None;

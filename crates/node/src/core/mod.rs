@@ -71,6 +71,7 @@ use crate::group::{Group, Logged};
 use crate::io::{Input, Output};
 use crate::mesh::Mesh;
 use crate::planted::Planted;
+use crate::quotas::Quotas;
 use crate::resources::changed_keys::ChangedKeys;
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::Memory;
@@ -89,6 +90,7 @@ use crate::watch::source::Sources;
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use proto::command::Request;
+use proto::conflict_record::ConflictRecord;
 use proto::ids::{ConnectionId, CoreId, GroupId, LogIndex, NodeId, RequestId};
 use proto::key_events::KeyEvents;
 use proto::peer::Message;
@@ -189,6 +191,9 @@ pub struct Core {
     announce_soon: bool,
     memory: Memory,
     eviction: Eviction,
+    quotas: Quotas,
+    /// Records for the conflict file that are not yet in an output.
+    conflict_records: Vec<ConflictRecord>,
     /// Deleted data of groups, snapshots and transfers that is not freed yet.
     remains: LazyFree,
     disk_health: DiskHealth,

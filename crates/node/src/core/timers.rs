@@ -5,6 +5,7 @@ use crate::event::Event;
 use crate::eviction::Eviction;
 use crate::group::Group;
 use crate::io::Output;
+use crate::quotas::{QuotaContext, budget_bytes};
 use proto::ids::GroupId;
 use std::time::Duration;
 
@@ -78,6 +79,10 @@ impl Core {
         if self.eviction.is_on() {
             self.with_eviction(Eviction::tick);
         }
+        let budget_bytes = budget_bytes(&self.config, self.memory.limit_bytes());
+        let (groups, routing, outbox) = (&self.groups, &self.routing, &mut self.outbox);
+        self.quotas.tick(&mut QuotaContext { now, budget_bytes, groups, routing, outbox });
+        self.conflict_records.clear();
         self.check_disk();
         self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
         self.quarantine_diverged();

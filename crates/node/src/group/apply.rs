@@ -34,6 +34,7 @@ impl Group {
             |group: &Group| group.machine.as_shard().map_or(0, |shard| shard.arbitration.superseded());
         let superseded_before = superseded(self);
         self.machine.set_key_events(ctx.key_events);
+        self.machine.follow(ctx.tentative.interest_in(self.id));
         let mut last = self.applied;
         for index in committed {
             let entry = self.replica.0.entries(index..index + 1).next().expect("the range has one entry");
@@ -56,6 +57,7 @@ impl Group {
         self.applied = last;
         let (expired, evicted) = (self.machine.take_expired(), self.machine.take_evicted());
         let dropped_replies = self.machine.take_dropped_replies();
+        ctx.conflict_records.append(&mut self.machine.take_conflict_records());
         if self.led.is_some() {
             ctx.memory.dropped_replies += dropped_replies;
             self.expired_keys += expired;
@@ -71,11 +73,8 @@ impl Group {
     /// Applies one entry of a run, which is used up.
     fn apply_entry(&mut self, place: Place, mut entry: Option<&mut LogEntry>, ctx: &mut GroupContext<'_>) {
         self.applied_count += 1;
-        // An entry with another shard's key counts as one that does not decode. A leader has
-        // checked the keys of its own entries.
-        if self.led != Some(place.term) {
-            entry.take_if(|entry| !self.machine.owns_entry(entry));
-        }
+        // An entry with another shard's key counts as one that does not decode.
+        entry.take_if(|entry| !self.machine.owns_entry(entry));
         if place.offset == 1 {
             reached(Mark::WritesShareEntry);
         }

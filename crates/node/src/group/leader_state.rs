@@ -13,7 +13,6 @@ use crate::group::proposal::{GrowthRejection, Proposal, push_entry, weight};
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
 use crate::small_map::SmallMap;
-use crate::state_machine::dedup::RequestIds;
 use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
 use proto::batch::{BatchId, BatchPart};
@@ -25,8 +24,8 @@ use proto::limits::{
     MAX_BUSY_MS, MAX_QUEUED_EVICTIONS, MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP,
     MAX_WRITE_CHANNEL_WINDOW,
 };
-use proto::log_entry::RequestIdQuota;
 use proto::peer::{ForwardedWrite, RejectedRequest};
+use proto::quota::Quota;
 use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
 use proto::watch::Scope;
@@ -77,10 +76,10 @@ pub struct LeaderState {
     /// shard.
     behind_since: Option<Mono>,
     poison_noted: bool,
-    /// Whether a write with a request ID was queued in this leadership.
-    has_seen_request_id: bool,
-    /// The quota for request IDs that was proposed in this leadership.
-    proposed_quota: Option<RequestIdQuota>,
+    /// Whether a tentative write with a lifetime was queued in this leadership.
+    has_seen_lifetime: bool,
+    /// The time of the quota that this leadership has last proposed to replace.
+    replaced_quota: Option<Timestamp>,
     /// The newest rebuild of each replica that was proposed in this leadership.
     rebuilds: SmallMap<ReplicaId, Rebuild>,
     /// The origins whose closing was proposed in this leadership.
@@ -108,8 +107,8 @@ impl LeaderState {
         self.behind_since = None;
         self.expiring = Expiring::Not;
         self.poison_noted = false;
-        self.has_seen_request_id = false;
-        self.proposed_quota = None;
+        self.has_seen_lifetime = false;
+        self.replaced_quota = None;
         self.rebuilds.clear();
         self.closed.clear();
         self.left.clear();
@@ -142,7 +141,6 @@ impl LeaderState {
         if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
             return response;
         }
-        self.has_seen_request_id |= forward.client.is_some();
         let deadline = now + Duration::from_millis(forward.deadline_ms);
         let proposal = Proposal::Write { forward, deadline, refused };
         self.may_have_legacy_part |= proposal.prepares();
@@ -188,7 +186,7 @@ impl LeaderState {
             return reached(Mark::SubmittedOutOfOrder);
         }
         self.submitted.add(operation.dot);
-        self.has_seen_request_id |= operation.client.is_some();
+        self.has_seen_lifetime |= operation.details.is_some();
         self.push(Proposal::Tentative(operation));
     }
 
@@ -213,6 +211,16 @@ impl LeaderState {
         self.push(Proposal::GcFloor { gc_floor, watermarks });
     }
 
+    /// Proposes the promises of some origins, and that of all hints.
+    pub fn propose_promises(
+        &mut self,
+        promises: Vec<(Origin, Timestamp)>,
+        hints: Timestamp,
+        watermarks: Vec<Watermark>,
+    ) {
+        self.push(Proposal::Promises { promises, hints, watermarks });
+    }
+
     /// Proposes to evict keys, unless too many evictions are queued.
     pub(crate) fn propose_eviction(&mut self, victims: Victims) {
         if self.queued_evictions < MAX_QUEUED_EVICTIONS {
@@ -235,13 +243,17 @@ impl LeaderState {
         }
     }
 
-    /// Proposes a quota ahead of the queued writes, if the shard uses request IDs and lacks it.
-    pub(super) fn propose_quota(&mut self, table: &RequestIds, quota: RequestIdQuota) {
-        let is_needed = self.has_seen_request_id || !table.is_empty();
-        if is_needed && self.proposed_quota.or(table.quota()) != Some(quota) {
-            self.proposed_quota = Some(quota);
-            self.push_front(Proposal::RequestIdQuota(quota));
+    /// Proposes a quota ahead of the queued writes, unless one is already proposed in place of the
+    /// quota of time `since`.
+    pub(crate) fn propose_quota(&mut self, since: Timestamp, quota: Quota, seed: u64) {
+        if self.replaced_quota.replace(since) != Some(since) {
+            self.push_front(Proposal::Quota(quota, seed));
         }
+    }
+
+    /// Whether a queued tentative write needs a quota.
+    pub(super) fn has_seen_lifetime(&self) -> bool {
+        self.has_seen_lifetime
     }
 
     /// Moves the queued evictions ahead of all proposals that can wait.

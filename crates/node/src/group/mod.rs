@@ -62,9 +62,9 @@ use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
 use crate::subscriber_counts::SubscriberCounts;
 use crate::tentative::Tentative;
+use proto::conflict_record::ConflictRecord;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
-use proto::log_entry::RequestIdQuota;
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};
 use proto::script::Interpreter;
 use proto::subscribers::Publication;
@@ -91,8 +91,12 @@ pub struct GroupContext<'a> {
     pub lease: LeaseTerms,
     /// If more keys than this expire together, they are removed a few at a time.
     pub expired_at_once: u32,
-    /// The memory of each shard for request IDs.
-    pub request_id_quota: &'a RequestIdQuota,
+    /// The node's settings.
+    pub config: &'a Config,
+    /// The number of shards.
+    pub shards: usize,
+    /// Records for the conflict file.
+    pub conflict_records: &'a mut Vec<ConflictRecord>,
     /// The effort that this flush has left for large reads.
     pub effort: &'a mut usize,
     /// The memory of all groups, for the memory limit.
@@ -162,6 +166,8 @@ pub struct Group {
     replica: ReplicaBox,
     unpersisted: VecDeque<Unpersisted>,
     durable_hard_state: HardState,
+    /// The commit index that `log_applied` has last logged.
+    logged_applied: LogIndex,
     durable_last: LogIndex,
     /// The last entry that the state machine has applied, and its term.
     applied: (LogIndex, Term),
@@ -223,6 +229,7 @@ impl Group {
             replica: ReplicaBox(replica),
             unpersisted: VecDeque::new(),
             durable_hard_state,
+            logged_applied: LogIndex(0),
             durable_last,
             applied,
             led: None,

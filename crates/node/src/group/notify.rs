@@ -53,7 +53,9 @@ impl Group {
                 ctx.outbox.answer(position.coordinator, message);
             }
             Applied::Batch(progress) => self.batch_progressed(progress, ctx),
-            Applied::Tentative { verdict: Verdict::TooEarly, .. } => self.leader_state.forget_submitted(),
+            Applied::Tentative { verdict: Verdict::TooEarly | Verdict::LacksCopy, .. } => {
+                self.leader_state.forget_submitted()
+            }
             _ => {}
         }
     }

@@ -9,6 +9,7 @@ use crate::group::applied_entry::AppliedEntry;
 use crate::group::snapshot_transfer::WantedSnapshot;
 use crate::group::{Group, GroupContext, Logged};
 use crate::planted::Planted;
+use crate::shared_log::SharedLog;
 use proto::ids::{LogIndex, ReplicaId};
 use proto::log_entry::LogEntry;
 use proto::peer::{ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, SnapshotPoint};
@@ -65,6 +66,22 @@ impl Group {
             self.leader_state.reads.proven(round, index, term, ctx.lease);
         }
         logged
+    }
+
+    /// Logs the applied index as committed, unless the WAL already says so. Usually the commit
+    /// index is logged only with the next entries, so a restart can apply fewer.
+    pub(crate) fn log_applied(&mut self, log: &mut SharedLog) {
+        let commit = self.applied.0;
+        if commit <= self.logged_applied {
+            return;
+        }
+        let newest =
+            self.unpersisted.iter().rev().find_map(|work| work.hard_state).unwrap_or(self.durable_hard_state);
+        let restores = |work: &Unpersisted| work.library.as_ref().is_some_and(|it| it.restore.is_some());
+        if commit > newest.commit && self.restored.is_none() && !self.unpersisted.iter().any(restores) {
+            log.push(Record::HardState { group: self.id, state: HardState { commit, ..newest } });
+            self.logged_applied = commit;
+        }
     }
 
     /// Does the part of the library's work that need not wait. Returns the proven read rounds.

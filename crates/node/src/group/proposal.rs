@@ -12,8 +12,9 @@ use proto::error::Failure;
 use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::ReplicaId;
-use proto::log_entry::{EntryAction, LogEntry, RequestIdQuota};
+use proto::log_entry::{EntryAction, LogEntry};
 use proto::peer::ForwardedWrite;
+use proto::quota::Quota;
 use proto::tentative::{Origin, Watermark};
 use proto::time::Mono;
 use proto::watch::Scope;
@@ -58,8 +59,17 @@ pub enum Proposal {
     Evict(Victims),
     /// Starts or renews the recording of a scope, with the size of the history.
     RecordChanges(Option<Scope>, u64),
-    /// Sets the memory for request IDs.
-    RequestIdQuota(RequestIdQuota),
+    /// Sets the memory for bookkeeping, with the key for the filters' hashes.
+    Quota(Quota, u64),
+    /// Records promises.
+    Promises {
+        /// Those of some origins.
+        promises: Vec<(Origin, Timestamp)>,
+        /// That of all hints.
+        hints: Timestamp,
+        /// The newest watermark of each origin.
+        watermarks: Vec<Watermark>,
+    },
     /// An empty entry, which advances the safe time.
     Empty {
         /// The safe time that is needed.
@@ -118,7 +128,8 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
     match proposal {
         Proposal::Write { forward, .. } => forward.action.weight_bytes(),
         Proposal::Empty { .. } | Proposal::Stepped(_) | Proposal::Expire(_) => 16,
-        Proposal::RequestIdQuota(_) => 48,
+        Proposal::Quota(..) => 48,
+        Proposal::Promises { promises, watermarks, .. } => 32 * (1 + promises.len() + watermarks.len()),
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
         Proposal::Evict(victims) => victims.weight_bytes(),
@@ -168,7 +179,13 @@ pub(super) fn push_entry(
         Proposal::RecordChanges(scope, max_bytes) => {
             LogEntry::RecordChanges { proposed, scope: scope.take(), max_bytes: *max_bytes }
         }
-        &mut Proposal::RequestIdQuota(quota) => LogEntry::RequestIdQuota { proposed, quota },
+        &mut Proposal::Quota(quota, seed) => LogEntry::Quota { proposed, quota, seed },
+        Proposal::Promises { promises, hints, watermarks } => LogEntry::Promises {
+            proposed,
+            promises: take(promises),
+            hints: *hints,
+            watermarks: take(watermarks),
+        },
         &mut Proposal::Expire(most) => LogEntry::Expire { proposed, most },
         Proposal::Metadata(change) => LogEntry::Metadata { proposed, change: take(change) },
         &mut Proposal::Admitted(replica, Rebuild { nonce, data_dir }, base) => {

@@ -4,10 +4,13 @@ use crate::group::admission::{Admission, Admitter};
 use crate::group::leader_state::EncodedBatch;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
+use crate::quotas::{budget_bytes, first_quota};
 use crate::state_machine::ShardMachine;
+use proto::hlc::Timestamp;
 use proto::key_events::KeyEvents;
 use proto::versions::Versions;
 use std::collections::BTreeSet;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 impl Group {
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
@@ -43,8 +46,13 @@ impl Group {
         if self.outcome_due().is_some() {
             self.queue_outcome(ctx.now.mono, self.has_waiters());
         }
-        if let Some(shard) = self.machine.as_shard().filter(|_| ctx.protocol >= Versions::REQUEST_ID_QUOTA) {
-            self.leader_state.propose_quota(&shard.dedup.ids, *ctx.request_id_quota);
+        // An origin may learn of the new protocol before this node does.
+        if self.machine.as_shard().is_some_and(|shard| shard.quota().is_none())
+            && (ctx.protocol >= Versions::QUOTA || self.leader_state.has_seen_lifetime())
+        {
+            let quota = first_quota(budget_bytes(ctx.config, ctx.memory.limit_bytes()), ctx.shards);
+            let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.config.seed);
+            self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.

@@ -15,6 +15,10 @@
 //! While the node can evict keys (`eviction`), a write at the limit waits instead of being
 //! rejected.
 //!
+//! Unresolved tentative writes count as data. On a node without a limit, they have one of their
+//! own. While they are being resolved, a weak write at the limit waits for that, and they cause
+//! hardly any eviction.
+//!
 //! The workers of a node share the margin. Each may have one larger write in flight.
 //!
 //! Groups with a waiting write take turns, so that many small writes cannot starve a large one.
@@ -23,9 +27,11 @@ use crate::small_map::SmallMap;
 use crate::state_machine::growth::{Growth, weigh};
 use bytes::Bytes;
 use proto::ids::{CoreId, GroupId, LogIndex};
-use proto::limits::{MAX_MEMORY_MARGIN_BYTES, MAX_REPLICAS};
+use proto::limits::{MAX_HELD_BYTES, MAX_MEMORY_MARGIN_BYTES, MAX_REPLICAS};
 use proto::ops::Write;
+use proto::time::Mono;
 use std::collections::VecDeque;
+use std::time::Duration;
 use storage::state::{LazyFree, ShardState};
 
 /// If there are more pairs of keys to compare than this, the write waits.
@@ -33,6 +39,9 @@ const MAX_COMPARED: usize = 65_536;
 
 /// A flush frees this many elements of deleted data. That takes less than a millisecond.
 const FREED_PER_FLUSH: usize = 8_192;
+
+/// If no tentative write is resolved for this long, weak writes at the limit are rejected.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Eviction begins at this share of the limit.
 const EVICTION_PERCENT: u64 = 95;
@@ -67,9 +76,15 @@ pub struct EvictionState {
 #[derive(Debug, Default)]
 pub struct Memory {
     limit_bytes: Option<u64>,
-    /// Bytes of the groups' data.
+    /// Bytes of the groups' data and of unresolved tentative writes.
     used_bytes: u64,
-    /// The data size last reported by each of the node's other workers.
+    /// The part of those writes.
+    held_bytes: u64,
+    /// Since when there have been such writes without one being resolved, and whether that is long.
+    unresolved_since: Option<Mono>,
+    is_stalled: bool,
+    /// The data size last reported by each of the node's other workers. Without a limit, they
+    /// report only their unresolved writes.
     elsewhere: SmallMap<CoreId, u64>,
     /// Their sum.
     elsewhere_bytes: u64,
@@ -106,6 +121,61 @@ impl Memory {
     #[inline]
     pub fn is_full(&self) -> bool {
         self.limit_bytes.is_some_and(|limit| self.used_bytes + self.elsewhere_bytes >= limit)
+    }
+
+    /// Changes the count of some unresolved writes.
+    pub(crate) fn count_held(&mut self, before: u64, after: u64) {
+        self.is_new |= after < before;
+        self.held_bytes = (self.held_bytes + after).saturating_sub(before);
+        self.used_bytes = (self.used_bytes + after).saturating_sub(before);
+    }
+
+    /// Starts a recount of the unresolved writes.
+    pub(crate) fn forget_held(&mut self, now: Mono) {
+        self.unresolved_since = (self.held_bytes > 0).then(|| self.unresolved_since.unwrap_or(now));
+        self.is_stalled = self.unresolved_since.is_some_and(|since| now - since >= STALL_TIMEOUT);
+        self.used_bytes = self.used_bytes.saturating_sub(std::mem::take(&mut self.held_bytes));
+    }
+
+    /// Records that tentative writes were resolved.
+    pub(crate) fn note_resolved(&mut self) {
+        (self.unresolved_since, self.is_stalled) = (None, false);
+    }
+
+    /// Whether a client's weak write is rejected. A write that cannot grow the data still needs
+    /// memory until it is resolved, so such writes may use only the margin.
+    pub(crate) fn rejects_weak_write(&self, growth_bytes: Option<u64>) -> bool {
+        let Some(limit) = self.limit_bytes else {
+            return self.held_bytes + self.elsewhere_bytes >= MAX_HELD_BYTES;
+        };
+        let used = self.used_bytes + self.elsewhere_bytes;
+        match growth_bytes {
+            Some(bytes) if self.can_evict() && !self.is_stalled => bytes > limit / 2,
+            Some(bytes) => used >= limit || used + bytes > limit + margin(limit),
+            None => used >= limit + margin(limit) && self.held_bytes >= self.share_of_margin(limit),
+        }
+    }
+
+    /// Whether weak writes that grow the data must wait until keys are evicted or writes are
+    /// resolved.
+    pub(crate) fn delays_weak_writes(&self) -> bool {
+        let (limit, used) = match self.limit_bytes {
+            Some(limit) => (limit, self.used_bytes + self.elsewhere_bytes),
+            None => (MAX_HELD_BYTES, self.held_bytes + self.elsewhere_bytes),
+        };
+        used >= limit && !self.is_stalled && (self.can_evict() || used - self.held_bytes < limit)
+    }
+
+    /// Whether this node stores more unresolved writes of other origins. They must leave room for
+    /// its own clients, and their origins send them again.
+    pub(crate) fn has_room_for_peers(&self) -> bool {
+        match self.limit_bytes {
+            Some(limit) => {
+                self.used_bytes + self.elsewhere_bytes < limit - limit / 8
+                    || self.held_bytes < self.share_of_margin(limit)
+            }
+            None => self.held_bytes + self.elsewhere_bytes < MAX_HELD_BYTES - MAX_HELD_BYTES / 8,
+        }
     }
 
     /// Whether writes may be waiting for eviction.
@@ -163,7 +233,8 @@ impl Memory {
     /// as much at the same time. Far above the limit it is a share of the excess.
     pub(crate) fn bytes_to_evict(&self, chosen_bytes: u64) -> u64 {
         let Some(limit) = self.limit_bytes else { return 0 };
-        let used = (self.used_bytes + self.elsewhere_bytes).saturating_sub(chosen_bytes);
+        let transient = self.held_bytes.saturating_sub(self.share_of_margin(limit) / 2);
+        let used = (self.used_bytes + self.elsewhere_bytes).saturating_sub(chosen_bytes + transient);
         let needed = used + self.wanted_bytes();
         if used < limit - limit / 100 * (100 - EVICTION_PERCENT) && needed <= limit {
             return 0;
@@ -183,7 +254,8 @@ impl Memory {
     /// The bytes of this worker's data, if its siblings need them: near the limit after any change,
     /// and otherwise after a large one.
     pub(crate) fn usage_for_siblings(&mut self) -> Option<u64> {
-        let (limit, used) = (self.limit_bytes?, self.used_bytes);
+        let (limit, used) =
+            self.limit_bytes.map_or((MAX_HELD_BYTES, self.held_bytes), |it| (it, self.used_bytes));
         let is_new = self.reported_bytes.is_none_or(|reported| {
             let is_near =
                 reported.max(used) + self.elsewhere_bytes + self.wanted_bytes() + 2 * margin(limit) >= limit;
@@ -198,7 +270,7 @@ impl Memory {
 
     /// Starts a recount. Waiting groups queue again.
     pub fn begin_count(&mut self) {
-        (self.used_bytes, self.in_flight_bytes, self.eviction.wanted_bytes) = (0, 0, 0);
+        (self.used_bytes, self.in_flight_bytes, self.eviction.wanted_bytes) = (self.held_bytes, 0, 0);
         self.turns.clear();
     }
 
@@ -226,7 +298,9 @@ impl Memory {
     fn room(&mut self, group: GroupId, growth_bytes: u64) -> Room {
         let Some(limit) = self.limit_bytes else { return Room::Available };
         let margin = margin(limit);
-        let used_bytes = self.used_bytes + self.elsewhere_bytes;
+        // A returning node's backlog must not make the others reject writes.
+        let used_bytes =
+            self.used_bytes + self.elsewhere_bytes - self.held_bytes.min(self.share_of_margin(limit));
         if used_bytes >= limit || used_bytes.saturating_add(growth_bytes) > limit + margin {
             if !self.can_evict() || growth_bytes > limit / 2 {
                 self.leave(group);

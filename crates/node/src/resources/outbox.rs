@@ -450,6 +450,12 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Pull { pull, .. } => pull.scope.bytes().len(),
             Message::Pulled { pulled, .. } => pulled.weight_bytes(),
             Message::Accessed { hashes, .. } => hashes.len() * 5,
+            Message::ForwardTentativeSteps { steps, .. } => {
+                steps.iter().map(|step| step.weight_bytes()).sum()
+            }
+            Message::CopiesWanted { dots, .. } => dots.len() * 12,
+            Message::Copies { copies, .. } => copies.iter().map(|(_, copy)| copy.weight_bytes()).sum(),
+            Message::QuotaReport { shards, .. } => shards.len() * 40,
             Message::Usage(usage) => usage.shard_bytes.len() * 12,
             Message::Announce(_)
             | Message::Ping { .. }
@@ -461,6 +467,9 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             | Message::TentativeWanted { .. }
             | Message::TentativeStored { .. }
             | Message::Watermark { .. }
+            | Message::HintPromiseWanted { .. }
+            | Message::HintPromise { .. }
+            | Message::ChangeQuota { .. }
             | Message::GcFloorWanted { .. }
             | Message::GcFloorPromise { .. }
             | Message::HintsTaken { .. }

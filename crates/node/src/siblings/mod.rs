@@ -89,6 +89,7 @@ impl Layout {
             | Message::Waiting { step: WaitingStep::Noted { .. } | WaitingStep::Ready { .. }, .. } => None,
             Message::Announce(_)
             | Message::Usage(_)
+            | Message::QuotaReport { .. }
             | Message::PendingWatermark(_)
             | Message::StateDigests { .. }
             | Message::Links { .. }
@@ -107,6 +108,12 @@ impl Layout {
             | Message::TentativeWanted { group, .. }
             | Message::TentativeStored { group, .. }
             | Message::ProposeTentative { group, .. }
+            | Message::ForwardTentativeSteps { group, .. }
+            | Message::CopiesWanted { group, .. }
+            | Message::Copies { group, .. }
+            | Message::HintPromiseWanted { group, .. }
+            | Message::HintPromise { group, .. }
+            | Message::ChangeQuota { group, .. }
             | Message::GcFloorWanted { group, .. }
             | Message::GcFloorPromise { group, .. }
             | Message::Snapshot { group, .. }

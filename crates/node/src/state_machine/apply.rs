@@ -10,13 +10,14 @@
 use crate::state_machine::types::{
     bitmaps, hashes, keys, lists, selections, sets, sorted_sets, streams, strings,
 };
-use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ops::{
     Flag, HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
 use storage::state::ShardState;
+
+pub(crate) use proto::ops::single_key;
 
 /// The result of a write.
 #[derive(Clone, Debug, PartialEq)]
@@ -96,85 +97,5 @@ pub fn grows(write: &Write) -> bool {
                 | StreamWrite::ReadGroup { no_ack: Flag::Off | Flag::RevisedOff, .. }
                 | StreamWrite::Claim { .. }
         ),
-    }
-}
-
-/// The key of a write of one key; `None` for all others.
-pub(crate) fn single_key(write: &Write) -> Option<&Bytes> {
-    match write {
-        Write::String(write) => match write {
-            StringWrite::Set { key, .. }
-            | StringWrite::Put { key, .. }
-            | StringWrite::GetEx { key, .. }
-            | StringWrite::GetDel { key }
-            | StringWrite::DelIfEq { key, .. }
-            | StringWrite::DelEx { key, .. }
-            | StringWrite::Append { key, .. }
-            | StringWrite::SetRange { key, .. }
-            | StringWrite::IncrBy { key, .. }
-            | StringWrite::IncrByFloat { key, .. } => Some(key),
-            StringWrite::MSet { pairs }
-            | StringWrite::MSetNx { pairs }
-            | StringWrite::MSetEx { pairs, .. } => match &pairs[..] {
-                [(key, _)] => Some(key),
-                _ => None,
-            },
-        },
-        Write::Key(write) => match write {
-            KeyWrite::Delete { key, .. }
-            | KeyWrite::ExpireAfter { key, .. }
-            | KeyWrite::ExpireAt { key, .. }
-            | KeyWrite::Persist { key }
-            | KeyWrite::Restore { key, .. } => Some(key),
-            KeyWrite::Del { keys } => match &keys[..] {
-                [key] => Some(key),
-                _ => None,
-            },
-            KeyWrite::Rename { .. }
-            | KeyWrite::Move { .. }
-            | KeyWrite::Copy { .. }
-            | KeyWrite::Flush
-            | KeyWrite::FlushDatabase { .. } => None,
-        },
-        Write::Set(write) => match write {
-            SetWrite::Add { key, .. } | SetWrite::Remove { key, .. } | SetWrite::Pop { key, .. } => Some(key),
-            SetWrite::Move { .. } | SetWrite::Store { .. } => None,
-        },
-        Write::Hash(write) => match write {
-            HashWrite::Set { key, .. }
-            | HashWrite::SetNx { key, .. }
-            | HashWrite::SetEx { key, .. }
-            | HashWrite::GetEx { key, .. }
-            | HashWrite::GetDel { key, .. }
-            | HashWrite::Expire { key, .. }
-            | HashWrite::Persist { key, .. }
-            | HashWrite::Delete { key, .. }
-            | HashWrite::IncrBy { key, .. }
-            | HashWrite::IncrByFloat { key, .. } => Some(key),
-        },
-        Write::List(write) => match write {
-            ListWrite::Push { key, .. }
-            | ListWrite::Pop { key, .. }
-            | ListWrite::Set { key, .. }
-            | ListWrite::Remove { key, .. }
-            | ListWrite::Trim { key, .. }
-            | ListWrite::Insert { key, .. } => Some(key),
-            ListWrite::MultiPop { .. } | ListWrite::PopFirst { .. } | ListWrite::Move { .. } => None,
-        },
-        Write::SortedSet(write) => match write {
-            SortedSetWrite::Add { key, .. }
-            | SortedSetWrite::Remove { key, .. }
-            | SortedSetWrite::RemoveRange { key, .. }
-            | SortedSetWrite::Pop { key, .. } => Some(key),
-            SortedSetWrite::MultiPop { .. }
-            | SortedSetWrite::PopFirst { .. }
-            | SortedSetWrite::StoreRange { .. }
-            | SortedSetWrite::Store { .. } => None,
-        },
-        Write::Stream(write) => write.key(),
-        Write::Bitmap(write) => {
-            Some(write.keys()).filter(|(_, others)| others.is_empty()).map(|(key, _)| key)
-        }
-        Write::Selection(_) => None,
     }
 }

@@ -21,17 +21,17 @@ impl ShardMachine {
                 continue;
             }
             reached(Mark::KeyEvicted);
-            self.state.remove(key, at);
+            let past = self.state.remove(key, at).map(|item| item.past).unwrap_or_default();
             self.record_removal(key, "evicted");
             self.notify(KeyEvents::EVICTED, "evicted", key);
             if let Some(touched) = &mut self.touched {
                 touched.expired.push(key.clone());
             }
-            evicted.push(Expired { key: key.to_vec(), version: *version, at });
+            evicted.push(Expired { key: key.to_vec(), version: *version, at, past, item: None });
         }
         self.evicted_keys += evicted.len() as u64;
         arbitration::note_expired(&mut self.arbitration, evicted);
-        if let Some(bytes) = victims.max_history_bytes {
+        if let Some(bytes) = victims.max_history_bytes.filter(|_| self.quota().is_none()) {
             self.arbitration.shrink_marks(bytes);
         }
     }

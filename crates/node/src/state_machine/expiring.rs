@@ -2,6 +2,7 @@
 //!
 //! The commands that set an expiry are in `types::expiry` and `types::field_expiry`.
 
+use super::arbitration::KeptValue;
 use super::{ShardMachine, arbitration, written_by};
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
@@ -42,7 +43,7 @@ impl ShardMachine {
     /// Arbitration records a key when its item is removed. That is now, unless very many keys
     /// expire together, and in any case before the entry writes the key.
     fn expire_keys(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
-        let are_left = self.state.overdue_len() > 0;
+        let (are_left, before) = (self.state.overdue_len() > 0, self.state.last());
         self.state.advance(at);
         if self.state.overdue_len() == 0 {
             return;
@@ -65,6 +66,15 @@ impl ShardMachine {
         expired.iter().for_each(|expired| self.notify_expired(&expired.key));
         if let Some(touched) = &mut self.touched {
             touched.expired.extend(expired.iter().map(|expired| Bytes::copy_from_slice(&expired.key)));
+        }
+        if self.followed.wants_expiries() {
+            let kept = |expired: &Expired| {
+                Some((
+                    Bytes::copy_from_slice(&expired.key),
+                    KeptValue::expired(&self.arbitration, expired, before)?,
+                ))
+            };
+            self.followed.expired.extend(expired.iter().filter_map(kept));
         }
         arbitration::note_expired(&mut self.arbitration, expired);
     }

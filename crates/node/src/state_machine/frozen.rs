@@ -3,10 +3,13 @@
 //! `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
 
 use super::StateMachine;
-use super::arbitration::Arbitration;
+use super::arbitration::{Arbitration, LaterParts};
 use super::batch::Batches;
+use super::bookkeeping::AppliedQuota;
 use super::dedup::{DedupTable, StoredQuotaState};
+use super::filter::Filter;
 use super::history::ChangeHistory;
+use super::origin_filters::OriginFilters;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
 use crate::planted::Planted;
@@ -24,14 +27,34 @@ use storage::state::{Item, ShardState, SlotState};
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
-/// values, and the request IDs' quota with their state. Trailing parts that a shard does not use
-/// are omitted, so tables of earlier versions end before them.
+/// values, what the shard has gained with its quota, and its filters. Trailing parts that a shard
+/// does not use are omitted, so tables of earlier versions end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
     dedup: DedupTable,
     arbitration: Arbitration,
     rebuilds: Rebuilds,
+}
+
+impl ShardTables {
+    /// Decodes and adds what a shard has gained with its quota. `None` if it is malformed.
+    fn restore_later_parts(&mut self, bytes: &[u8]) -> Option<(Option<AppliedQuota>, OriginFilters)> {
+        type Stored =
+            (Option<AppliedQuota>, Option<StoredQuotaState>, LaterParts, Option<(OriginFilters, Filter)>);
+        if bytes.is_empty() {
+            return self.dedup.ids.restore(None).then(Default::default);
+        }
+        let Ok((quota @ Some(_), Some(ids), later, Some((mut filters, of_clients)))) =
+            postcard::from_bytes::<Stored>(bytes)
+        else {
+            return None;
+        };
+        (self.dedup.ids.restore(Some((ids, of_clients)))
+            && self.arbitration.restore(later)
+            && filters.restore())
+        .then_some((quota, filters))
+    }
 }
 
 /// The same by reference, for encoding, with the list of origins.
@@ -104,7 +127,7 @@ impl StateMachine {
 
     fn freeze_with(&self, history: Option<&ChangeHistory>, staged: &[Bytes]) -> Frozen {
         let slots = self.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
-        Frozen { slots, tables: self.tables(history, staged), rebuilds: encode(self.rebuilds()) }
+        Frozen { slots, tables: self.tables(history, staged, true), rebuilds: encode(self.rebuilds()) }
     }
 
     /// The history of changes, if any key is watched.
@@ -112,8 +135,8 @@ impl StateMachine {
         self.as_shard()?.history.as_deref()
     }
 
-    /// Everything that is not in slots, encoded.
-    fn tables(&self, history: Option<&ChangeHistory>, staged: &[Bytes]) -> Bytes {
+    /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
+    fn tables(&self, history: Option<&ChangeHistory>, staged: &[Bytes], with_filters: bool) -> Bytes {
         match self {
             StateMachine::Shard(shard) => {
                 let tables = ShardTablesRef {
@@ -123,12 +146,20 @@ impl StateMachine {
                     rebuilds: &shard.rebuilds,
                     origins: &shard.origins,
                 };
-                let quota_state = shard.dedup.ids.stored_quota_state();
                 match (shard.two_phase.is_empty(), shard.batches.is_unused()) {
-                    _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
-                    _ if quota_state.is_some() => {
-                        encode(&(tables, &shard.two_phase, &shard.batches, history, staged, quota_state))
+                    _ if shard.quota.is_some() => {
+                        let lacks_locks = shard.arbitration.planted.is(Planted::LocksNotInSnapshot);
+                        let nothing = (&TwoPhase::default(), &Batches::default());
+                        let locks = if lacks_locks { nothing } else { (&shard.two_phase, &shard.batches) };
+                        let later = (
+                            shard.quota,
+                            shard.dedup.ids.stored_quota_state(),
+                            shard.arbitration.later_parts(),
+                        );
+                        let filters = with_filters.then(|| (&shard.filters, shard.dedup.ids.filter()));
+                        encode(&(tables, locks, history, staged, later, filters))
                     }
+                    _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
                     _ if !staged.is_empty() => {
                         encode(&(tables, &shard.two_phase, &shard.batches, history, staged))
                     }
@@ -178,11 +209,14 @@ impl StateMachine {
                 let Some((mut batches, rest)) = optional::<Batches>(rest) else { return false };
                 let Some((history, rest)) = optional(rest) else { return false };
                 let Some((staged, rest)) = optional::<Vec<Bytes>>(rest) else { return false };
-                let Some((quota_state, _)) = optional::<Option<StoredQuotaState>>(rest) else { return false };
-                if !batches.restore_staged(&staged) || !decoded.dedup.ids.restore(quota_state) {
+                let Some((quota, filters)) = decoded.restore_later_parts(rest) else { return false };
+                if !batches.restore_staged(&staged) {
                     return false;
                 }
                 let mut state = ShardState::new(shard.first, shard.count);
+                if quota.is_some() {
+                    state.record_births();
+                }
                 for (slot, content) in slots {
                     state.replace_slot(slot, content);
                 }
@@ -192,6 +226,8 @@ impl StateMachine {
                 shard.dedup = decoded.dedup;
                 shard.rebuilds = decoded.rebuilds;
                 shard.origins = origins;
+                (shard.quota, shard.filters, shard.written_at) = (quota, filters, decoded.last);
+                shard.followed.since = None;
                 shard.two_phase = two_phase;
                 shard.batches = batches;
                 shard.history = history;
@@ -226,19 +262,29 @@ impl StateMachine {
             shard.state.replace_slot(slot, content);
         }
         shard.state.advance(last);
-        shard.dedup.ids.join(&other.dedup.ids, last);
         shard.arbitration.take_over(&other.arbitration, &own);
+        if let (None, Some(AppliedQuota { quota, .. })) = (shard.quota, other.quota) {
+            shard.set_quota(quota, other.dedup.ids.seed(), last);
+        }
+        shard.dedup.ids.join(&other.dedup.ids, last);
+        shard.enforce_quota();
     }
 
     /// A hash of the whole replicated state. It visits the tables and every slot, which is too
     /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
-        hash.update(&self.tables(None, &[]));
+        hash.update(&self.tables(None, &[], false));
         if let Some(history) = self.history() {
             hash.update(&encode(history.header()));
         }
         if let StateMachine::Shard(shard) = self {
+            if shard.quota.is_some() {
+                let mut summary = Vec::new();
+                shard.filters.summarize(&mut summary);
+                shard.dedup.ids.filter().summarize(&mut summary);
+                hash.update(&encode(&summary));
+            }
             for (slot, digest) in shard.state.touched_slot_digests() {
                 hash.update(&slot.0.to_le_bytes());
                 hash.update(&digest.to_le_bytes());

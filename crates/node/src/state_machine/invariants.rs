@@ -8,6 +8,7 @@ impl ShardMachine {
         self.dedup.check_invariants();
         self.independent_replies.check_invariants();
         self.arbitration.check_invariants();
+        self.check_bookkeeping();
         self.batches.check_invariants(&self.state);
         if let Some(history) = &self.history {
             history.check_invariants(self.state.last());

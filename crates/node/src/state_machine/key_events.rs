@@ -75,6 +75,18 @@ impl ShardMachine {
         if let Some(history) = &mut self.history {
             history.record_write(&self.state, &before, write, None);
         }
+        self.notify_events(before, write, reply, true);
+    }
+
+    /// Emits the keyspace notifications of a write. Only the first write of a weak transaction can
+    /// report its key as new, because `before` is the state before all of them.
+    pub(super) fn notify_events(
+        &mut self,
+        before: Vec<Before>,
+        write: &Write,
+        reply: Option<&Reply>,
+        is_first: bool,
+    ) {
         if !self.notifications.is_enabled() {
             return;
         }
@@ -86,7 +98,7 @@ impl ShardMachine {
             }
             let named = name(write, &key, before, after);
             // Redis deletes the destination of these commands, and then creates it.
-            if before.is_none() || matches!(named, Some((_, "rename_to" | "copy_to"))) {
+            if before.is_none() && is_first || matches!(named, Some((_, "rename_to" | "copy_to"))) {
                 self.notify(KeyEvents::NEW, "new", &key);
             }
             let Some((class, event)) = named else { continue };

@@ -34,7 +34,7 @@ impl StateMachine {
         }
     }
 
-    fn owns_steps(&self, watches: &[Watch], steps: &[Step]) -> bool {
+    pub(crate) fn owns_steps(&self, watches: &[Watch], steps: &[Step]) -> bool {
         watches.iter().all(|watch| self.owns_key(&watch.key))
             && steps.iter().all(|step| match step {
                 Step::Write(write) => self.owns_write(write),
@@ -83,7 +83,7 @@ impl StateMachine {
                 EntryAction::decode_read(read).is_none_or(|read| self.owns_read(&read))
             }
             LogEntry::Write { action, .. } => self.owns_action(action),
-            LogEntry::Tentative { operation, .. } => self.owns_write(&operation.write),
+            LogEntry::Tentative { operation, .. } => operation.writes().all(|write| self.owns_write(write)),
             LogEntry::BatchPrepare { part, .. } => self.owns_part(part),
             LogEntry::Evict { victims, .. } => self.owns_victims(victims),
             LogEntry::Empty { .. }
@@ -100,7 +100,8 @@ impl StateMachine {
             | LogEntry::BatchCommit { .. }
             | LogEntry::BatchOutcome { .. }
             | LogEntry::RecordChanges { .. }
-            | LogEntry::RequestIdQuota { .. } => true,
+            | LogEntry::Quota { .. }
+            | LogEntry::Promises { .. } => true,
         }
     }
 }

@@ -16,11 +16,14 @@ pub(crate) mod access_table;
 pub mod apply;
 pub mod arbitration;
 pub mod batch;
+pub mod bookkeeping;
 mod client_writes;
 pub mod dedup;
 pub mod dump;
 mod evicting;
 mod expiring;
+mod filter;
+pub(crate) mod followed;
 mod frozen;
 pub(crate) mod growth;
 pub(crate) mod history;
@@ -28,6 +31,7 @@ pub(crate) mod history;
 mod invariants;
 mod key_events;
 mod key_ownership;
+pub(crate) mod origin_filters;
 pub mod origins;
 pub mod query;
 pub mod rebuilds;
@@ -50,16 +54,20 @@ use crate::state_machine::history::ChangeHistory;
 use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
+use bookkeeping::AppliedQuota;
 use bytes::Bytes;
 use dedup::IndependentReplies;
+use followed::Followed;
 use metadata::state::{Change, MetadataState};
+use origin_filters::OriginFilters;
+use proto::conflict_record::ConflictRecord;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, NodeId, ReplicaId, Slot};
 use proto::key_events::KeyEvents;
 use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::outcome::Outcome;
 use proto::subscribers::Publication;
-use proto::tentative::{Dot, Dots, Origin};
+use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::two_phase::TransactionId;
 use proto::wire::Reader;
 use std::mem::take;
@@ -155,6 +163,10 @@ pub struct ShardMachine {
     pub rebuilds: Rebuilds,
     /// The origins that may have accepted tentative writes of this shard.
     pub origins: Origins,
+    /// The memory for its bookkeeping, once its log has set one.
+    quota: Option<AppliedQuota>,
+    /// The origins' promises, and the hashes of what it has forgotten since.
+    pub(crate) filters: OriginFilters,
     /// Cross-shard transactions without a sequencer.
     pub two_phase: TwoPhase,
     /// Batches of cross-shard requests.
@@ -163,6 +175,13 @@ pub struct ShardMachine {
     pub(crate) history: Option<Box<ChangeHistory>>,
     /// Which replies of the dedup table had no dots. Not replicated.
     pub(crate) independent_replies: IndependentReplies,
+    /// No client has written after this time. Not replicated.
+    pub(crate) written_at: Timestamp,
+    /// What did not take effect since the last [`StateMachine::take_conflict_records`]. Not
+    /// replicated.
+    conflict_records: Vec<ConflictRecord>,
+    /// What the holder of its unresolved writes must learn. Not replicated.
+    followed: Followed,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
@@ -202,6 +221,11 @@ impl StateMachine {
             arbitration: Arbitration::default(),
             rebuilds: Rebuilds::default(),
             origins: Origins::default(),
+            quota: None,
+            filters: OriginFilters::default(),
+            written_at: Timestamp::ZERO,
+            conflict_records: Vec::new(),
+            followed: Followed::default(),
             two_phase: TwoPhase::default(),
             batches: Batches::default(),
             history: None,
@@ -273,7 +297,7 @@ impl StateMachine {
     /// Like `apply`. It takes the content out of a batch's entry. The state keeps no reference to
     /// the memory of a plain SET.
     #[inline]
-    pub(crate) fn apply_decoded(&mut self, entry: Option<&mut LogEntry>) -> Applied {
+    pub(crate) fn apply_decoded(&mut self, mut entry: Option<&mut LogEntry>) -> Applied {
         let at = self.time_of(entry.as_deref());
         match entry.as_deref() {
             Some(&LogEntry::Rebuilt { replica, nonce, data_dir, .. }) => {
@@ -300,18 +324,32 @@ impl StateMachine {
                 }
                 if let Some(&LogEntry::Stepped { by_ms, .. }) = entry.as_deref() {
                     shard.dedup.ids.keep_longer(by_ms);
+                    shard.filters.keep_longer(by_ms);
+                }
+                if let Some(entry) = entry.as_deref().filter(|_| shard.followed.wants_writes()) {
+                    shard.follow_entry(entry);
+                }
+                if matches!(
+                    entry,
+                    Some(
+                        LogEntry::Write { .. }
+                            | LogEntry::Tentative { .. }
+                            | LogEntry::BatchCommit { .. }
+                            | LogEntry::BatchOutcome { .. }
+                    )
+                ) {
+                    shard.written_at = at;
                 }
                 shard.dedup.ids.age(at);
                 shard.two_phase.age(at);
-                let applied = match entry {
+                let applied = match entry.as_deref_mut() {
                     Some(LogEntry::Write { position, client, action, .. }) => {
                         shard.write(at, *position, client.as_ref(), action)
                     }
-                    Some(LogEntry::Tentative { operation, .. }) => {
-                        let before = shard.before(&operation.write);
-                        let verdict = arbitration::resolve(shard, at, operation);
-                        shard.notify_written(before, &operation.write, None);
-                        Applied::Tentative { dot: operation.dot, at, verdict }
+                    Some(LogEntry::Tentative { operation, .. }) => shard.resolve(at, operation),
+                    Some(LogEntry::Promises { promises, hints, watermarks, .. }) => {
+                        shard.record_promises(promises, *hints, watermarks);
+                        Applied::Quietly
                     }
                     Some(LogEntry::GcFloor { gc_floor, watermarks, .. }) => {
                         shard.arbitration.raise_floor(*gc_floor, watermarks);
@@ -320,6 +358,7 @@ impl StateMachine {
                     Some(&mut LogEntry::Closed { origin, .. }) => {
                         shard.arbitration.close(origin);
                         shard.origins.close(origin);
+                        shard.follow_origins();
                         if shard.arbitration.planted.is(Planted::DedupRowDropped) {
                             shard.dedup.forget_coordinator(CoordinatorId(origin.node.0));
                         }
@@ -343,12 +382,13 @@ impl StateMachine {
                         shard.evict(at, victims);
                         Applied::Quietly
                     }
-                    Some(&mut LogEntry::RequestIdQuota { quota, .. }) => {
-                        shard.dedup.ids.set_quota(quota, at);
+                    Some(&mut LogEntry::Quota { quota, seed, .. }) => {
+                        shard.set_quota(quota, seed, at);
                         Applied::Quietly
                     }
                     Some(&mut LogEntry::Left { origin, since, .. }) => {
                         shard.origins.leave(origin, since);
+                        shard.follow_origins();
                         Applied::Quietly
                     }
                     Some(
@@ -362,7 +402,10 @@ impl StateMachine {
                     )
                     | None => Applied::Quietly,
                 };
-                shard.arbitration.bound_marks();
+                if let Some(entry) = entry.as_deref().filter(|_| shard.followed.wants_writes()) {
+                    shard.follow_result(entry, &applied);
+                }
+                shard.enforce_quota();
                 if shard.arbitration.planted.is(Planted::TombstonesDropped) {
                     shard.arbitration.drop_deletions(&shard.state);
                 }
@@ -390,6 +433,7 @@ impl StateMachine {
             }
             None => shard.origins.list_data_dirs(replica.node(), rebuild.data_dir, &shard.arbitration),
         }
+        shard.follow_origins();
     }
 
     /// The number of keys that have expired since the last call.
@@ -405,6 +449,14 @@ impl StateMachine {
         match self {
             StateMachine::Shard(shard) => shard.dedup.ids.take_dropped_replies(),
             StateMachine::Metadata(_) => 0,
+        }
+    }
+
+    /// Takes the records of what has not taken effect since the last call.
+    pub fn take_conflict_records(&mut self) -> Vec<ConflictRecord> {
+        match self {
+            StateMachine::Shard(shard) => take(&mut shard.conflict_records),
+            StateMachine::Metadata(_) => Vec::new(),
         }
     }
 
@@ -480,6 +532,8 @@ impl StateMachine {
             StateMachine::Shard(shard) => {
                 shard.state.bytes()
                     + shard.arbitration.bytes()
+                    + shard.filters.bytes()
+                    + shard.quota.map_or(0, |_| shard.dedup.ids.bytes())
                     + shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
                     + shard.history.as_deref().map_or(0, ChangeHistory::bytes)
             }
@@ -505,6 +559,17 @@ impl StateMachine {
 }
 
 impl ShardMachine {
+    /// Resolves a tentative write, and emits its keyspace notifications.
+    fn resolve(&mut self, at: Timestamp, operation: &Operation) -> Applied {
+        self.keep_departed_ids();
+        let before = self.before(&operation.write);
+        let later: Vec<_> = operation.writes().skip(1).map(|write| (self.before(write), write)).collect();
+        let verdict = arbitration::resolve(self, at, operation);
+        self.notify_written(before, &operation.write, None);
+        later.into_iter().for_each(|(before, write)| self.notify_events(before, write, None, false));
+        Applied::Tentative { dot: operation.dot, at, verdict }
+    }
+
     /// The time by which this origin was listed. `None` if it is not listed and so accepts no
     /// writes of this shard.
     pub(crate) fn listed_by(&self, origin: Origin) -> Option<Timestamp> {

@@ -15,7 +15,7 @@ use crate::state_machine::types::{
 };
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::ops::{HashRead, KeyRead, ListRead, Read, SelectionRead, SetRead, SortedSetRead, StringRead};
+use proto::ops::{KeyRead, Read, ReadScope, StringRead, scope_of};
 use proto::outcome::Lookups;
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -156,93 +156,5 @@ pub fn needs_empty_entry(state: &ShardState, now_ms: u64, read: &Read) -> bool {
         ReadScope::Keys(keys) => keys.iter().any(due),
         ReadScope::Pair(first, second) => due(first) || due(second),
         ReadScope::KeySpace => true,
-    }
-}
-
-/// The part of the state that a read accesses.
-enum ReadScope<'a> {
-    Keys(&'a [Bytes]),
-    Pair(&'a Bytes, &'a Bytes),
-    KeySpace,
-}
-
-fn scope_of(read: &Read) -> ReadScope<'_> {
-    let one = |key| ReadScope::Keys(std::slice::from_ref(key));
-    match read {
-        Read::String(read) => match read {
-            StringRead::Get { key }
-            | StringRead::StrLen { key }
-            | StringRead::Digest { key }
-            | StringRead::GetRange { key, .. } => one(key),
-            StringRead::MGet { keys } => ReadScope::Keys(keys),
-            StringRead::Lcs { first, second, .. } => ReadScope::Pair(first, second),
-        },
-        Read::Key(read) => match read {
-            KeyRead::Exists { keys } | KeyRead::Versions { keys } | KeyRead::Items { keys, .. } => {
-                ReadScope::Keys(keys)
-            }
-            KeyRead::Type { key }
-            | KeyRead::Ttl { key, .. }
-            | KeyRead::Object { key, .. }
-            | KeyRead::RevisedEncoding { key }
-            | KeyRead::MemoryUsage { key }
-            | KeyRead::Conflicts { key } => one(key),
-            KeyRead::Count
-            | KeyRead::Keys { .. }
-            | KeyRead::Scan { .. }
-            | KeyRead::RandomKey { .. }
-            | KeyRead::CountInSlot { .. }
-            | KeyRead::KeysInSlot { .. }
-            | KeyRead::Database { .. } => ReadScope::KeySpace,
-        },
-        Read::Set(read) => match read {
-            SetRead::Members { key }
-            | SetRead::IsMember { key, .. }
-            | SetRead::AreMembers { key, .. }
-            | SetRead::Card { key }
-            | SetRead::RandomMember { key, .. }
-            | SetRead::Scan { key, .. } => one(key),
-            SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
-        },
-        Read::Hash(read) => match read {
-            HashRead::Get { key, .. }
-            | HashRead::MGet { key, .. }
-            | HashRead::GetAll { key }
-            | HashRead::Keys { key }
-            | HashRead::Values { key }
-            | HashRead::Len { key }
-            | HashRead::Exists { key, .. }
-            | HashRead::StrLen { key, .. }
-            | HashRead::Scan { key, .. }
-            | HashRead::ScanNames { key, .. }
-            | HashRead::Ttl { key, .. }
-            | HashRead::RandomField { key, .. } => one(key),
-        },
-        Read::List(read) => match read {
-            ListRead::Range { key, .. }
-            | ListRead::Len { key }
-            | ListRead::Index { key, .. }
-            | ListRead::Position { key, .. } => one(key),
-        },
-        Read::SortedSet(read) => match read {
-            SortedSetRead::Score { key, .. }
-            | SortedSetRead::Scores { key, .. }
-            | SortedSetRead::Card { key }
-            | SortedSetRead::Count { key, .. }
-            | SortedSetRead::Range { key, .. }
-            | SortedSetRead::Rank { key, .. }
-            | SortedSetRead::Scan { key, .. }
-            | SortedSetRead::RevisedScan { key, .. }
-            | SortedSetRead::RandomMember { key, .. } => one(key),
-            SortedSetRead::Combine { combination, .. } => ReadScope::Keys(&combination.keys),
-            SortedSetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
-        },
-        Read::Stream(read) => ReadScope::Keys(read.keys()),
-        Read::Bitmap(read) => ReadScope::Keys(read.keys()),
-        // The elements may name any key.
-        Read::Selection(SelectionRead::Sorted { query, .. }) if query.reads_other_keys() => {
-            ReadScope::KeySpace
-        }
-        Read::Selection(read) => one(read.key()),
     }
 }

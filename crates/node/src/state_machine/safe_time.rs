@@ -28,6 +28,11 @@ impl ShardMachine {
         self.safe_time_if(|locks| locks.cover(keys_of_write(write)))
     }
 
+    /// The safe time of one key.
+    pub(crate) fn safe_time_for_key(&self, key: &Bytes) -> Timestamp {
+        self.safe_time_if(|locks| locks.cover(Some([key])))
+    }
+
     /// The safe time of the keys of a watch.
     pub(crate) fn safe_time_for_watch(&self, scope: &Scope) -> Timestamp {
         self.safe_time_if(|locks| {

@@ -16,6 +16,9 @@
 //! guarantees, it is also accepted as a further attempt. That has no effect, but its copies are
 //! counted.
 
+use super::drafts::Draft;
+use super::estimates::combine_replies;
+use super::weak_action::WeakAction;
 use super::weak_requests::{MissingDependency, Weak, WeakRequest, not_taken};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
@@ -24,11 +27,10 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::single_key;
-use crate::state_machine::arbitration::{overlay, strong_time};
-use proto::error::{ErrorKind, Failure};
+use crate::state_machine::arbitration::strong_time;
+use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
-use proto::limits::MAX_HELD_OF_KEY;
 use proto::ops::{WeakSemantics, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::peer::RejectReason;
@@ -36,6 +38,7 @@ use proto::reply::Reply;
 use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Operation};
+use proto::versions::Versions;
 use proto::wire::SharedOperation;
 
 /// Why the origin does not accept a write.
@@ -60,8 +63,10 @@ impl From<Failure> for NotAccepted {
     }
 }
 
-/// The reply to a write, sent once the write is durable.
-struct Estimate {
+/// A write that the origin will accept. Its reply is sent once it is durable.
+struct Accepted {
+    /// What is logged, for each key that needs anything.
+    drafts: Vec<Draft>,
     /// The writer's session, with everything that the write has seen.
     session: Option<Session>,
     reply: Reply,
@@ -78,15 +83,12 @@ impl Tentative {
         id: GroupId,
         request: &mut WeakRequest,
     ) -> Result<(), MissingDependency> {
-        let looked_at = self.check(ctx, id, request).and_then(|(writes, stored)| {
-            let estimate = match stored {
-                Some(stored) => stored,
-                None => self.estimate(ctx, id, request, &writes)?,
-            };
-            Ok((writes, estimate))
+        let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
+            Some(stored) => Ok(stored),
+            None => self.estimate(ctx, id, request, parts),
         });
         match looked_at {
-            Ok((writes, estimate)) => self.append_writes(ctx, id, request, writes, estimate),
+            Ok(accepted) => self.append_writes(ctx, id, request, accepted),
             Err(NotAccepted::Lacks(lack)) => return Err(lack),
             Err(NotAccepted::Rejected(outcome)) => reject(ctx, request, outcome),
             Err(NotAccepted::Over) => {}
@@ -94,18 +96,18 @@ impl Tentative {
         Ok(())
     }
 
-    /// Checks whether this origin may accept a write now. Returns the resulting tentative writes,
+    /// Checks whether this origin may accept a write now. Returns its parts,
     /// one per key, and the stored reply if the request was applied before.
     fn check(
         &self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &WeakRequest,
-    ) -> Result<(Vec<Write>, Option<Estimate>), NotAccepted> {
+    ) -> Result<(Vec<WeakAction>, Option<Accepted>), NotAccepted> {
         let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get(&id)) else {
             return Err(NotAccepted::Over);
         };
-        let Weak::Write { write, client, required_replicas } = &request.what else {
+        let Weak::Write { action, client, required_replicas } = &request.what else {
             return Err(NotAccepted::Over);
         };
         let is_listed = machine.listed_by(self.origin).is_some();
@@ -126,32 +128,28 @@ impl Tentative {
                 session
                     .iter_mut()
                     .for_each(|session| session.see(certificate.version.max(certificate.as_of)));
-                Some(Estimate { session, reply, version: certificate.version })
+                let drafts = match action {
+                    WeakAction::Command(write) if ctx.routing.protocol() < Versions::LIFETIMES => {
+                        let writes = write.clone().into_tentative(ctx.now.wall_ms).unwrap_or_default();
+                        writes.into_iter().map(|write| Draft { write, details: Default::default() }).collect()
+                    }
+                    _ => action.key().map(Draft::of_repeat).into_iter().collect(),
+                };
+                Some(Accepted { drafts, session, reply, version: certificate.version })
             }
             Some(known) => return Err(NotAccepted::Rejected(known)),
             None => None,
         };
-        // The errors below say that nothing was applied, which is not true of a repeated request.
-        let has_room = |write| ctx.rejection_of(write).is_none() && shard.holdings.has_room();
-        let held_of_key = || {
-            shard.holdings.of_keys(single_key(write), machine.arbitration.marks(), Some(self.origin)).len()
+        if let Some(rejection) = ctx.rejection_of(action) {
+            // The usual error says that nothing was applied, which is not true of a repeated
+            // request.
+            return Err(if stored.is_some() { Failure::unknown() } else { rejection.failure() }.into());
+        }
+        let parts = action.split(ctx.now_ms(machine), client.is_some(), ctx.routing.protocol())?;
+        let is_ours = |part: &WeakAction| {
+            part.key().is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id)
         };
-        if stored.is_some() && (!has_room(write) || held_of_key() >= MAX_HELD_OF_KEY) {
-            return Err(Failure::unknown().into());
-        }
-        if let Some(rejection) = ctx.rejection_of(write) {
-            return Err(rejection.failure().into());
-        }
-        if !shard.holdings.has_room() {
-            return Err(shard_is_full().into());
-        }
-        let writes = write.clone().into_tentative(ctx.now.wall_ms).ok_or_else(needs_strong_level)?;
-        if client.is_some() && writes.len() > 1 {
-            return Err(request_id_needs_one_key().into());
-        }
-        let is_ours =
-            |write| single_key(write).is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id);
-        if !writes.iter().all(is_ours) {
+        if !parts.iter().all(is_ours) {
             let why = format!("it forwarded a write to group {id} with keys of another shard");
             ctx.events.push(Event::PeerRejected { node: request.coordinator.node(), why });
             return Err(NotAccepted::Over);
@@ -161,37 +159,38 @@ impl Tentative {
             not_taken(ctx, id, request, RejectReason::Busy);
             return Err(NotAccepted::Over);
         }
-        Ok((writes, stored))
+        Ok((parts, stored))
     }
 
     /// Estimates the reply from the committed state and the unresolved writes.
     fn estimate(
-        &self,
+        &mut self,
         ctx: &TentativeContext<'_>,
         id: GroupId,
         request: &mut WeakRequest,
-        writes: &[Write],
-    ) -> Result<Estimate, NotAccepted> {
-        let Some(machine) = ctx.groups.shard(id) else { return Err(NotAccepted::Over) };
+        parts: Vec<WeakAction>,
+    ) -> Result<Accepted, NotAccepted> {
+        let (Some(machine), Weak::Write { client, .. }) = (ctx.groups.shard(id), &request.what) else {
+            return Err(NotAccepted::Over);
+        };
         let mut session = request.session.clone();
-        let mut replies = Vec::with_capacity(writes.len());
-        let mut version = Timestamp::ZERO;
-        for write in writes {
-            let (holdings, marks) = (&self.shards[&id].holdings, machine.arbitration.marks());
-            let mut held = holdings.of_keys(single_key(write), marks, Some(self.origin));
-            if held.len() >= MAX_HELD_OF_KEY {
-                return Err(key_is_full().into());
-            }
-            // Only one attempt of a write takes effect, so the reply must not count earlier ones.
-            if let Weak::Write { client: client @ Some(_), .. } = &request.what {
-                held.retain(|operation| operation.client != *client);
-            }
-            let mut estimate = overlay::estimate(machine, &held, write);
-            if let Some(session) = session.as_mut().filter(|_| write.reply_depends_on_state()) {
+        let (mut replies, mut drafts, mut version) =
+            (Vec::with_capacity(parts.len()), Vec::new(), Timestamp::ZERO);
+        for part in parts {
+            let (Some(key), Some(shard)) = (part.key().cloned(), self.shards.get_mut(&id)) else {
+                return Err(NotAccepted::Over);
+            };
+            let reads = part.reply_depends_on_state();
+            let (overlays, source) = shard.views(ctx, machine, self.origin);
+            let mut estimate = overlays.estimate(source, &key, part, client.as_ref())?;
+            if let Some(session) = session.as_mut().filter(|_| reads) {
+                if estimate.lacks_copy {
+                    return Err(MissingDependency::Operations.into());
+                }
                 // This origin's earlier writes count even if they are not durable yet, because the
                 // reply is sent only after they are.
                 let own = Dot { origin: self.origin, number: self.newest };
-                let safe = Some(machine.safe_time_for_write(write));
+                let safe = Some(machine.safe_time_for_key(&key));
                 self.check_dependencies(id, machine, own, safe, &mut estimate.seen, &mut estimate.dots)?;
                 session.see(estimate.seen);
                 session.dots.join(&estimate.dots);
@@ -201,13 +200,14 @@ impl Tentative {
                 let certificate = certificate(ctx, machine, estimate.version);
                 return Err(NotAccepted::Rejected(Outcome::Done { reply: estimate.reply, certificate }));
             }
-            if let Some(session) = &mut session {
-                session.see(hidden_strong_time(machine, write));
+            if let (Some(session), Some(draft)) = (&mut session, &estimate.draft) {
+                session.see(hidden_strong_time(machine, draft));
             }
             version = version.max(estimate.version);
             replies.push(estimate.reply);
+            drafts.extend(estimate.draft);
         }
-        Ok(Estimate { session, reply: combine_replies(replies), version })
+        Ok(Accepted { drafts, session, reply: combine_replies(replies), version })
     }
 
     /// Numbers the writes and appends them to the journal. The reply waits until they are durable.
@@ -216,15 +216,17 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &WeakRequest,
-        writes: Vec<Write>,
-        estimate: Estimate,
+        accepted: Accepted,
     ) {
+        let Accepted { drafts, mut session, reply, version } = accepted;
+        if !drafts.is_empty() {
+            ctx.log_applied(id);
+        }
         let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get_mut(&id)) else {
             return impossible();
         };
         let Weak::Write { client, required_replicas, .. } = &request.what else { return impossible() };
         let (origin, marks) = (self.origin, machine.arbitration.marks());
-        let Estimate { mut session, reply, version } = estimate;
         // Readers of this write, and later requests in its session, need a state that lists its
         // origin.
         let is_seen = !ctx.config.planted.is(Planted::ListingUnseen);
@@ -233,8 +235,8 @@ impl Tentative {
             session.see(listed);
         }
         let mut last = None;
-        for write in writes {
-            let seen = hidden_strong_time(machine, &write).max(listed);
+        for draft in drafts {
+            let seen = hidden_strong_time(machine, &draft).max(listed);
             self.newest = self.layout.number_after(self.newest);
             let dot = Dot { origin, number: self.newest };
             let mut operation = SharedOperation::from(Operation {
@@ -246,7 +248,8 @@ impl Tentative {
                 dep_hlc: session.as_ref().map_or(seen, |session| session.hlc.max(seen)),
                 dots: session.as_ref().map(|session| session.dots.clone()).unwrap_or_default(),
                 client: client.clone(),
-                write,
+                details: (ctx.routing.protocol() >= Versions::LIFETIMES).then(|| Box::new(draft.details)),
+                write: draft.write,
             });
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
@@ -260,13 +263,16 @@ impl Tentative {
             }
             last = Some(dot);
         }
+        shard.count(ctx.memory, ctx.config.planted);
         let outcome = Outcome::Done { reply, certificate: certificate(ctx, machine, version) };
         let answer = answer(request.incarnation, request.id, outcome, session.unwrap_or_default(), last);
         let coordinator = request.coordinator;
         if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {
             return ctx.outbox.answer(coordinator, answer);
         }
-        let (at, number, required_replicas) = (self.journal.newest(), self.newest, *required_replicas);
+        // A command that logs nothing still waits for the writes that its reply shows.
+        let required_replicas = if last.is_some() { *required_replicas } else { 1 };
+        let (at, number) = (self.journal.newest(), self.newest);
         self.pending_replies.push_back(PendingReply {
             at,
             group: id,
@@ -276,6 +282,9 @@ impl Tentative {
             coordinator,
             answer,
         });
+        if at <= self.journal.durable() {
+            self.send_ready_replies(ctx);
+        }
     }
 }
 
@@ -295,41 +304,11 @@ fn certificate(ctx: &TentativeContext<'_>, machine: &ShardMachine, version: Time
 }
 
 /// The newest strong write that this write hides and could lose to. The writer's session joins it.
-fn hidden_strong_time(machine: &ShardMachine, write: &Write) -> Timestamp {
-    match (single_key(write), write.weak_semantics()) {
-        (Some(key), Some(WeakSemantics::Assigns | WeakSemantics::AssignsElements(_))) => {
-            strong_time(machine, key)
-        }
-        _ => Timestamp::ZERO,
-    }
-}
-
-fn shard_is_full() -> Failure {
-    let why = "this node has reached its limit of unresolved tentative writes for the shard; nothing was applied: retry when the other nodes are reachable (see `quartet status`)";
-    Failure::new(ErrorKind::Retry, why)
-}
-
-/// If several writes shared a request ID, all but the first would count as duplicates.
-pub(super) fn request_id_needs_one_key() -> Failure {
-    let why = "a causal or eventual write with a request ID must have a single key; nothing was applied: write the keys separately";
-    Failure::new(ErrorKind::Invalid, why)
-}
-
-pub(super) fn needs_strong_level() -> Failure {
-    let why = "this command's result must be determined by the shard's Raft log; nothing was applied: use linearizable or sequential";
-    Failure::new(ErrorKind::Level, why)
-}
-
-pub(super) fn key_is_full() -> Failure {
-    let why = "this node has reached its limit of unresolved tentative writes for the key; nothing was applied: retry when the other nodes are reachable (see `quartet status`)";
-    Failure::new(ErrorKind::Retry, why)
-}
-
-/// Combines the replies of a command that was split into several writes: OK, or their sum.
-pub(super) fn combine_replies(mut replies: Vec<Reply>) -> Reply {
-    if replies.len() == 1 {
-        return replies.remove(0);
-    }
-    let sum: i64 = replies.iter().map(|reply| if let Reply::Int(number) = reply { *number } else { 0 }).sum();
-    if replies.contains(&Reply::OK) { Reply::OK } else { Reply::Int(sum) }
+fn hidden_strong_time(machine: &ShardMachine, draft: &Draft) -> Timestamp {
+    let hides = |write: &Write| {
+        !write.is_effect() && !matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_)))
+    };
+    let hidden = single_key(&draft.write)
+        .filter(|_| hides(&draft.write) || draft.details.later_writes.iter().any(hides));
+    hidden.map_or(Timestamp::ZERO, |key| strong_time(machine, key))
 }

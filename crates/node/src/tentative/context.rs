@@ -6,6 +6,7 @@
 //!
 //! The coordinator is not included. The core passes new watermarks to it after the call.
 
+use super::weak_action::WeakAction;
 use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
@@ -17,14 +18,15 @@ use crate::group::leader_state::LeaderState;
 use crate::group::proposal::GrowthRejection;
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshots::Snapshots;
+use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::apply::grows;
+use crate::state_machine::followed::Followed;
 use metadata::routing::Routing;
+use proto::conflict_record::ConflictRecord;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
-use proto::ops::Write;
 use proto::tentative::Watermark;
 use proto::time::Now;
 
@@ -40,10 +42,12 @@ pub(crate) struct TentativeContext<'a> {
     pub(crate) clock: &'a mut Clock,
     /// Whether the log has room for more than votes.
     pub(crate) takes_entries: bool,
-    /// Why writes that grow the data are rejected, if they are.
-    pub(crate) rejection: Option<GrowthRejection>,
-    /// Whether writes that grow the data must wait until keys are evicted.
-    pub(crate) awaits_eviction: bool,
+    /// Whether the disk is too full for writes that grow the data.
+    pub(crate) is_disk_low: bool,
+    /// The node's memory, in which unresolved writes count as data.
+    pub(crate) memory: &'a mut Memory,
+    /// Records for the conflict file.
+    pub(crate) conflict_records: &'a mut Vec<ConflictRecord>,
     /// The log that all groups of this node share. The tentative journal is part of it.
     pub(crate) log: &'a mut SharedLog,
     /// Messages to send, also to this node itself.
@@ -65,9 +69,30 @@ pub(crate) struct TentativeContext<'a> {
 }
 
 impl TentativeContext<'_> {
-    /// Why this write must be rejected for lack of space, if it must.
-    pub(super) fn rejection_of(&self, write: &Write) -> Option<GrowthRejection> {
-        self.rejection.filter(|_| !self.takes_entries || grows(write))
+    /// Why a client's write must be rejected for lack of space, if it must.
+    pub(super) fn rejection_of(&self, action: &WeakAction) -> Option<GrowthRejection> {
+        let growth_bytes = action.growth_bytes();
+        if action.writes().next().is_none() {
+            None
+        } else if self.memory.rejects_weak_write(growth_bytes) {
+            Some(GrowthRejection::ForMemory)
+        } else {
+            (!self.takes_entries || self.is_disk_low && growth_bytes.is_some())
+                .then_some(GrowthRejection::ForDisk)
+        }
+    }
+
+    /// This node's clock in milliseconds, no earlier than the last entry of this state.
+    pub(super) fn now_ms(&self, machine: &ShardMachine) -> u64 {
+        self.clock.peek(self.now.wall_ms).max(machine.state.last()).wall_ms()
+    }
+
+    /// Logs how far a shard is applied, so that a restart does not go back before what this origin
+    /// has seen or promised.
+    pub(super) fn log_applied(&mut self, id: GroupId) {
+        if let Some(group) = self.groups.0.get_mut(&id) {
+            group.log_applied(self.log);
+        }
     }
 
     /// Requests that the safe time of a shard that this node leads advance to `at`, for local
@@ -89,6 +114,11 @@ impl Groups<'_> {
     /// The state of a shard that this node replicates.
     pub(super) fn shard(&self, id: GroupId) -> Option<&ShardMachine> {
         self.0.get(&id)?.machine.as_shard()
+    }
+
+    /// Takes what a shard has recorded for the holder of its unresolved writes.
+    pub(super) fn take_followed(&mut self, id: GroupId) -> Followed {
+        self.0.get_mut(&id).map(|group| group.machine.take_followed()).unwrap_or_default()
     }
 
     /// The states of all shards that this node replicates.

@@ -1,16 +1,17 @@
 //! Collects the gc floor: the time up to which a shard may forget deletions, because every write
 //! that can still arrive has seen them.
 //!
-//! While its shard keeps deletions or winners, a leader requests a promise from every listed
-//! origin. An origin promises its safe time, or the lowest `seen` of its unresolved writes if that
-//! is lower. It appends the promise to its journal before sending it. From then on it accepts no
-//! write while its safe time is below the promise, which can happen after a restart. The lowest
-//! promise goes into the log, with the newest watermark of each origin.
+//! While its shard keeps deletions or winners, or its clients write, a leader requests a promise
+//! from every listed origin. An origin promises its safe time, or the lowest `seen` of its
+//! unresolved writes if that is lower. It appends the promise to its journal before sending it.
+//! From then on it accepts no write while its safe time is below the promise. The promises go into
+//! the log, with the newest watermark of each origin, and the lowest is the gc floor.
 //!
 //! An origin that cannot reply holds back the gc floor until it is closed. This includes the origin
-//! of a lost data directory, because other nodes may hold its unresolved writes. Histories are
-//! still bounded: beyond `MAX_MARKS`, the state machine drops the oldest and raises the gc floor
-//! itself (`state_machine::arbitration`).
+//! of a lost data directory, because other nodes may hold its unresolved writes. The others'
+//! promises are still logged, so that only its own filters grow (`state_machine::origin_filters`).
+//!
+//! Until a shard has a quota, its log gets only the lowest promise, and only when all have replied.
 
 use super::journal::JournalEntry;
 use super::{Pending, Shard, Tentative, TentativeContext};
@@ -18,11 +19,16 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::resend_timer::ResendTimer;
 use crate::small_map::SmallMap;
+use crate::state_machine::ShardMachine;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{Origin, Watermark};
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The time between two requests while they cannot raise the gc floor past a history.
+const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The promises that a leader collects.
 #[derive(Debug, Default)]
@@ -42,12 +48,24 @@ impl Tentative {
         let now = ctx.now.mono;
         let Some((machine, _)) = ctx.groups.led(id) else { return };
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
-        let interval =
-            ctx.config.safe_time_interval.max(ctx.outbox.round_trips().commit_timeout(ctx.outbox.me()));
-        if !machine.arbitration.wants_floor() || !shard.gc_floor.query.poll(now, interval) {
+        let is_heard = |origin: Origin| ctx.outbox.may_hand_to(origin.node);
+        let wants_floor = machine.arbitration.wants_floor();
+        let lags = |(origin, promise)| promise < machine.written_at && is_heard(origin);
+        if !wants_floor && !machine.filters.promises().any(lags) {
             return;
         }
-        shard.gc_floor.promises.clear();
+        let is_urgent = wants_floor && (machine.quota().is_none() || machine.origins.iter().all(is_heard));
+        let interval = if is_urgent { ctx.config.safe_time_interval } else { SLOW_INTERVAL };
+        if !shard
+            .gc_floor
+            .query
+            .poll(now, interval.max(ctx.outbox.round_trips().commit_timeout(ctx.outbox.me())))
+        {
+            return;
+        }
+        // Some origin did not reply to the last request.
+        self.propose_promises(ctx, id);
+        let Some((machine, _)) = ctx.groups.led(id) else { return };
         let nodes: BTreeSet<NodeId> = machine.origins.iter().map(|origin| origin.node).collect();
         for node in nodes {
             ctx.outbox.send(node, Message::GcFloorWanted { group: id });
@@ -80,6 +98,7 @@ impl Tentative {
             return;
         }
         holdings.promised = promise;
+        ctx.log_applied(id);
         let at = self.journal.push(ctx.log, &JournalEntry::Promise(id, promise));
         self.pending.push_back((at, Pending::Promise(id, promise)));
     }
@@ -110,6 +129,14 @@ impl Tentative {
             return;
         }
         shard.gc_floor.promises.insert(origin, gc_floor);
+        if machine.quota().is_some() {
+            let has_replied =
+                |it: Origin| shard.gc_floor.promises.contains_key(&it) || !ctx.outbox.may_hand_to(it.node);
+            if machine.origins.iter().all(has_replied) {
+                self.propose_promises(ctx, id);
+            }
+            return;
+        }
         let promised = |origin| shard.gc_floor.promises.get(&origin).copied();
         let of_replicas = ctx.config.planted.is(Planted::FloorOfReplicas);
         let is_newest = |origin: &Origin| {
@@ -130,4 +157,38 @@ impl Tentative {
             ctx.dirty.insert(id);
         }
     }
+
+    /// Ends a round of requests. In a shard with a quota, proposes its promises if they are of any
+    /// use.
+    fn propose_promises(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        let (Some((machine, leader_state)), Some(shard)) = (ctx.groups.led(id), self.shards.get_mut(&id))
+        else {
+            return;
+        };
+        let promises: Vec<_> = std::mem::take(&mut shard.gc_floor.promises).into_iter().collect();
+        if promises.is_empty() || machine.quota().is_none() {
+            return;
+        }
+        let watermarks: Vec<Watermark> = self.watermarks.newest().collect();
+        let folded = watermarks.iter().map(|watermark| watermark.number).sum();
+        // The entry itself advances the shard's time, and with it the next promises. Without these
+        // conditions, a shard would never become idle.
+        if passes_write(machine, &promises)
+            || machine.arbitration.would_forget(machine.floor_with(&promises))
+            || machine.arbitration.wants_floor()
+                && folded != shard.gc_floor.folded
+                && machine.arbitration.has_dots()
+        {
+            shard.gc_floor.folded = folded;
+            reached(Mark::FloorProposed);
+            leader_state.propose_promises(promises, shard.hint_promises.lowest(ctx.routing), watermarks);
+            ctx.dirty.insert(id);
+        }
+    }
+}
+
+/// Whether one of these promises advances a recorded one that is older than a client's write.
+fn passes_write(machine: &ShardMachine, promises: &[(Origin, Timestamp)]) -> bool {
+    let mut older = machine.filters.promises().filter(|(_, recorded)| *recorded < machine.written_at);
+    older.any(|(origin, recorded)| promises.iter().any(|(of, promise)| *of == origin && *promise > recorded))
 }

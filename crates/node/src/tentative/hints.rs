@@ -21,39 +21,43 @@
 //! `coordinator::tentative` determines when a write becomes a hint. A write that a replica may have
 //! never becomes one.
 
-use super::accept::{combine_replies, key_is_full, needs_strong_level, reject, request_id_needs_one_key};
+use super::accept::reject;
+use super::drafts::Draft;
+use super::estimates::combine_replies;
 use super::journal::{Journal, JournalEntry};
+use super::kept_values::KeptValues;
+use super::overlays::{Overlays, Source};
 use super::replicate::{LAST_NUMBER, invalid_write_message, is_valid};
 use super::unresolved::Unresolved;
+use super::weak_action::{WeakAction, needs_strong_level};
 use super::weak_requests::{Weak, WeakRequest};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
+use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
 use crate::small_map::SmallMap;
 use crate::state_machine::StateMachine;
-use crate::state_machine::apply::single_key;
-use crate::state_machine::arbitration::overlay;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, Term};
-use proto::limits::{MAX_HELD_OF_KEY, MAX_HINT_BYTES, MAX_HINTS};
 use proto::log_entry::ClientRequestId;
-use proto::ops::Write;
 use proto::outcome::{Certificate, Outcome};
 use proto::peer::Message;
 use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
+use proto::versions::Versions;
 use proto::wire::SharedOperation;
 
 /// The hints of one shard.
 #[derive(Debug, Default)]
 struct ShardHints {
     holdings: Unresolved,
+    overlays: Overlays,
     /// All hints up to this number are resolved.
     resolved_up_to: u64,
     handover: Option<Handover>,
@@ -83,12 +87,14 @@ pub(super) struct Hints {
     shards: SmallMap<GroupId, ShardHints>,
     /// Whether hints wait for room in a send window.
     pub(super) wait_for_room: bool,
+    /// Their memory, as last added to the node's.
+    counted_bytes: u64,
 }
 
 impl Hints {
     /// Creates an empty set of hints for this origin.
     pub(super) fn new(origin: Origin) -> Hints {
-        Hints { origin, newest: 0, shards: SmallMap::new(), wait_for_room: false }
+        Hints { origin, newest: 0, shards: SmallMap::new(), wait_for_room: false, counted_bytes: 0 }
     }
 
     /// Restores a hint from the journal at startup.
@@ -100,6 +106,29 @@ impl Hints {
         }
     }
 
+    /// Call this after the last `recover`.
+    pub(super) fn finish_recovery(&mut self) {
+        self.shards.values_mut().for_each(|hinted| hinted.holdings.finish_recovery());
+    }
+
+    /// When the oldest hint of a shard was accepted.
+    pub(super) fn oldest_time(&self, group: GroupId) -> Option<Timestamp> {
+        Some(self.shards.get(&group)?.holdings.next(self.origin, 0)?.operation.time)
+    }
+
+    /// Updates the node's count of memory after a change here.
+    fn count(&mut self, memory: &mut Memory) {
+        let bytes =
+            self.shards.values().map(|it| it.holdings.memory_bytes() as u64 + it.overlays.bytes()).sum();
+        memory.count_held(std::mem::replace(&mut self.counted_bytes, bytes), bytes);
+    }
+
+    /// The same during a recount.
+    pub(super) fn recount(&mut self, memory: &mut Memory) {
+        self.counted_bytes = 0;
+        self.count(memory);
+    }
+
     /// Records that a shard's hints are resolved up to `number`. Returns whether that number
     /// advanced.
     pub(super) fn mark_resolved(&mut self, group: GroupId, number: u64, journal: &mut Journal) -> bool {
@@ -109,6 +138,7 @@ impl Hints {
             return false;
         }
         hinted.resolved_up_to = number;
+        hinted.overlays.clear();
         let marks: Dots = [Dot { origin: self.origin, number }].into_iter().collect();
         hinted.holdings.prune(&marks).into_iter().for_each(|dot| journal.handed(group, dot));
         true
@@ -129,6 +159,7 @@ impl Hints {
     pub(super) fn durable(&mut self, group: GroupId, dot: Dot) {
         if let Some(hinted) = self.shards.get_mut(&group) {
             hinted.holdings.durable(dot);
+            hinted.holdings.renew(dot);
         }
     }
 
@@ -142,7 +173,7 @@ impl Hints {
         self.shards.values().map(|hinted| hinted.holdings.taken_by(at)).sum()
     }
 
-    /// About how many bytes the hints occupy.
+    /// About how many bytes the hints take in the journal.
     pub(super) fn bytes(&self) -> usize {
         self.shards.values().map(|hinted| hinted.holdings.bytes()).sum()
     }
@@ -153,75 +184,55 @@ impl Hints {
             hinted.handover.take_if(|handover| handover.target == node);
         }
     }
-
-    fn has_room(&self) -> bool {
-        self.len() < MAX_HINTS && self.bytes() < MAX_HINT_BYTES
-    }
 }
 
 impl Tentative {
     /// Stores a local client's write as a hint. This node has no replica of the shard and can reach
     /// none.
     pub(super) fn keep_hint(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, request: &WeakRequest) {
-        let Weak::Write { write, client, .. } = &request.what else { return impossible() };
+        let Weak::Write { action, client, .. } = &request.what else { return impossible() };
         reached(Mark::WriteBecomesHint);
-        let looked_at = self.check_hint(ctx, write, client.as_ref()).map_err(Outcome::Failed);
-        match looked_at.and_then(|writes| Ok((self.estimate_hint(ctx, id, &writes)?, writes))) {
-            Ok((outcome, writes)) => self.append_hints(ctx, id, request, writes, outcome),
+        match self.estimate_hint(ctx, id, action, client.as_ref()) {
+            Ok((outcome, drafts)) => self.append_hints(ctx, id, request, drafts, outcome),
             Err(outcome) => reject(ctx, request, outcome),
         }
-    }
-
-    /// Checks whether this node may hold a write as a hint. Returns the tentative writes that it
-    /// becomes.
-    fn check_hint(
-        &self,
-        ctx: &TentativeContext<'_>,
-        write: &Write,
-        client: Option<&ClientRequestId>,
-    ) -> Result<Vec<Write>, Failure> {
-        if let Some(rejection) = ctx.rejection_of(write) {
-            return Err(rejection.failure());
-        }
-        if !self.hints.has_room() {
-            return Err(no_room());
-        }
-        let writes = write.clone().into_tentative(ctx.now.wall_ms).ok_or_else(needs_strong_level)?;
-        if client.is_some() && writes.len() > 1 {
-            return Err(request_id_needs_one_key());
-        }
-        Ok(writes)
     }
 
     /// Estimates the reply from this node's own hints, its only data for these keys. `Err` if the
     /// write is rejected.
     fn estimate_hint(
-        &self,
+        &mut self,
         ctx: &TentativeContext<'_>,
         id: GroupId,
-        writes: &[Write],
-    ) -> Result<Outcome, Outcome> {
+        action: &WeakAction,
+        client: Option<&ClientRequestId>,
+    ) -> Result<(Outcome, Vec<Draft>), Outcome> {
+        if let Some(rejection) = ctx.rejection_of(action) {
+            return Err(Outcome::Failed(rejection.failure()));
+        }
+        let now_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+        let parts =
+            action.split(now_ms, client.is_some(), ctx.routing.protocol()).map_err(Outcome::Failed)?;
         let (version, as_of, served_by) = (Timestamp::ZERO, Timestamp::ZERO, ctx.outbox.me());
         let certificate = Certificate { version, as_of, served_by };
-        let mut replies = Vec::with_capacity(writes.len());
-        for write in writes {
-            let Some(key) = single_key(write) else { return Err(Outcome::Failed(needs_strong_level())) };
-            let held = match self.hints.shards.get(&id) {
-                Some(hinted) => hinted.holdings.of_keys([key], &Dots::NONE, Some(self.hints.origin)),
-                None => Vec::new(),
-            };
-            if held.len() >= MAX_HELD_OF_KEY {
-                return Err(Outcome::Failed(key_is_full()));
+        let ShardHints { holdings, overlays, .. } = self.hints.shards.entry(id).or_default();
+        let (mut replies, mut drafts, kept) =
+            (Vec::with_capacity(parts.len()), Vec::new(), KeptValues::default());
+        for part in parts {
+            let Some(key) = part.key().cloned() else { return Err(Outcome::Failed(needs_strong_level())) };
+            let nothing = StateMachine::shard(slot_of(&key), 1);
+            let machine = nothing.as_shard().expect("it was created as a shard");
+            let source =
+                Source { machine, holdings, kept: &kept, own: self.hints.origin, now: ctx.now.mono, now_ms };
+            let estimate =
+                overlays.estimate(source, &key, part, client).map_err(|_| Outcome::Failed(busy()))?;
+            if estimate.reply.is_error() {
+                return Err(Outcome::Done { reply: estimate.reply, certificate });
             }
-            let nothing = StateMachine::shard(slot_of(key), 1);
-            let nothing = nothing.as_shard().expect("it was created as a shard");
-            let reply = overlay::estimate(nothing, &held, write).reply;
-            if reply.is_error() {
-                return Err(Outcome::Done { reply, certificate });
-            }
-            replies.push(reply);
+            replies.push(estimate.reply);
+            drafts.extend(estimate.draft);
         }
-        Ok(Outcome::Done { reply: combine_replies(replies), certificate })
+        Ok((Outcome::Done { reply: combine_replies(replies), certificate }, drafts))
     }
 
     /// Numbers the writes and appends them to the journal. The reply waits until they are durable.
@@ -230,14 +241,14 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &WeakRequest,
-        writes: Vec<Write>,
+        drafts: Vec<Draft>,
         outcome: Outcome,
     ) {
         let Weak::Write { client, .. } = &request.what else { return impossible() };
         let Hints { origin, newest, shards, .. } = &mut self.hints;
         let hinted = shards.entry(id).or_default();
         let (mut last, mut at) = (None, self.journal.newest());
-        for write in writes {
+        for draft in drafts {
             *newest = self.layout.number_after(*newest);
             let dot = Dot { origin: *origin, number: *newest };
             let operation = Operation {
@@ -249,7 +260,8 @@ impl Tentative {
                 dep_hlc: Timestamp::ZERO,
                 dots: Dots::NONE,
                 client: client.clone(),
-                write,
+                details: (ctx.routing.protocol() >= Versions::LIFETIMES).then(|| Box::new(draft.details)),
+                write: draft.write,
             };
             at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));
             hinted.holdings.insert(operation.into(), at, ctx.now.mono, false);
@@ -267,12 +279,16 @@ impl Tentative {
             coordinator,
             answer,
         });
+        self.hints.count(ctx.memory);
+        if at <= self.journal.durable() {
+            self.send_ready_replies(ctx);
+        }
     }
 
     /// Sends a replica the hints of a shard that are new or overdue, as far as its window allows.
     pub(super) fn send_hints(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Hints { origin, shards, wait_for_room, .. } = &mut self.hints;
-        let Some(ShardHints { holdings, resolved_up_to, handover }) = shards.get_mut(&id) else { return };
+        let Some(ShardHints { holdings, resolved_up_to, handover, .. }) = shards.get_mut(&id) else { return };
         let (now, leader) = (ctx.now.mono, ctx.routing.group_leader(id));
         let mut targets =
             leader.map(|(_, node)| node).into_iter().chain(ctx.routing.replicas(id).iter().copied());
@@ -379,6 +395,8 @@ impl Tentative {
         }
         if self.hints.mark_resolved(id, number, &mut self.journal) {
             self.journal.push(ctx.log, &JournalEntry::Handed(id, number));
+            ctx.memory.note_resolved();
+            self.hints.count(ctx.memory);
             if let Some(handover) = self.hints.shards.get_mut(&id).and_then(|hinted| hinted.handover.as_mut())
             {
                 (handover.oldest_sent_at, handover.is_probing) = (handover.sent_at, false);
@@ -414,10 +432,10 @@ pub(super) fn depends_on_nothing(operation: &Operation) -> bool {
         && operation.predecessor <= LAST_NUMBER
 }
 
-fn no_room() -> Failure {
+fn busy() -> Failure {
     Failure::new(
         ErrorKind::Retry,
-        "no replica of the shard is reachable, and this node has reached its limit of hints (writes held for unreachable shards); nothing was applied: retry when the other nodes are reachable (see `quartet status`)",
+        "no replica of the shard is reachable, and this node is busy replaying its hints (writes held for unreachable shards); nothing was applied: retry in a moment",
     )
 }
 

@@ -32,6 +32,8 @@ impl Tentative {
         let mut own = Vec::new();
         for (id, shard) in self.shards.iter() {
             shard.holdings.check_invariants(*id, &self.journal);
+            shard.kept.check_invariants(&shard.holdings);
+            shard.overlays.check_invariants();
             let mut number = 0;
             while let Some(held) = shard.holdings.next(self.origin, number) {
                 number = held.operation.dot.number;

@@ -9,6 +9,7 @@
 //! * a tentative write, until a durable snapshot of its shard contains its resolution. Before that,
 //!   a crash can roll the shard back to a state in which the write is unresolved;
 //! * a promise, until the next one for its shard;
+//! * a value that this origin has renewed, until no unresolved write needs it;
 //! * a hint, until an entry records that it is resolved, since this node has no state of its shard;
 //! * such an entry, until the next one for its shard;
 //! * the newest number of this origin, until the next such entry, since the replicas whose states
@@ -66,6 +67,8 @@ pub enum JournalEntry {
         /// Its writes up to the watermark were resolved by this time.
         resolved_by: Timestamp,
     },
+    /// A key with the encoded value that this origin has renewed (`kept_values`).
+    Value(GroupId, Bytes, Bytes),
 }
 
 impl JournalEntry {
@@ -75,6 +78,7 @@ impl JournalEntry {
             JournalEntry::Operation(id, _)
             | JournalEntry::Promise(id, _)
             | JournalEntry::Hint(id, _)
+            | JournalEntry::Value(id, ..)
             | JournalEntry::Handed(id, _) => Some(*id),
             JournalEntry::Numbers { .. } => None,
         }
@@ -85,7 +89,7 @@ impl JournalEntry {
         let number = match self {
             JournalEntry::Operation(_, operation) | JournalEntry::Hint(_, operation) => operation.dot.number,
             JournalEntry::Handed(_, number) | JournalEntry::Numbers { newest: number, .. } => *number,
-            JournalEntry::Promise(..) => 0,
+            JournalEntry::Promise(..) | JournalEntry::Value(..) => 0,
         };
         // The mark of a closed origin is already `LAST_NUMBER`, so only an overflow is excluded.
         number < u64::MAX / 2 && self.shard().is_none_or(|id| id.0 <= MAX_SHARDS)
@@ -97,12 +101,13 @@ impl JournalEntry {
             JournalEntry::Operation(_, operation) | JournalEntry::Hint(_, operation) => {
                 operation.weight_bytes()
             }
+            JournalEntry::Value(_, key, value) => key.len() + value.len(),
             JournalEntry::Promise(..) | JournalEntry::Handed(..) | JournalEntry::Numbers { .. } => 32,
         }
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Live {
     Unresolved(GroupId, Dot),
     /// Resolved, at the latest by the entry with this index.
@@ -110,6 +115,7 @@ enum Live {
     Promise(GroupId),
     Handed(GroupId),
     Numbers,
+    Value(Box<(GroupId, Bytes)>),
 }
 
 /// The bookkeeping of the journal.
@@ -123,6 +129,7 @@ pub struct Journal {
     promises: SmallMap<GroupId, LogIndex>,
     handed: SmallMap<GroupId, LogIndex>,
     numbers: Option<LogIndex>,
+    values: BTreeMap<(GroupId, Bytes), LogIndex>,
 }
 
 impl Journal {
@@ -208,6 +215,13 @@ impl Journal {
                 }
                 self.live.insert(self.newest, Live::Numbers);
             }
+            JournalEntry::Value(group, key, _) => {
+                let place = (*group, Bytes::copy_from_slice(key));
+                if let Some(old) = self.values.insert(place.clone(), self.newest) {
+                    self.live.remove(&old);
+                }
+                self.live.insert(self.newest, Live::Value(Box::new(place)));
+            }
         }
     }
 
@@ -240,6 +254,15 @@ impl Journal {
         }
     }
 
+    /// Releases a key's value, if the journal has one.
+    pub fn release_value(&mut self, group: GroupId, key: &Bytes) {
+        if !self.values.is_empty()
+            && let Some(index) = self.values.remove(&(group, key.clone()))
+        {
+            self.live.remove(&index);
+        }
+    }
+
     /// Releases the entries of a shard whose local replica is gone, so that no crash can roll it
     /// back. Entries that waited for its snapshot are no longer needed. Neither is its promise,
     /// because a later replica starts from a newer state.
@@ -247,7 +270,7 @@ impl Journal {
         self.promises.remove(&group);
         self.live.retain(|_, live| match live {
             Live::Resolved(of, _) | Live::Promise(of) => *of != group,
-            Live::Unresolved(..) | Live::Handed(_) | Live::Numbers => true,
+            Live::Unresolved(..) | Live::Handed(_) | Live::Numbers | Live::Value(_) => true,
         });
     }
 
@@ -283,12 +306,13 @@ impl Journal {
             Live::Promise(group) => Oldest::Promise(group),
             Live::Handed(group) => Oldest::Handed(group),
             Live::Numbers => Oldest::Numbers,
+            Live::Value(ref place) => Oldest::Value(place.0, place.1.clone()),
         })
     }
 }
 
 /// The kind of the oldest live entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Oldest {
     /// An unresolved tentative write.
     Operation(GroupId, Dot),
@@ -300,6 +324,8 @@ pub enum Oldest {
     Handed(GroupId),
     /// This origin's newest number.
     Numbers,
+    /// The kept value of this key.
+    Value(GroupId, Bytes),
 }
 
 impl Tentative {
@@ -349,7 +375,7 @@ impl Tentative {
 
     /// About how many bytes the unresolved writes take, hints included.
     fn held_bytes(&self) -> u64 {
-        let of_shards = self.shards.values().map(|shard| shard.holdings.bytes());
+        let of_shards = self.shards.values().map(|shard| shard.holdings.bytes() + shard.kept.bytes());
         of_shards.sum::<usize>() as u64 + self.hints.bytes() as u64
     }
 
@@ -369,6 +395,7 @@ impl Tentative {
             }
             Oldest::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
             Oldest::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },
+            Oldest::Value(group, key) => self.shards.get(&group)?.kept.journal_entry(group, &key)?,
             Oldest::Shard(_) => return None,
         })
     }
@@ -403,12 +430,14 @@ impl Journal {
                 Live::Promise(group) => self.promises.get(group),
                 Live::Handed(group) => self.handed.get(group),
                 Live::Numbers => self.numbers.as_ref(),
+                Live::Value(place) => self.values.get(place),
                 Live::Resolved(..) => continue,
             };
             assert!(place == Some(index), "an entry of the journal would never be released");
             indexed += 1;
         }
-        let others = self.promises.len() + self.handed.len() + usize::from(self.numbers.is_some());
+        let others =
+            self.promises.len() + self.handed.len() + self.values.len() + usize::from(self.numbers.is_some());
         assert_eq!(self.places.len() + others, indexed, "the journal has released an entry that it needs");
         assert_eq!(self.places.len(), held, "the journal keeps a write that the node does not hold");
     }
@@ -435,7 +464,7 @@ mod tests {
         let (held, dots, client, predecessor) = (Dots::NONE, Dots::NONE, None, number - 1);
         JournalEntry::Operation(
             SHARD,
-            Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, write },
+            Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, details: None, write },
         )
     }
 

@@ -105,6 +105,7 @@ impl Tentative {
         shard.listed = listed;
         let is_over = listed.is_none() && shard.holdings.is_empty();
         let at = if ctx.config.planted.is(Planted::FoldWithoutTime) { Timestamp::ZERO } else { at };
+        self.follow_report(ctx, id, resolved);
         if self.prune(id, resolved, at, LogIndex(0)) {
             reached(Mark::LeftBehindResolved);
             self.journal.release(id);

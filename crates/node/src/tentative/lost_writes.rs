@@ -138,7 +138,18 @@ mod tests {
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let (held, dots, client) = (held.iter().copied().collect(), Dots::NONE, None);
         let (time, seen, dep_hlc) = (Timestamp(9), Timestamp(1), Timestamp(2));
-        Operation { dot: dot(1, number), predecessor, time, seen, held, dep_hlc, dots, client, write }
+        Operation {
+            dot: dot(1, number),
+            predecessor,
+            time,
+            seen,
+            held,
+            dep_hlc,
+            dots,
+            client,
+            details: None,
+            write,
+        }
     }
 
     /// Resends a write until the leader drops its missing predecessors. Returns the number of

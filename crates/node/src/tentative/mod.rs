@@ -10,10 +10,14 @@
 //! (`weak_requests`), by the rules of `state_machine::arbitration`. A node that can reach no
 //! replica of a shard stores eventual writes as hints (`hints`).
 //!
+//! * `estimates` and `drafts` try a client's write on its key's view, which `overlays` caches.
+//! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
+//!   log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
 //!   `pending_watermarks` does so for unreachable origins.
 //! * `left_behind` handles writes of shards whose local replica is gone.
-//! * `gc_floor` collects the promises that let a shard forget deletions.
+//! * `gc_floor` and `hint_promises` collect the promises that let a shard forget deletions and
+//!   request IDs.
 //! * `closed_origins` closes origins whose data directory is gone.
 //! * `lost_writes` lets a shard continue without writes that were lost in a forced recovery.
 //! * `context` lists the parts of the node that these modules can access.
@@ -28,27 +32,37 @@
 mod accept;
 mod closed_origins;
 mod context;
+mod copies;
+mod drafts;
+mod estimates;
 mod gc_floor;
+mod hint_promises;
 mod hints;
+mod holder;
 #[cfg(debug_assertions)]
 mod invariants;
 mod journal;
+mod kept_values;
 mod left_behind;
 mod lost_writes;
+mod overlays;
 mod own_watermark;
 mod pending_watermarks;
 mod propose;
+mod renewals;
 mod replicate;
 mod retransmit;
 mod shared_origin;
 mod streams;
 mod unresolved;
 pub(crate) mod watermarks;
+mod weak_action;
 mod weak_requests;
 
 pub use journal::{JOURNAL, Journal, JournalEntry};
 pub use replicate::LAST_NUMBER;
 pub use unresolved::Unresolved;
+pub use weak_action::WeakAction;
 pub use weak_requests::{Waiting, Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
@@ -62,6 +76,7 @@ use crate::resources::seen_forwards::SeenForwards;
 use crate::siblings::Layout;
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
+use crate::state_machine::arbitration::KeptValue;
 use crate::tentative::watermarks::Watermarks;
 use hints::Hints;
 use own_watermark::OwnWatermark;
@@ -137,6 +152,13 @@ pub struct Tentative {
 pub struct Shard {
     /// The unresolved writes.
     pub holdings: Unresolved,
+    /// The values that they may need, their cached views, and the copies that this node needs as
+    /// leader.
+    kept: kept_values::KeptValues,
+    overlays: overlays::Overlays,
+    copies: copies::Copies,
+    /// The memory of all these, as last added to the node's.
+    counted_bytes: u64,
     /// Waiting causal and eventual requests.
     pub waiting: Waiting,
     /// The progress of each origin that has unresolved writes here.
@@ -148,7 +170,11 @@ pub struct Shard {
     listed: Option<Timestamp>,
     /// When each replica may be told again that its message left a gap.
     gap_reports: SmallMap<NodeId, ResendTimer>,
+    /// The origins whose writes found no room here, each with their sender. It is asked again once
+    /// the earlier ones are resolved.
+    turned_away: SmallMap<Origin, NodeId>,
     gc_floor: gc_floor::FloorCollection,
+    hint_promises: hint_promises::HintPromises,
     leftovers: closed_origins::Leftovers,
     too_early: lost_writes::TooEarly,
     /// The hint origins that have sent hints here, with the number up to which they were reported
@@ -224,6 +250,11 @@ impl Tentative {
                         shard.holdings.promised = gc_floor;
                     }
                 }
+                JournalEntry::Value(group, key, value) => {
+                    let value = KeptValue::decode(&value)
+                        .ok_or(format!("cannot decode entry {at} of the tentative journal"))?;
+                    tentative.shards.get_or_insert_with(group, Default::default).kept.recover(key, value);
+                }
                 JournalEntry::Hint(group, operation) => {
                     clock = clock.max(operation.time);
                     tentative.hints.recover(group, operation, at);
@@ -242,7 +273,11 @@ impl Tentative {
             }
         }
         tentative.durable = tentative.newest;
-
+        for (id, shard) in tentative.shards.iter_mut() {
+            shard.holdings.finish_recovery();
+            shard.kept.finish_recovery(*id, &shard.holdings, &mut tentative.journal);
+        }
+        tentative.hints.finish_recovery();
         Ok((tentative, clock))
     }
 
@@ -271,7 +306,11 @@ impl Tentative {
     /// Whether anything here waits for this shard's entries. Without weak requests nothing does.
     pub(crate) fn is_busy_with(&self, group: GroupId) -> bool {
         self.shards.get(&group).is_some_and(|shard| {
-            !(shard.holdings.is_empty() && shard.waiting.is_empty() && shard.hinters.is_empty())
+            !(shard.holdings.is_empty()
+                && shard.waiting.is_empty()
+                && shard.hinters.is_empty()
+                && shard.counted_bytes == 0
+                && shard.turned_away.is_empty())
         })
     }
 
@@ -325,8 +364,9 @@ impl Tentative {
 
     /// Drops the writes that a state with these `marks` has resolved. It has applied entries up to
     /// `index`, at time `last`. Returns whether there were any.
-    pub fn prune(&mut self, group: GroupId, marks: &Dots, last: Timestamp, index: LogIndex) -> bool {
+    fn prune(&mut self, group: GroupId, marks: &Dots, last: Timestamp, index: LogIndex) -> bool {
         let Some(shard) = self.shards.get_mut(&group) else { return false };
+        shard.copies.prune(marks);
         let dropped = shard.holdings.prune(marks);
         for dot in &dropped {
             self.journal.mark_resolved(group, *dot, index);

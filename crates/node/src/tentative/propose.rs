@@ -10,9 +10,10 @@
 //!
 //! `replicate` and `retransmit` deliver the writes to the leader.
 
+use super::copies::{LaterWrites, Proposer};
 use super::lost_writes::Present;
 use super::replicate::{invalid_write_message, is_valid};
-use super::{Tentative, TentativeContext};
+use super::{Shard, Tentative, TentativeContext};
 use crate::event::Event;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
@@ -20,22 +21,44 @@ use proto::wire::SharedOperation;
 
 impl Tentative {
     /// If this node leads the shard, proposes every held write whose predecessors are proposed.
-    pub(super) fn propose_held(&self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let Some(shard) = self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()) else { return };
+    pub(super) fn propose_held(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        if self.shards.get(&id).is_none_or(|shard| shard.holdings.is_empty()) {
+            return;
+        }
         let unsent = self.first_unsent_to_quorum(ctx, id);
-        let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
-        let (marks, wall_ms) = (machine.arbitration.marks(), ctx.now.wall_ms);
+        let (Some((machine, leader_state)), Some(Shard { holdings, kept, copies, .. })) =
+            (ctx.groups.led(id), self.shards.get_mut(&id))
+        else {
+            return;
+        };
+        let holdings = &*holdings;
+        let (marks, wall_ms, own) = (machine.arbitration.marks(), ctx.now.wall_ms, self.origin);
+        let (replicas, at) = (ctx.routing.replicas(id), ctx.clock.peek(wall_ms));
+        let mut proposer = Proposer {
+            group: id,
+            machine,
+            holdings,
+            kept,
+            own,
+            replicas,
+            outbox: ctx.outbox,
+            now: ctx.now.mono,
+            at,
+        };
         let mut moved = true;
         while std::mem::take(&mut moved) {
-            for origin in shard.holdings.origins() {
-                while let Some(held) = shard.holdings.next(origin, leader_state.newest_tentative(origin, marks))
+            for origin in holdings.origins() {
+                while let Some(held) = holdings.next(origin, leader_state.newest_tentative(origin, marks))
                     // A write of another origin was durable there before it was sent.
-                    && (origin != self.origin || held.is_durable && held.operation.dot.number < unsent)
+                    && (origin != own || held.is_durable && held.operation.dot.number < unsent)
                     && leader_state.takes_tentative(&held.operation, marks)
                     && ctx.clock.merge_reported(held.operation.dep_hlc, wall_ms)
-                    && let Some(time) = ctx.clock.admit_operation(held.operation.time, wall_ms)
+                    && let Some(operation) = copies.complete(&mut proposer, holdings.current(&held.operation), &mut || {
+                        Box::new(holdings.following(held.operation.dot))
+                    })
+                    && let Some(time) = ctx.clock.admit_operation(operation.time, wall_ms)
                 {
-                    leader_state.accept_tentative(with_time(held.operation.clone(), time), marks);
+                    leader_state.accept_tentative(with_time(operation, time), marks);
                     ctx.dirty.insert(id);
                     moved = true;
                 }
@@ -76,11 +99,28 @@ impl Tentative {
         id: GroupId,
         operations: Vec<SharedOperation>,
     ) {
-        let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
+        let (Some((machine, leader_state)), Some(Shard { holdings, kept, copies, too_early, .. })) =
+            (ctx.groups.led(id), self.shards.get_mut(&id))
+        else {
+            return;
+        };
         let marks = machine.arbitration.marks();
-        let may_lack = machine.rebuilds.was_force_recovered();
-        let mut too_early = self.shards.get_mut(&id).filter(|_| may_lack).map(|shard| &mut shard.too_early);
-        for (place, operation) in operations.into_iter().enumerate() {
+        let mut too_early = machine.rebuilds.was_force_recovered().then_some(too_early);
+        let is_all_there =
+            too_early.is_some() && ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
+        let (own, replicas, at) = (self.origin, ctx.routing.replicas(id), ctx.clock.peek(ctx.now.wall_ms));
+        let mut proposer = Proposer {
+            group: id,
+            machine,
+            holdings,
+            kept,
+            own,
+            replicas,
+            outbox: ctx.outbox,
+            now: ctx.now.mono,
+            at,
+        };
+        for (place, operation) in operations.iter().cloned().enumerate() {
             if !is_valid(&operation, id, ctx.routing) {
                 return ctx.events.push(Event::PeerRejected { node: from, why: invalid_write_message(id) });
             }
@@ -90,12 +130,20 @@ impl Tentative {
             let Some(time) = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms) else { break };
             let mut operation = with_time(operation, time);
             if let Some(too_early) = &mut too_early {
-                let is_all_there = ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
                 too_early.record_arrival(
                     operation.edit(),
                     place == 0,
                     &Present { leader_state, marks, is_all_there },
                 );
+            }
+            if leader_state.takes_tentative(&operation, marks) {
+                let later = &mut || -> LaterWrites<'_> {
+                    Box::new(
+                        operations[place + 1..].iter().filter(|it| is_valid(it, id, ctx.routing)).cloned(),
+                    )
+                };
+                let Some(completed) = copies.complete(&mut proposer, operation, later) else { break };
+                operation = completed;
             }
             leader_state.accept_tentative(operation, marks);
         }

@@ -17,6 +17,7 @@ use crate::planted::Planted;
 use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::ops::single_key;
 use proto::peer::Message;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Operation, Origin};
@@ -58,6 +59,9 @@ impl Tentative {
                     }
                     if let Some(shard) = self.shards.get_mut(&group) {
                         shard.holdings.durable(dot);
+                        if !ctx.config.planted.is(Planted::LifetimeNotMoved) {
+                            shard.holdings.renew(dot);
+                        }
                     }
                 }
                 Pending::Covered(group, dot) => {
@@ -90,7 +94,8 @@ impl Tentative {
             }
         }
         self.send_streams(ctx);
-        for (group, _) in touched.iter().filter(|(_, origin)| *origin == self.origin) {
+        let own = self.origin;
+        for (group, _) in touched.iter().filter(|(_, origin)| *origin == own) {
             self.propose_held(ctx, *group);
         }
 
@@ -98,7 +103,7 @@ impl Tentative {
     }
 
     /// Replies to the writes that are on enough replicas. A resolved write is on a quorum.
-    fn send_ready_replies(&mut self, ctx: &mut TentativeContext<'_>) {
+    pub(super) fn send_ready_replies(&mut self, ctx: &mut TentativeContext<'_>) {
         let Tentative { pending_replies, shards, journal, origin, .. } = self;
         let is_local = |waiting: &mut PendingReply| waiting.required_replicas <= 1;
         while let Some(ready) =
@@ -220,7 +225,7 @@ impl Tentative {
             reached(Mark::HeldAfterGap);
             return self.request_predecessors(ctx, from, id);
         }
-        let is_complete = self.hold(ctx, id, (origin, here), operations);
+        let is_complete = self.hold(ctx, from, id, (origin, here), operations);
         self.propose_held(ctx, id);
         let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let reached = if is_complete { covered } else { shard.holdings.reached(origin) };
@@ -246,6 +251,7 @@ impl Tentative {
     fn hold(
         &mut self,
         ctx: &mut TentativeContext<'_>,
+        from: NodeId,
         id: GroupId,
         (origin, here): (Origin, u64),
         operations: Vec<SharedOperation>,
@@ -262,12 +268,14 @@ impl Tentative {
             if dot.origin != origin || dot.number <= here || shard.holdings.get(dot).is_some() {
                 continue;
             }
-            if !shard.holdings.has_room() {
+            if shard.holdings.holds(origin) && !ctx.memory.has_room_for_peers() {
                 // This is back-pressure: the sender repeats the write.
+                shard.turned_away.insert(origin, from);
                 return false;
             }
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
+            shard.count(ctx.memory, ctx.config.planted);
             self.pending.push_back((at, Pending::Operation(id, dot)));
         }
         true
@@ -319,17 +327,27 @@ impl Tentative {
 
     /// Removes resolved writes from the overlay after a shard has applied entries.
     pub(crate) fn tentative_applied(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        self.follow_log(ctx, id);
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
         let marks = machine.arbitration.marks();
         if let Some(shard) = self.shards.get_mut(&id) {
             hints::report_resolved(id, &mut shard.hinters, marks, ctx.outbox);
         }
         if self.prune(id, marks, machine.state.last(), view.applied) {
+            ctx.memory.note_resolved();
             self.send_ready_replies(ctx);
             if ctx.config.planted.is(Planted::WatermarkCoversUnresolved) {
                 self.own.forget_unresolved();
             }
         }
+        let Some(shard) = self.shards.get_mut(&id) else { return };
+        shard.count(ctx.memory, ctx.config.planted);
+        let (holdings, mut peers) = (&shard.holdings, Vec::new());
+        shard.turned_away.retain(|origin, peer| {
+            peers.extend((!holdings.holds(*origin)).then_some(*peer));
+            holdings.holds(*origin)
+        });
+        peers.into_iter().for_each(|peer| self.report_missing(ctx, peer, id));
     }
 
     /// The planted bug: coverage is sent apart from the writes.
@@ -349,14 +367,14 @@ impl Tentative {
 /// Whether this is a valid write for an origin of this shard.
 pub(super) fn is_valid(operation: &Operation, id: GroupId, routing: &Routing) -> bool {
     let is_ours = |key: &Bytes| routing.shard_of(slot_of(key)).group() == id;
-    let dots = [&operation.held, &operation.dots];
+    let (key, dots) = (single_key(&operation.write), [&operation.held, &operation.dots]);
     let is_free = !operation.dot.origin.is_hints() || hints::depends_on_nothing(operation);
     operation.dot.number <= LAST_NUMBER
         && is_free
         && operation.predecessor < operation.dot.number
         && dots.iter().all(|dots| dots.iter().all(|dot| dot.number <= LAST_NUMBER))
-        && operation.write.weak_semantics().is_some()
-        && crate::state_machine::apply::single_key(&operation.write).is_some_and(is_ours)
+        && operation.writes().all(|write| write.weak_semantics().is_some() && single_key(write) == key)
+        && key.is_some_and(is_ours)
 }
 
 pub(super) fn invalid_write_message(id: GroupId) -> String {

@@ -84,8 +84,10 @@ impl Tentative {
                 && self.shards.get(&id.group).is_some_and(|shard| shard.holdings.holds(id.origin))
         });
         let ids: Vec<GroupId> = self.shards.keys().copied().collect();
+        self.tick_holdings(ctx, &ids);
         for id in ids {
             self.collect_floor(ctx, id);
+            self.collect_hint_promises(ctx, id);
             self.close_lost_origins(ctx, id);
             self.drop_overdue(ctx, id);
             self.wake_streams(ctx, id);

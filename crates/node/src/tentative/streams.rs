@@ -188,7 +188,7 @@ impl Streams {
             && let Some(operation) = runs[at].1.next()
         {
             room = room.saturating_sub(operation.weight_bytes());
-            taken[at].1.push(operation.clone());
+            taken[at].1.extend(holdings(runs[at].0.group).map(|holdings| holdings.current(operation)));
             next.extend(runs[at].1.peek().map(|operation| Reverse((operation.dot, at))));
         }
         if !next.is_empty() {
@@ -257,6 +257,7 @@ mod tests {
                 dep_hlc: Timestamp::ZERO,
                 dots: Dots::NONE,
                 client: None,
+                details: None,
                 write: Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
             };
             holdings.insert(operation.into(), LogIndex(number), Mono(0), true);

@@ -11,20 +11,26 @@
 //! * `prune` drops resolved writes. Until then, readers pass in the marks of the state that they
 //!   read.
 
+use super::renewals::Renewals;
 use crate::marks::{Mark, reached};
 use crate::small_map::SmallMap;
+use crate::state_machine::arbitration::overlay::Held;
 use crate::state_machine::origins::Origins;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, NodeId};
-use proto::limits::{MAX_HELD_BYTES, MAX_HELD_OPERATIONS};
-use proto::ops::Write;
+use proto::lifetime::Lifetime;
+use proto::ops::single_key;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
+
+/// The memory of a write beyond its weight: its details, its encoding, and its index entries here
+/// and in the journal.
+const OVERHEAD_BYTES: usize = 512;
 
 /// One tentative write.
 #[derive(Debug)]
@@ -55,6 +61,8 @@ struct OriginWrites {
     /// came. After a restart the state may lack that resolution. Then nothing after the write
     /// counts as covered.
     bridged: u64,
+    /// Since its start, this node has held every write after the first number, up to the second.
+    unbroken: (u64, u64),
 }
 
 /// The unresolved writes of one shard.
@@ -63,7 +71,10 @@ pub struct Unresolved {
     by_origin: SmallMap<Origin, OriginWrites>,
     /// By the hash of the key.
     by_key: BTreeSet<(u64, Dot)>,
+    renewals: Renewals,
     count: usize,
+    /// How many of them found a value that expires, or renew one.
+    expiring: usize,
     bytes: usize,
     /// For each other replica the number up to which it holds this origin's writes durably.
     acknowledged: SmallMap<NodeId, u64>,
@@ -88,14 +99,14 @@ impl Unresolved {
         all.filter(|held| held.operation.time <= at).count()
     }
 
-    /// About how many bytes the writes occupy.
+    /// About how many bytes the writes take in the journal.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether there is room for another write.
-    pub fn has_room(&self) -> bool {
-        self.count < MAX_HELD_OPERATIONS && self.bytes < MAX_HELD_BYTES
+    /// About how much memory they occupy.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes + OVERHEAD_BYTES * self.count + self.renewals.bytes()
     }
 
     /// Adds a write.
@@ -103,10 +114,12 @@ impl Unresolved {
         let dot = operation.dot;
         self.count += 1;
         self.bytes += weight(&operation);
-        for key in operation.write.keys() {
-            self.by_key.insert((xxh3_64(key), dot));
-        }
+        self.expiring += usize::from(is_expiring(&operation));
+        self.by_key.extend(single_key(&operation.write).map(|key| (xxh3_64(key), dot)));
         let origin_writes = self.by_origin.entry(dot.origin).or_default();
+        let (from, to) = origin_writes.unbroken;
+        origin_writes.unbroken =
+            (if to == operation.predecessor { from } else { operation.predecessor }, dot.number);
         origin_writes.reached = origin_writes.reached.max(dot.number);
         origin_writes.last = origin_writes.last.max(dot.number);
         *origin_writes.seen.entry(operation.seen).or_default() += 1;
@@ -127,6 +140,59 @@ impl Unresolved {
         if dot.number > marks.of(dot.origin) && self.get(dot).is_none() {
             self.insert(operation.into(), at, Mono(0), true);
         }
+    }
+
+    /// Call this after the last `recover`. The journal does not have the writes in order.
+    pub(super) fn finish_recovery(&mut self) {
+        let mut renewals = Vec::new();
+        for writes in self.by_origin.values_mut() {
+            writes.unbroken = (0, 0);
+            for (number, held) in &writes.operations {
+                let ((from, to), predecessor) = (writes.unbroken, held.operation.predecessor);
+                writes.unbroken = (if to == predecessor { from } else { predecessor }, *number);
+                renewals.extend(held.operation.is_renewal().then(|| held.operation.stamp()));
+            }
+        }
+        renewals.sort_unstable();
+        renewals.into_iter().for_each(|(_, dot)| self.renew(dot));
+    }
+
+    /// If this durable write is a renewal, moves the lifetimes of the writes that it held.
+    pub(super) fn renew(&mut self, dot: Dot) {
+        let Some(renewal) =
+            self.get(dot).filter(|it| it.operation.is_renewal()).map(|it| it.operation.clone())
+        else {
+            return;
+        };
+        let (Some(key), mut renewals) = (single_key(&renewal.write), std::mem::take(&mut self.renewals))
+        else {
+            return;
+        };
+        for origin in self.origins() {
+            let latest =
+                |up_to| self.of_origin(key, origin, 0, up_to).next_back().map(|held| &*held.operation);
+            if renewals.renew(key, &renewal, origin, latest) {
+                reached(Mark::LifetimeMoved);
+            }
+        }
+        self.renewals = renewals;
+    }
+
+    /// The lifetime that a write has now.
+    pub(super) fn lifetime_of(&self, operation: &Operation) -> Option<Lifetime> {
+        let moved = single_key(&operation.write).and_then(|key| self.renewals.moved(key, operation.dot));
+        moved.or_else(|| operation.lifetime())
+    }
+
+    /// A write with the lifetime that it has now, for another node or the log.
+    pub(super) fn current(&self, operation: &SharedOperation) -> SharedOperation {
+        let mut current = operation.clone();
+        if let Some(lifetime) = self.lifetime_of(operation).filter(|it| Some(*it) != operation.lifetime())
+            && let Some(details) = &mut current.edit().details
+        {
+            details.lifetime = lifetime;
+        }
+        current
     }
 
     /// Records that the recovered state has resolved everything up to this dot.
@@ -204,6 +270,12 @@ impl Unresolved {
         self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| held)
     }
 
+    /// The later writes of a dot's origin, with the lifetimes that they have now.
+    pub(super) fn following(&self, dot: Dot) -> impl Iterator<Item = SharedOperation> {
+        let later = self.by_origin.get(&dot.origin).map(|writes| writes.operations.range(dot.number + 1..));
+        later.unwrap_or_default().map(|(_, held)| self.current(&held.operation))
+    }
+
     /// Records a write's new index in the journal.
     pub fn moved(&mut self, dot: Dot, to: LogIndex) {
         if let Some(held) = self
@@ -215,31 +287,101 @@ impl Unresolved {
         }
     }
 
-    /// The writes of these keys that a state with these `marks` has not resolved. Those of the
-    /// origin `unsure` count even if they are not durable yet.
-    pub fn of_keys<'a>(
+    /// An origin's writes of a key with numbers above `after` and up to `up_to`.
+    pub(super) fn of_origin<'a>(
         &'a self,
-        keys: impl IntoIterator<Item = &'a Bytes>,
-        marks: &Dots,
-        unsure: Option<Origin>,
-    ) -> Vec<&'a Operation> {
+        key: &Bytes,
+        origin: Origin,
+        after: u64,
+        up_to: u64,
+    ) -> impl DoubleEndedIterator<Item = &'a UnresolvedWrite> {
+        let (hash, place) = (xxh3_64(key), |number| Dot { origin, number });
+        let alike =
+            (after < up_to).then(|| self.by_key.range((hash, place(after + 1))..=(hash, place(up_to))));
+        let held = alike.unwrap_or_default().filter_map(|(_, dot)| self.get(*dot));
+        held.filter(move |held| single_key(&held.operation.write) == Some(key))
+    }
+
+    fn in_order<'a>(&'a self, writes: impl Iterator<Item = &'a UnresolvedWrite>) -> Vec<Held<'a>> {
+        let with_lifetime = |held: &'a UnresolvedWrite| Held {
+            operation: &held.operation,
+            lifetime: self.lifetime_of(&held.operation),
+        };
+        let mut writes: Vec<Held<'a>> = writes.map(with_lifetime).collect();
+        writes.sort_unstable_by_key(|held| held.operation.stamp());
+        writes
+    }
+
+    /// The durable writes of a key that these dots do not cover, in the order of their stamps.
+    /// Those of the origin `unsure` count even if they are not durable yet.
+    pub(crate) fn visible(&self, key: &Bytes, after: &Dots, unsure: Option<Origin>) -> Vec<Held<'_>> {
         if self.count == 0 {
             return Vec::new();
         }
-        let dots: BTreeSet<Dot> = keys.into_iter().flat_map(|key| self.dots_of(key)).collect();
-        dots.into_iter()
-            .filter(|dot| dot.number > marks.of(dot.origin))
-            .filter_map(|dot| self.get(dot))
-            .filter(|held| held.is_durable || unsure == Some(held.operation.dot.origin))
-            .map(|held| &*held.operation)
+        self.in_order(self.origins().flat_map(|origin| {
+            let writes = self.of_origin(key, origin, after.of(origin), u64::MAX);
+            writes.take_while(move |held| held.is_durable || unsure == Some(origin))
+        }))
+    }
+
+    /// The writes of a key that these dots cover, in the order of their stamps.
+    pub(super) fn covered_by(&self, key: &Bytes, dots: &Dots) -> Vec<Held<'_>> {
+        self.in_order(dots.iter().flat_map(|dot| self.of_origin(key, dot.origin, 0, dot.number)))
+    }
+
+    /// Whether a key has more than this many writes. Keys with the same hash count together.
+    pub(super) fn has_more_of_key(&self, key: &Bytes, count: usize) -> bool {
+        let hash = xxh3_64(key);
+        let mut from_here = self.by_key.range((hash, Dot { origin: Origin::default(), number: 0 })..);
+        from_here.nth(count).is_some_and(|(of, _)| *of == hash)
+    }
+
+    /// The newest write of a key from each origin, unless these dots cover it.
+    fn newest_after<'a>(&'a self, key: &'a Bytes, after: &'a Dots) -> impl Iterator<Item = &'a Operation> {
+        let newest = |origin| self.of_origin(key, origin, after.of(origin), u64::MAX).next_back();
+        self.origins().filter_map(newest).map(|held| &*held.operation)
+    }
+
+    /// Whether a key has a write that these dots do not cover.
+    pub(super) fn has_key_after(&self, key: &Bytes, after: &Dots) -> bool {
+        self.count > 0 && self.newest_after(key, after).next().is_some()
+    }
+
+    /// Whether such a write continues a value that still lives at this time.
+    pub(super) fn continues(&self, key: &Bytes, after: &Dots, now_ms: u64) -> bool {
+        let lives =
+            |operation: &Operation| self.lifetime_of(operation).is_some_and(|it| !it.is_over_at(now_ms));
+        self.newest_after(key, after).any(|operation| operation.found().is_some() && lives(operation))
+    }
+
+    /// Whether any write found a value that expires, or renews one.
+    pub(super) fn has_expiring(&self) -> bool {
+        self.expiring > 0
+    }
+
+    /// The keys of those writes.
+    pub(super) fn expiring_keys(&self) -> BTreeSet<&Bytes> {
+        let all =
+            self.by_origin.values().filter(|_| self.has_expiring()).flat_map(|it| it.operations.values());
+        all.filter(|held| is_expiring(&held.operation))
+            .filter_map(|held| single_key(&held.operation.write))
             .collect()
     }
 
-    fn dots_of(&self, key: &Bytes) -> impl Iterator<Item = Dot> {
-        let hash = xxh3_64(key);
-        let from_here = self.by_key.range((hash, Dot { origin: Origin::default(), number: 0 })..);
-        let alike = from_here.map_while(move |(of, dot)| (*of == hash).then_some(*dot));
-        alike.filter(move |dot| self.get(*dot).is_some_and(|held| held.operation.write.keys().eq([key])))
+    /// The writes that a state with these `marks` has resolved.
+    pub(super) fn resolved_by<'a>(&'a self, marks: &'a Dots) -> impl Iterator<Item = &'a Operation> {
+        let of_origin =
+            |(origin, writes): (&Origin, &'a OriginWrites)| writes.operations.range(..=marks.of(*origin));
+        self.by_origin.iter().flat_map(of_origin).map(|(_, held)| &*held.operation)
+    }
+
+    /// The part of `up_to` for which this node has held every write after `from`.
+    pub(super) fn unbroken(&self, from: &Dots, up_to: &Dots) -> Dots {
+        let part = |Dot { origin, number }| {
+            let (first, last) = self.by_origin.get(&origin)?.unbroken;
+            (first <= from.of(origin)).then_some(Dot { origin, number: number.min(last) })
+        };
+        up_to.iter().filter_map(part).collect()
     }
 
     /// The newest durable or resolved write of each origin except `but`.
@@ -318,7 +460,7 @@ impl Unresolved {
             left = left.saturating_sub(weight(operation));
             has_room
         };
-        self.run(origin, number).take_while(fits).cloned().collect()
+        self.run(origin, number).take_while(fits).map(|operation| self.current(operation)).collect()
     }
 
     /// The number of the newest write of an origin that is here, or was.
@@ -370,8 +512,10 @@ impl Unresolved {
                 }
                 self.count -= 1;
                 self.bytes -= weight(&held.operation);
-                for key in held.operation.write.keys() {
+                self.expiring -= usize::from(is_expiring(&held.operation));
+                if let Some(key) = single_key(&held.operation.write) {
                     self.by_key.remove(&(xxh3_64(key), dot));
+                    self.renewals.resolved(key, dot);
                 }
                 dropped.push(dot);
             }
@@ -403,15 +547,8 @@ fn weight(operation: &Operation) -> usize {
     operation.weight_bytes()
 }
 
-/// The keys of a tentative write. It has one.
-trait Keys {
-    fn keys(&self) -> std::option::IntoIter<&Bytes>;
-}
-
-impl Keys for Write {
-    fn keys(&self) -> std::option::IntoIter<&Bytes> {
-        crate::state_machine::apply::single_key(self).into_iter()
-    }
+fn is_expiring(operation: &Operation) -> bool {
+    operation.found().is_some_and(|found| found.expires_at_ms.is_some() || operation.is_renewal())
 }
 
 #[cfg(debug_assertions)]
@@ -430,7 +567,7 @@ impl Unresolved {
                 assert!(*number <= writes.last.min(writes.reached), "a held write counts as missing");
                 assert!(journal.keeps(group, dot), "the journal could release an unresolved write");
                 assert!(held.is_durable || held.at > journal.durable(), "a durable write stays invisible");
-                for key in held.operation.write.keys() {
+                if let Some(key) = single_key(&held.operation.write) {
                     assert!(self.by_key.contains(&(xxh3_64(key), dot)), "readers would miss a write");
                 }
                 previous = *number;
@@ -440,6 +577,7 @@ impl Unresolved {
             }
             assert!(writes.seen == seen, "a promise would ignore a write, or wait for a resolved one");
         }
+        self.renewals.check_invariants(|dot| self.get(dot).is_some());
         assert_eq!(self.count, count, "a shard has miscounted its unresolved writes");
         assert_eq!(self.by_key.len(), count, "the index of keys has a resolved write");
         assert_eq!(self.bytes, bytes, "a shard has miscounted the bytes of its unresolved writes");
@@ -450,7 +588,7 @@ impl Unresolved {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::ops::StringWrite;
+    use proto::ops::{StringWrite, Write};
 
     fn origin(node: u64) -> Origin {
         Origin::first_of(NodeId(node))
@@ -479,6 +617,7 @@ mod tests {
             dep_hlc: Timestamp::ZERO,
             dots: Dots::NONE,
             client: None,
+            details: None,
             write: Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
         }
     }
@@ -489,8 +628,8 @@ mod tests {
         holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
         holdings.insert(operation(2, 7, 4).into(), LogIndex(2), Mono(0), false);
         let shown = |holdings: &Unresolved, marks: &Dots, unsure: Option<Origin>| {
-            let held = holdings.of_keys([&key], marks, unsure);
-            held.iter().map(|operation| operation.dot.number).collect::<Vec<_>>()
+            let held = holdings.visible(&key, marks, unsure);
+            held.iter().map(|held| held.operation.dot.number).collect::<Vec<_>>()
         };
         assert_eq!(shown(&holdings, &Dots::NONE, None), [4]);
         assert_eq!(shown(&holdings, &Dots::NONE, Some(origin(2))), [4, 7]);

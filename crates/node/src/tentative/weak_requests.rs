@@ -16,22 +16,24 @@
 //!
 //! Invariant: no reply comes from a state that lacks a dependency of its session.
 
+use super::overlays::Viewer;
+use super::weak_action::WeakAction;
 use super::{Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::apply::grows;
 use crate::state_machine::arbitration::overlay;
+use crate::state_machine::query;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
 use proto::log_entry::ClientRequestId;
-use proto::ops::{KeyRead, Read, WeakSemantics, Write};
+use proto::ops::{KeyRead, Read};
 use proto::outcome::{Certificate, Outcome};
 use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
-use proto::tentative::{Dot, Dots, Operation};
+use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
 use std::time::Duration;
 
@@ -66,8 +68,8 @@ pub enum Weak {
     Read(Read),
     /// A write to accept.
     Write {
-        /// The write.
-        write: Write,
+        /// The command or the transaction.
+        action: WeakAction,
         /// The client's request ID.
         client: Option<ClientRequestId>,
         /// The number of nodes on which the write must be durable before the reply.
@@ -106,18 +108,20 @@ pub(super) enum MissingDependency {
     Expiry(Timestamp),
     /// This node has just started and does not have the cluster time yet.
     Clocks,
+    /// The key has very many unresolved writes, and it is too early to replay them again.
+    Overlay,
 }
 
 impl WaitingRequest {
     /// The time that an eventual write briefly waits for, if a batch has just locked its key. That
     /// batch may already be acknowledged, and would supersede a write that has not seen it.
     fn awaited_outcome(&mut self, ctx: &TentativeContext<'_>, id: GroupId) -> Option<Timestamp> {
-        let (Weak::Write { write, .. }, None) = (&self.request.what, &self.request.session) else {
+        let (Weak::Write { action, .. }, None) = (&self.request.what, &self.request.session) else {
             return None;
         };
         let prepared = ctx.groups.shard(id)?.batches.prepared()?;
         let age = Duration::from_millis(ctx.now.wall_ms.saturating_sub(prepared.locked_at.wall_ms()));
-        if age >= LOCK_TIMEOUT || !prepared.locks.block_write(write) {
+        if age >= LOCK_TIMEOUT || !action.writes().any(|write| prepared.locks.block_write(write)) {
             return None;
         }
         let (batch, until) = *self.lock.get_or_insert((prepared.part.id, ctx.now.mono + LOCK_TIMEOUT));
@@ -188,8 +192,8 @@ impl Tentative {
             if let Some(at) = waiting.awaited_outcome(ctx, id) {
                 (holds_writes, wanted) = (true, wanted.max(at));
             }
-            holds_writes |= ctx.awaits_eviction
-                && matches!(&waiting.request.what, Weak::Write { write, .. } if grows(write));
+            holds_writes |= ctx.memory.delays_weak_writes()
+                && matches!(&waiting.request.what, Weak::Write { action, .. } if action.growth_bytes().is_some());
             // Pipelined writes must keep their order.
             if holds_writes && matches!(waiting.request.what, Weak::Write { .. }) {
                 still.push(waiting);
@@ -207,6 +211,9 @@ impl Tentative {
                     lacks = true;
                 }
                 Err(MissingDependency::Clocks) => reached(Mark::WeakAwaitsClocks),
+                Err(MissingDependency::Overlay) => {
+                    holds_writes |= matches!(waiting.request.what, Weak::Write { .. })
+                }
                 Err(MissingDependency::Expiry(at)) => {
                     reached(Mark::WeakAwaitsExpiry);
                     waiting.expiry_until.get_or_insert(now + EXPIRY_TIMEOUT);
@@ -216,6 +223,7 @@ impl Tentative {
             still.push(waiting);
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
+        shard.count(ctx.memory, ctx.config.planted);
         let news = wanted > shard.waiting.wanted || (lacks && !shard.waiting.lacks);
         still.append(&mut shard.waiting.requests);
         shard.waiting.requests = still;
@@ -256,7 +264,10 @@ impl Tentative {
         };
         let safe = match &request.what {
             Weak::Read(read) => machine.safe_time_for_read(read),
-            Weak::Write { write, .. } => machine.safe_time_for_write(write),
+            Weak::Write { action: WeakAction::Command(write), .. } => machine.safe_time_for_write(write),
+            Weak::Write { action, .. } => {
+                action.key().map_or(machine.safe_time(), |key| machine.safe_time_for_key(key))
+            }
         };
         if let Some(session) = &mut request.session {
             self.watermarks.fold_session(session);
@@ -275,7 +286,7 @@ impl Tentative {
         }
         match &request.what {
             Weak::Read(_) => self.weak_read(ctx, id, request, expiry_over),
-            Weak::Write { write, .. } if !ctx.time.is_known() && depends_on_clock(write) => {
+            Weak::Write { action, .. } if !ctx.time.is_known() && action.depends_on_clock() => {
                 Err(MissingDependency::Clocks)
             }
             Weak::Write { .. } => self.take(ctx, id, request),
@@ -295,21 +306,42 @@ impl Tentative {
         if request.session.is_some() && machine.shows_later_version(read) {
             return Err(MissingDependency::Time(machine.state.last()));
         }
-        let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
-        let operations = self.overlay(id, read, machine);
+        let Some(shard) = self.shards.get_mut(&id) else { return Ok(()) };
+        let (overlays, source) = shard.views(ctx, machine, self.origin);
+        let mut keys = query::keys_of(read).filter(|_| !source.holdings.is_empty()).unwrap_or_default();
+        keys.retain(|key| source.holdings.has_key_after(key, machine.arbitration.marks()));
+        keys.sort_unstable();
+        keys.dedup();
+        let mut views = Vec::with_capacity(keys.len());
+        let taken = keys
+            .iter()
+            .try_for_each(|key| overlays.take(source, key, Viewer::Reader).map(|view| views.push(view)));
+        let borrowed: Vec<_> = keys.iter().copied().zip(views.iter().map(|view| &**view)).collect();
+        let shown = taken.map(|()| overlay::read_views(machine, &borrowed, source.now_ms, read));
+        let is_ahead = views.iter().any(|view| view.is_ahead_of(machine));
+        let (is_plain, lacks_copy) =
+            (views.iter().all(|it| it.only_assigns()), views.iter().any(|it| it.lacks_copy()));
+        keys.iter().zip(views).for_each(|(key, view)| overlays.put_back(key, Viewer::Reader, view));
+        let (mut shown, now_ms) = (shown?, source.now_ms);
+        // The session can then join the time of the expiry, so that no other replica shows the key
+        // again.
+        let reaches_leader = || {
+            ctx.groups.view(id).is_some_and(|view| {
+                view.serves || view.leader.0 != 0 && !view.leads && ctx.outbox.may_hand_to(view.leader.node())
+            })
+        };
         if request.session.is_some()
             && !expiry_over
-            && safe.wall_ms() < wall_ms
-            && (crate::state_machine::query::needs_empty_entry(&machine.state, wall_ms, read)
-                || overlay::needs_empty_entry(machine, &operations, wall_ms))
+            && safe.wall_ms() < now_ms
+            && (is_ahead || query::needs_empty_entry(&machine.state, now_ms, read))
+            && reaches_leader()
         {
-            return Err(MissingDependency::Expiry(Timestamp::from_wall_ms(wall_ms)));
+            return Err(MissingDependency::Expiry(Timestamp::from_wall_ms(now_ms)));
         }
-        let mut shown = overlay::read(machine, &operations, wall_ms.max(safe.wall_ms()), read);
         if request.session.is_some() {
-            let is_plain = operations
-                .iter()
-                .all(|operation| operation.write.weak_semantics() == Some(WeakSemantics::Assigns));
+            if lacks_copy {
+                return Err(MissingDependency::Operations);
+            }
             let own = self.own();
             let needed = Some(safe).filter(|_| !is_plain);
             self.check_dependencies(id, machine, own, needed, &mut shown.seen, &mut shown.dots)?;
@@ -360,12 +392,6 @@ fn lists_origins_of(machine: &ShardMachine, dots: &Dots) -> bool {
     dots.iter().all(|dot| dot.number <= marks.of(dot.origin) || machine.origins.get(dot.origin).is_some())
 }
 
-/// Whether the write depends on the current time. Its origin converts a time to live into an
-/// absolute time.
-fn depends_on_clock(write: &Write) -> bool {
-    write.clone().into_tentative(0) != write.clone().into_tentative(1)
-}
-
 impl Tentative {
     /// Whether no write of this shard that these dots cover is missing here. `own` is this node's
     /// origin with the newest of its numbers that counts.
@@ -375,19 +401,13 @@ impl Tentative {
         dots.is_empty() || self.shards.get(&id).is_some_and(has)
     }
 
-    /// The tentative writes for the overlay of a read. A read of the key space gets none, because
-    /// it shows committed keys only.
-    pub(crate) fn overlay<'a>(
-        &'a self,
-        id: GroupId,
-        read: &'a Read,
-        machine: &ShardMachine,
-    ) -> Vec<&'a Operation> {
-        let Some(shard) = self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()) else {
-            return Vec::new();
-        };
-        let keys = crate::state_machine::query::keys_of(read).unwrap_or_default();
-        shard.holdings.of_keys(keys, machine.arbitration.marks(), None)
+    /// Whether a key of this read has an unresolved write. A read of the key space shows committed
+    /// keys only.
+    pub(crate) fn has_overlay(&self, id: GroupId, read: &Read, machine: &ShardMachine) -> bool {
+        self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()).is_some_and(|shard| {
+            let has_writes = |key| shard.holdings.has_key_after(key, machine.arbitration.marks());
+            query::keys_of(read).unwrap_or_default().into_iter().any(has_writes)
+        })
     }
 
     /// Replaces the dots of a result by times where watermarks cover them, then checks that this

@@ -51,7 +51,7 @@ pub(super) const ROWS: &[Row] = &[
         .docs("hyperloglog", "2.8.9", "Records elements in a HyperLogLog.")
         .syntax("key [element...]")
         .keys(1, 1, 1, &["RW insert"])
-        .levels(Levels::Strong),
+        .levels(Levels::All),
     Row::new("pfcount", -2, &["readonly"], Family::Data(pfcount))
         .docs("hyperloglog", "2.8.9", "Estimates the distinct elements in HyperLogLogs.")
         .syntax("key...")
@@ -66,7 +66,7 @@ pub(super) const ROWS: &[Row] = &[
         .docs("bitmap", "2.2.0", "Sets one bit of a bitmap to 0 or 1.")
         .syntax("key offset value")
         .keys(1, 1, 1, &["RW access update"])
-        .levels(Levels::Strong),
+        .levels(Levels::AllFor("the value `1`")),
 ];
 
 fn offset(argument: &[u8]) -> Result<u64, Reply> {

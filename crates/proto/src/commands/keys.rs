@@ -62,12 +62,12 @@ pub(super) const ROWS: &[Row] = &[
         .docs("generic", "1.0.0", "Sets a key's TTL in seconds.")
         .syntax("key seconds [NX | XX | GT | LT]")
         .keys(1, 1, 1, &["RW update"])
-        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+        .levels(Levels::AllWithout(&["XX", "GT", "LT"])),
     Row::new("expireat", -3, &["write", "fast"], Family::Data(expireat))
         .docs("generic", "1.2.0", "Sets a key's expiry as Unix time in seconds.")
         .syntax("key unix-time-seconds [NX | XX | GT | LT]")
         .keys(1, 1, 1, &["RW update"])
-        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+        .levels(Levels::AllWithout(&["XX", "GT", "LT"])),
     Row::new("expiretime", 2, &["readonly", "fast"], Family::Data(expiretime))
         .docs("generic", "7.0.0", "Returns a key's expiry as Unix time in seconds.")
         .syntax("key")
@@ -138,12 +138,12 @@ pub(super) const ROWS: &[Row] = &[
         .docs("generic", "2.6.0", "Like EXPIRE, in milliseconds.")
         .syntax("key milliseconds [NX | XX | GT | LT]")
         .keys(1, 1, 1, &["RW update"])
-        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+        .levels(Levels::AllWithout(&["XX", "GT", "LT"])),
     Row::new("pexpireat", -3, &["write", "fast"], Family::Data(pexpireat))
         .docs("generic", "2.6.0", "Like EXPIREAT, in milliseconds.")
         .syntax("key unix-time-milliseconds [NX | XX | GT | LT]")
         .keys(1, 1, 1, &["RW update"])
-        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+        .levels(Levels::AllWithout(&["XX", "GT", "LT"])),
     Row::new("pexpiretime", 2, &["readonly", "fast"], Family::Data(pexpiretime))
         .docs("generic", "7.0.0", "Like EXPIRETIME, in milliseconds.")
         .syntax("key")

@@ -21,6 +21,8 @@ pub enum Levels {
     All,
     /// All four levels, but only the strong ones with any of these options.
     AllWithout(&'static [&'static str]),
+    /// All four levels for the arguments that this text describes, and otherwise the strong ones.
+    AllFor(&'static str),
 }
 
 impl Row {
@@ -30,7 +32,7 @@ impl Row {
             Levels::None => self.subcommands().iter().any(|row| row.has_level(level)),
             Levels::Strong => !level.is_weak(),
             Levels::AllButCausal => level != Level::Causal,
-            Levels::All | Levels::AllWithout(_) => true,
+            Levels::All | Levels::AllWithout(_) | Levels::AllFor(_) => true,
         }
     }
 }
@@ -43,14 +45,14 @@ mod tests {
 
     /// Each write with its simplest arguments. Lines that start with `!` repeat a write with
     /// options that require a strong level.
-    const WRITES: &str = "append k v,blmove {l} {l}2 left left 1,blmpop 1 1 l left,blpop l 1,brpop l 1,brpoplpush {l} {l}2 1,bzmpop 1 1 z min,bzpopmax z 1,bzpopmin z 1,copy {k} {k}2,decr k,decrby k 1,del a b,delifeq k v,expire k 1,!expire k 1 NX,expireat k 9,!expireat k 9 GT,flushall,flushdb,getdel k,getex k,!getex k EX 5,getset k v,hdel h f,\
+    const WRITES: &str = "append k v,blmove {l} {l}2 left left 1,blmpop 1 1 l left,blpop l 1,brpop l 1,brpoplpush {l} {l}2 1,bzmpop 1 1 z min,bzpopmax z 1,bzpopmin z 1,copy {k} {k}2,decr k,decrby k 1,del a b,delifeq k v,expire k 1,expire k 1 NX,expireat k 9,!expireat k 9 GT,flushall,flushdb,getdel k,getex k,getex k EX 5,getset k v,hdel h f,\
         hexpire h 1 fields 1 f,hexpireat h 9 fields 1 f,hpexpire h 1 fields 1 f,hpexpireat h 9 fields 1 f,hpersist h fields 1 f,\
         hincrby h f 1,hincrbyfloat h f 1,hmset h f v,hset h f v,hsetnx h f v,incr k,incrby k 1,incrbyfloat k 1,linsert l before a b,lmove {l} {l}2 left right,lmpop 1 l left,lpop l,lpush l a,\
-        lpushx l a,lrem l 0 a,lset l 0 a,ltrim l 0 1,mset a 1 b 2,msetnx {a} 1 {a}2 2,persist k,pexpire k 1,!pexpire k 1 XX,pexpireat k 9,!pexpireat k 9 LT,psetex k 1 v,rename {k} {k}2,\
+        lpushx l a,lrem l 0 a,lset l 0 a,ltrim l 0 1,ltrim l -2 -1,!ltrim l 1 -1,mset a 1 b 2,msetnx {a} 1 {a}2 2,persist k,pexpire k 1,!pexpire k 1 XX,pexpireat k 9,!pexpireat k 9 LT,psetex k 1 v,rename {k} {k}2,\
         renamenx {k} {k}2,rpop l,rpoplpush {l} {l}2,rpush l a,rpushx l a,sadd s a,sdiffstore {s} {s}2,set k v,!set k v NX,!set k v XX,!set k v IFEQ w,!set k v GET,!set k v KEEPTTL,set k v PX 5,setex k 1 v,\
-        setnx k v,setrange k 0 v,sinterstore {s} {s}2,smove {s} {s}2 a,spop s,srem s a,sunionstore {s} {s}2,unlink a b,zadd z 1 a,zadd z INCR 1 a,!zadd z NX 1 a,!zadd z XX 1 a,!zadd z GT 1 a,\
+        setnx k v,setrange k 0 v,sinterstore {s} {s}2,smove {s} {s}2 a,spop s,srem s a,sunionstore {s} {s}2,unlink a b,zadd z 1 a,zadd z INCR 1 a,!zadd z NX 1 a,!zadd z XX 1 a,zadd z GT 1 a,!zadd z GT INCR 1 a,\
         zdiffstore {z} 1 {z}2,zincrby z 1 a,zinterstore {z} 1 {z}2,zmpop 1 z min,zpopmax z,zpopmin z,zrangestore {z} {z}2 0 1,zrem z a,zremrangebylex z - +,zremrangebyrank z 0 1,\
-        zremrangebyscore z 0 1,zunionstore {z} 1 {z}2,setbit k 1 1,bitfield k SET u8 0 1,bitop not {k} {k}2,pfadd k a,pfmerge {k} {k}2,geoadd z 1 1 a,!geoadd z NX 1 1 a,georadius z 1 1 1 m store z,georadiusbymember z a 1 m store z,\
+        zremrangebyscore z 0 1,zunionstore {z} 1 {z}2,setbit k 1 1,!setbit k 1 0,bitfield k SET u8 0 1,bitop not {k} {k}2,pfadd k a,pfmerge {k} {k}2,geoadd z 1 1 a,!geoadd z NX 1 1 a,georadius z 1 1 1 m store z,georadiusbymember z a 1 m store z,\
         geosearchstore {z} {z}2 frommember a byradius 1 m,sort k store k,xack s g 1,xadd s * a b,xautoclaim s g c 0 0,xclaim s g c 0 1,xdel s 1,xgroup create s g 0,xgroup createconsumer s g c,xgroup delconsumer s g c,\
         xgroup destroy s g,xgroup setid s g 0,xreadgroup group g c streams s >,xsetid s 1,xtrim s maxlen 1,delex k,!delex k IFEQ v,hgetdel h fields 1 f,hgetex h fields 1 f,\
         hsetex h fields 1 f v,move k 1,msetex 1 k v,xackdel s g ids 1 1,xdelex s ids 1 1";
@@ -72,7 +74,7 @@ mod tests {
                     "{line}, {level}"
                 );
             }
-            assert!(is_plain || matches!(row.levels, Levels::AllWithout(_)), "{line}");
+            assert!(is_plain || matches!(row.levels, Levels::AllWithout(_) | Levels::AllFor(_)), "{line}");
             seen.push(row.name);
         }
         let writes = table().iter().filter(|row| row.is_write() && matches!(row.family, Family::Data(_)));

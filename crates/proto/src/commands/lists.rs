@@ -77,7 +77,7 @@ pub(super) const ROWS: &[Row] = &[
         .docs("list", "1.0.0", "Trims a list to an index range.")
         .syntax("key start stop")
         .keys(1, 1, 1, &["RW delete"])
-        .levels(Levels::Strong),
+        .levels(Levels::AllFor("the ranges `0 n` and `-n -1`")),
     Row::new("rpop", -2, &["write", "fast"], Family::Data(rpop))
         .docs("list", "1.0.0", "Pops elements from the tail of a list.")
         .syntax("key [count]")

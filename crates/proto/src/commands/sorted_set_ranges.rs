@@ -47,17 +47,17 @@ pub(super) const ROWS: &[Row] = &[
         .docs("sorted-set", "2.8.9", "Removes the members in a lexicographic range.")
         .syntax("key min max")
         .keys(1, 1, 1, &["RW delete"])
-        .levels(Levels::Strong),
+        .levels(Levels::All),
     Row::new("zremrangebyrank", 4, &["write"], Family::Data(zremrangebyrank))
         .docs("sorted-set", "2.0.0", "Removes the members in a rank range.")
         .syntax("key start stop")
         .keys(1, 1, 1, &["RW delete"])
-        .levels(Levels::Strong),
+        .levels(Levels::All),
     Row::new("zremrangebyscore", 4, &["write"], Family::Data(zremrangebyscore))
         .docs("sorted-set", "1.2.0", "Removes the members in a score range.")
         .syntax("key min max")
         .keys(1, 1, 1, &["RW delete"])
-        .levels(Levels::Strong),
+        .levels(Levels::All),
     Row::new("zrevrange", -4, &["readonly"], Family::Data(zrevrange))
         .docs("sorted-set", "1.2.0", "Returns the members in a rank range, highest score first.")
         .syntax("key start stop [WITHSCORES]")

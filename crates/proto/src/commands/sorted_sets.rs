@@ -24,7 +24,7 @@ pub(super) const ROWS: &[Row] = &[
         .docs("sorted-set", "1.2.0", "Adds members to a sorted set, or updates their scores.")
         .syntax("key [NX | XX] [GT | LT] [CH] [INCR] (score member)...")
         .keys(1, 1, 1, &["RW update"])
-        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+        .levels(Levels::AllWithout(&["NX", "XX"])),
     Row::new("zcard", 2, &["readonly", "fast"], Family::Data(zcard))
         .docs("sorted-set", "1.2.0", "Counts the members of a sorted set.")
         .syntax("key")

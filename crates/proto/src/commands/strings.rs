@@ -58,7 +58,7 @@ pub(super) const ROWS: &[Row] = &[
              PERSIST]",
         )
         .keys(1, 1, 1, &["RW access update"])
-        .levels(Levels::AllWithout(&["EX", "PX", "EXAT", "PXAT", "PERSIST"])),
+        .levels(Levels::All),
     Row::new("getrange", 4, &["readonly"], Family::Data(getrange))
         .docs("string", "2.4.0", "Returns a byte range of a string.")
         .syntax("key start end")

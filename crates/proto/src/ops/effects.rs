@@ -6,12 +6,13 @@
 //! condition, a pop, a move) is neither, and is rejected below sequential.
 //!
 //! A tentative write has one key and uses absolute times. It is unknown when it will be resolved,
-//! so a relative expiry counts from the time at which the origin accepted it.
+//! so a relative expiry counts from the time at which the origin accepted it. For a few commands,
+//! the origin reads the key and logs a simpler write ([`Write::is_decided_by_origin`]).
 
 use super::keys::ExpireCondition;
 use super::sorted_sets::AddOptions;
 use super::strings::{Condition, SetExpiry};
-use super::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, Write};
+use super::{BitmapWrite, HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, Write};
 use bytes::Bytes;
 
 /// The semantics of a write at the weak levels.
@@ -19,7 +20,7 @@ use bytes::Bytes;
 pub enum WeakSemantics<'a> {
     /// It sets the whole key: SET, DEL, EXPIRE, PERSIST.
     Assigns,
-    /// It adds to the value, whatever that is: INCR, APPEND, RPUSH.
+    /// It adds to the value, whatever that is: INCR, APPEND, RPUSH, PFADD, SETBIT 1.
     Adds,
     /// It adds members: SADD.
     AddsElements(Vec<&'a Bytes>),
@@ -29,6 +30,11 @@ pub enum WeakSemantics<'a> {
     AssignsElements(Vec<&'a Bytes>),
     /// It adds to the value of one element: HINCRBY, ZINCRBY.
     AddsToElement(&'a Bytes),
+    /// It keeps the better score of each of these members: ZADD GT and LT. It is applied in log
+    /// order, because the newest score need not be the best.
+    ImprovesElements(Vec<&'a Bytes>),
+    /// It caps the length of a list: LTRIM 0 n, LTRIM -n -1. It is applied in log order.
+    Caps,
 }
 
 impl Write {
@@ -62,7 +68,10 @@ impl Write {
                 let at_ms = i64::try_from(wall_ms).unwrap_or(i64::MAX).saturating_add(after_ms);
                 Write::Key(KeyWrite::ExpireAt { key, at_ms, condition }).into_tentative(wall_ms)?
             }
-            other => other.weak_semantics().is_some().then(|| vec![other])?,
+            Write::String(StringWrite::GetEx { key, expiry }) => {
+                vec![Write::String(StringWrite::GetEx { key, expiry: absolute(expiry) })]
+            }
+            other => other.supports_weak_levels().then(|| vec![other])?,
         };
         Some(several)
     }
@@ -72,9 +81,65 @@ impl Write {
     pub fn supports_weak_levels(&self) -> bool {
         match self {
             Write::String(StringWrite::MSet { .. }) | Write::Key(KeyWrite::Del { .. }) => true,
-            Write::Key(KeyWrite::ExpireAfter { condition, .. }) => *condition == ExpireCondition::default(),
-            other => other.weak_semantics().is_some(),
+            Write::Key(KeyWrite::ExpireAfter { condition, .. }) => {
+                !(condition.xx || condition.gt || condition.lt)
+            }
+            other => other.weak_semantics().is_some() || other.is_decided_by_origin(),
         }
+    }
+
+    /// Whether the origin replaces this write by its result on the value that it sees: a plain
+    /// change of the expiry, a removal of named members, or nothing.
+    pub fn is_decided_by_origin(&self) -> bool {
+        match self {
+            Write::Key(KeyWrite::ExpireAt { condition, .. } | KeyWrite::ExpireAfter { condition, .. }) => {
+                *condition == ExpireCondition { nx: true, ..ExpireCondition::default() }
+            }
+            other => other.reads_at_origin(),
+        }
+    }
+
+    /// Whether only a node that has the value can accept this write.
+    pub fn reads_at_origin(&self) -> bool {
+        matches!(
+            self,
+            Write::String(StringWrite::GetEx { .. }) | Write::SortedSet(SortedSetWrite::RemoveRange { .. })
+        )
+    }
+
+    /// Whether this write supports the weak levels only from `Versions::LIFETIMES` on.
+    pub fn is_new_weak_form(&self) -> bool {
+        self.is_decided_by_origin()
+            || matches!(self, Write::Bitmap(_))
+            || matches!(self.weak_semantics(), Some(WeakSemantics::ImprovesElements(_) | WeakSemantics::Caps))
+    }
+
+    /// Whether this write only adds to its value, so that it never loses.
+    pub fn is_effect(&self) -> bool {
+        use WeakSemantics::{Adds, AddsElements, AddsToElement};
+        matches!(self.weak_semantics(), Some(Adds | AddsElements(_) | AddsToElement(_)))
+    }
+
+    /// Whether this tentative write is EXPIRE or PERSIST.
+    pub fn changes_only_expiry(&self) -> bool {
+        matches!(self, Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::Persist { .. }))
+    }
+
+    /// Whether this tentative write is SET or DEL, which leave nothing of the earlier value.
+    pub fn replaces_value(&self) -> bool {
+        matches!(
+            self,
+            Write::String(StringWrite::Set { .. } | StringWrite::Put { .. })
+                | Write::Key(KeyWrite::Del { .. } | KeyWrite::Delete { .. })
+        )
+    }
+
+    /// The write that gives a key this expiry, or none.
+    pub fn expiry(key: Bytes, at_ms: Option<u64>) -> Write {
+        Write::Key(match at_ms.map(|at_ms| i64::try_from(at_ms).unwrap_or(i64::MAX)) {
+            Some(at_ms) => KeyWrite::ExpireAt { key, at_ms, condition: ExpireCondition::default() },
+            None => KeyWrite::Persist { key },
+        })
     }
 
     /// The semantics of this write at the weak levels; `None` if it does not support them or has
@@ -126,6 +191,13 @@ impl Write {
                 }
             },
             Write::List(ListWrite::Push { only_if_present: false, .. }) => WeakSemantics::Adds,
+            // With any other range, two consumers would each remove elements that neither has read.
+            Write::List(
+                ListWrite::Trim { start: 0, stop: 0.., .. } | ListWrite::Trim { start: ..0, stop: -1, .. },
+            ) => WeakSemantics::Caps,
+            Write::Bitmap(BitmapWrite::Set { bit: true, .. } | BitmapWrite::HyperLogLogAdd { .. }) => {
+                WeakSemantics::Adds
+            }
             // XADD replies with an ID, which cannot be revoked.
             Write::List(_) | Write::Stream(_) | Write::Bitmap(_) | Write::Selection(_) => return None,
             Write::SortedSet(write) => match write {
@@ -137,6 +209,9 @@ impl Write {
                         }
                         AddOptions { nx: false, xx: false, gt: false, lt: false, incr: true, .. } => {
                             WeakSemantics::AddsToElement(elements.first()?)
+                        }
+                        AddOptions { nx: false, xx: false, incr: false, .. } => {
+                            WeakSemantics::ImprovesElements(elements)
                         }
                         _ => return None,
                     }

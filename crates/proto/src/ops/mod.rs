@@ -15,6 +15,7 @@ mod keys;
 mod lists;
 mod reply_size;
 mod revisions;
+mod scope;
 mod seed;
 mod selections;
 mod sets;
@@ -30,6 +31,7 @@ pub use hashes::{HashRead, HashWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
 pub use revisions::Flag;
+pub use scope::{ReadScope, scope_of, single_key};
 pub use selections::{Center, GeoQuery, SelectionRead, SelectionWrite, Shape, SortQuery};
 pub use sets::{ElementScan, SetOperation, SetRead, SetWrite};
 pub use sorted_sets::{

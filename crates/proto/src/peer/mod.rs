@@ -24,9 +24,12 @@ use crate::changed_keys::ChangedKeysStep;
 use crate::eviction::Victims;
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
+use crate::lifetime::Supplied;
 use crate::log_entry::ClientRequestId;
+use crate::ops::Step;
 use crate::ops::{Read, Write};
 use crate::outcome::{Lookups, Outcome, State};
+use crate::quota::{Quota, QuotaUse};
 use crate::sequencer::{BatchMessage, SequencerReply};
 use crate::session::Session;
 use crate::subscribers::SubscribersStep;
@@ -462,5 +465,67 @@ pub enum Message {
     Pong {
         /// The value in the ping.
         sent_ns: u64,
+    },
+    /// A worker's report to the metadata group's leader (`Versions::QUOTA`).
+    QuotaReport {
+        /// The memory that the node allows for the bookkeeping of all shards.
+        budget_bytes: u64,
+        /// The worker's replicas.
+        shards: Vec<QuotaUse>,
+    },
+    /// The metadata group's leader asks a shard's leader to change the quota.
+    ChangeQuota {
+        /// The shard's group.
+        group: GroupId,
+        /// The time of the quota to replace. The message is ignored if the shard has another.
+        since: Timestamp,
+        /// The new quota.
+        quota: Quota,
+    },
+    /// A shard's leader asks a node for the promise of its hints (`Versions::QUOTA`).
+    HintPromiseWanted {
+        /// The shard's group.
+        group: GroupId,
+    },
+    /// The reply to `HintPromiseWanted`.
+    HintPromise {
+        /// The shard's group.
+        group: GroupId,
+        /// No hint of the sender, held or future, has a request ID that was used up to this time.
+        promise: Timestamp,
+    },
+    /// A shard's leader asks a holder for the expired values that these writes need
+    /// (`Versions::LIFETIMES`).
+    CopiesWanted {
+        /// The shard's group.
+        group: GroupId,
+        /// The writes, oldest first.
+        dots: Vec<Dot>,
+    },
+    /// The reply to `CopiesWanted`, for as many of the first writes as fit.
+    Copies {
+        /// The shard's group.
+        group: GroupId,
+        /// The copy for each write.
+        copies: Vec<(Dot, Supplied)>,
+    },
+    /// Like `ForwardTentative`, for a transaction on one key (`Versions::LIFETIMES`).
+    ForwardTentativeSteps {
+        /// The shard's group.
+        group: GroupId,
+        /// The coordinator's number for the request.
+        id: u64,
+        /// The coordinator's incarnation.
+        incarnation: Incarnation,
+        /// The time that remains for it.
+        deadline_ms: u64,
+        /// The session on which it depends; `None` for an eventual transaction.
+        session: Option<Session>,
+        /// The client's request ID.
+        client: Option<ClientRequestId>,
+        /// The number of nodes on which it must be durable before the reply.
+        acks: u8,
+        /// The commands.
+        steps: Vec<Step>,
     },
 }

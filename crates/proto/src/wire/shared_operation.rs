@@ -1,7 +1,8 @@
 //! A tentative write that is encoded once. Its origin encodes it for the journal, and the same
 //! bytes go to the other replicas, into their journals and into the leader's log entry.
 
-use super::{Reader, Wire};
+use super::{Reader, Wire, put_derived};
+use crate::lifetime::{Details, Lifetime};
 use crate::tentative::Operation;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,8 @@ use std::sync::Arc;
 
 /// A larger encoding is kept only if the write's arguments share its memory.
 const MAX_DUPLICATED_BYTES: usize = 512;
+/// The byte before the request ID of a write with details.
+const WITH_DETAILS: u8 = 2;
 
 /// An [`Operation`] with its encoding. It is cheap to clone.
 #[derive(Clone, Deserialize)]
@@ -33,7 +36,7 @@ impl SharedOperation {
         let mut record;
         if encoded.is_empty() {
             let dots = operation.held.len() + operation.dots.len();
-            record = Vec::with_capacity(prefix.len() + 16 + 8 * dots + operation.write.weight_bytes());
+            record = Vec::with_capacity(prefix.len() + 32 + 8 * dots + operation.write.weight_bytes());
             record.extend_from_slice(prefix);
             put_header(operation, &mut record);
             *write_at = record.len() - prefix.len();
@@ -98,25 +101,65 @@ fn put_header(operation: &Operation, out: &mut Vec<u8>) {
     operation.held.put(out);
     operation.dep_hlc.put(out);
     operation.dots.put(out);
+    let Some(details) = &operation.details else { return operation.client.put(out) };
+    out.push(WITH_DETAILS);
     operation.client.put(out);
+    details.put(out);
+}
+
+impl Wire for Box<Details> {
+    #[inline]
+    fn put(&self, out: &mut Vec<u8>) {
+        match &**self {
+            Details {
+                lifetime,
+                found: None,
+                removes,
+                is_repeat: false,
+                later_writes,
+                reply: None,
+                copy: None,
+            } if *lifetime == Lifetime::default() && later_writes.is_empty() => {
+                out.extend_from_slice(&plain_details(*removes));
+            }
+            details => put_derived(details, out),
+        }
+    }
+
+    #[inline]
+    fn take(input: &mut Reader<'_>) -> Option<Box<Details>> {
+        match [true, false].into_iter().find(|removes| input.skip(plain_details(*removes))) {
+            Some(removes) => Some(Box::new(Details { removes, ..Details::default() })),
+            None => input.derived(),
+        }
+    }
+}
+
+/// The encoded details of a write that neither found a value nor has an expiry, such as a SET.
+fn plain_details(removes: bool) -> [u8; 8] {
+    [0, 0, 0, u8::from(removes), 0, 0, 0, 0]
 }
 
 /// Decodes an operation. `at_write` receives the input from its write on.
 #[inline]
 fn take_operation(input: &mut Reader<'_>, at_write: impl FnOnce(&[u8])) -> Option<Operation> {
+    let (dot, predecessor, time, seen) = (input.take()?, input.take()?, input.take()?, input.take()?);
+    let (held, dep_hlc, dots) = (input.take()?, input.take()?, input.take()?);
+    let has_details = input.skip([WITH_DETAILS]);
+    let client = input.take()?;
+    let details = if has_details { Some(input.take()?) } else { None };
+    at_write(input.rest);
     Some(Operation {
-        dot: input.take()?,
-        predecessor: input.take()?,
-        time: input.take()?,
-        seen: input.take()?,
-        held: input.take()?,
-        dep_hlc: input.take()?,
-        dots: input.take()?,
-        client: input.take()?,
-        write: {
-            at_write(input.rest);
-            input.take()?
-        },
+        dot,
+        predecessor,
+        time,
+        seen,
+        held,
+        dep_hlc,
+        dots,
+        client,
+        details,
+        write: input.take()?,
     })
 }
 

@@ -425,7 +425,7 @@ impl Collections {
         let why = match verdict {
             Verdict::Applied => None,
             Verdict::Superseded(why) => Some(why),
-            Verdict::Repeated | Verdict::TooEarly => return Ok(()),
+            Verdict::Expired | Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy => return Ok(()),
         };
         let change = change_of(&operation.write);
         if let Some(client) = operation.client.as_ref().filter(|_| why.is_none()) {
@@ -512,6 +512,7 @@ mod tests {
             dep_hlc: Timestamp::ZERO,
             dots: Dots::NONE,
             client: None,
+            details: None,
             write,
         }
     }

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 pub type Verdicts = [u64; NAMES.len()];
 
 /// The verdicts on a tentative write.
-pub const NAMES: [&str; 10] = [
+pub const NAMES: [&str; 13] = [
     "applied",
     "superseded by strong",
     "superseded by newer",
@@ -37,6 +37,9 @@ pub const NAMES: [&str; 10] = [
     "hints applied",
     "hints superseded",
     "hints repeated",
+    "expired",
+    "superseded by a missed expiry",
+    "lacking a copy",
 ];
 
 /// All verdicts so far.
@@ -94,8 +97,10 @@ impl Fates {
         };
         let mut fate = match verdict {
             Verdict::Applied => Fate::new(in_history(dot), Ending::Committed, Some(at.0)),
-            Verdict::Superseded(_) => Fate::new(in_history(dot), Ending::Superseded, Some(at.0)),
-            Verdict::Repeated | Verdict::TooEarly => return Ok(()),
+            Verdict::Superseded(_) | Verdict::Expired => {
+                Fate::new(in_history(dot), Ending::Superseded, Some(at.0))
+            }
+            Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy => return Ok(()),
         };
         fate.by = match verdict {
             Verdict::Superseded(SupersedeReason::Strong(by) | SupersedeReason::Newer { at: by, .. }) => {
@@ -161,6 +166,9 @@ fn number_of(verdict: Verdict) -> usize {
         Verdict::Superseded(SupersedeReason::Rejected) => 4,
         Verdict::Repeated => 5,
         Verdict::TooEarly => 6,
+        Verdict::Expired => 10,
+        Verdict::Superseded(SupersedeReason::MissedExpiry) => 11,
+        Verdict::LacksCopy => 12,
     }
 }
 
@@ -168,9 +176,9 @@ fn number_of(verdict: Verdict) -> usize {
 fn number_of_hint(verdict: Verdict) -> Option<usize> {
     match verdict {
         Verdict::Applied => Some(7),
-        Verdict::Superseded(_) => Some(8),
+        Verdict::Superseded(_) | Verdict::Expired => Some(8),
         Verdict::Repeated => Some(9),
-        Verdict::TooEarly => None,
+        Verdict::TooEarly | Verdict::LacksCopy => None,
     }
 }
 
@@ -196,6 +204,7 @@ mod tests {
             dep_hlc: Timestamp::ZERO,
             dots: Dots::NONE,
             client: None,
+            details: None,
             write: Write::Key(KeyWrite::Del { keys: vec![Bytes::from_static(b"k")] }),
         }
     }
@@ -224,7 +233,7 @@ mod tests {
             fates.applied(node, &entry(8, 2, newer), Instant(at)).unwrap();
             fates.applied(node, &entry(9, 2, Verdict::Repeated), Instant(at)).unwrap();
         }
-        assert_eq!(fates.verdicts(), [1, 0, 1, 0, 0, 1, 0, 0, 0, 0]);
+        assert_eq!(fates.verdicts(), [1, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]);
         assert!(fates.knows(dot(2)) && !fates.knows(dot(3)));
         let lines: Vec<String> = fates.all().map(Fate::to_line).collect();
         assert_eq!(

@@ -99,7 +99,8 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Empty { .. }
         | LogEntry::Expire { .. }
         | LogEntry::GcFloor { .. }
-        | LogEntry::RequestIdQuota { .. }
+        | LogEntry::Quota { .. }
+        | LogEntry::Promises { .. }
         | LogEntry::Metadata { .. } => None,
         LogEntry::Rebuilt { replica, .. } | LogEntry::Admitted { replica, .. } => {
             Some(format!("node {} starts a new replica", replica.node()))
@@ -182,6 +183,7 @@ fn conflict(lost: &Superseded) -> String {
         SupersededBy::StrongWrite { .. } => "a strong write that it had not seen".to_owned(),
         SupersededBy::NewerWrite { operation, .. } => format!("the newer {}", short(operation)),
         SupersededBy::Floor { .. } => "the gc floor, which is above what it had seen".to_owned(),
+        SupersededBy::Expiry => "an expiry that it had not seen".to_owned(),
         SupersededBy::Value => "the key's current value".to_owned(),
     };
     format!("{} {} lost to {by}", short(&lost.operation), lost.write)

@@ -64,7 +64,9 @@ fn message(message: &Message) -> String {
         Message::ForwardRead { group, id, .. } => format!("g{group} {name} {id}"),
         Message::ReadReply { id, .. } => format!("{name} {id}"),
         Message::TimeWanted { group, at } => format!("g{group} {name} {at:?}"),
-        Message::ForwardTentative { group, id, .. } => format!("g{group} {name} {id}"),
+        Message::ForwardTentative { group, id, .. } | Message::ForwardTentativeSteps { group, id, .. } => {
+            format!("g{group} {name} {id}")
+        }
         Message::TentativeReply { id, dot, .. } => {
             format!("{name} {id} {}", dot.map_or("nothing".to_owned(), |dot| dot.to_string()))
         }
@@ -81,7 +83,13 @@ fn message(message: &Message) -> String {
                 watermarks.iter().map(|fold| format!("{}:{}", fold.origin, fold.number)).collect();
             format!("{name} {}", watermarks.join(" "))
         }
-        Message::TentativeWanted { group, .. } | Message::GcFloorWanted { group } => {
+        Message::TentativeWanted { group, .. }
+        | Message::ChangeQuota { group, .. }
+        | Message::HintPromiseWanted { group, .. }
+        | Message::HintPromise { group, .. }
+        | Message::CopiesWanted { group, .. }
+        | Message::Copies { group, .. }
+        | Message::GcFloorWanted { group } => {
             format!("g{group} {name}")
         }
         Message::GcFloorPromise { group, origin, gc_floor } => {
@@ -109,6 +117,7 @@ fn message(message: &Message) -> String {
         Message::Announce(_)
         | Message::Ping { .. }
         | Message::Pong { .. }
+        | Message::QuotaReport { .. }
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeMetadata { .. }

@@ -96,8 +96,7 @@ impl World {
             config.value_chunk_bytes = 0;
         }
         if self.params.keeps_few_replies {
-            config.request_id_quota.reply_bytes = 1_024;
-            config.request_id_quota.client_bytes = 2_048;
+            config.bookkeeping_bytes = Some(16 * 1024 * u64::from(self.params.shards));
         }
         config.fast_paths = self.params.fast_paths;
         config.record_applied = true;

@@ -6,6 +6,7 @@
 //! Invariant: the index contains each hash with an expiring field once, under its earliest expiry.
 //! An overlay starts with an empty index.
 
+use super::Item;
 use super::{Blob, Collection, Expired, Hash, ShardState};
 use proto::hlc::Timestamp;
 use std::collections::BTreeSet;
@@ -45,11 +46,18 @@ impl ShardState {
         self.remove_fields(&self.field_expiries.due_by(self.last, limit), self.last, limit)
     }
 
+    /// Removes the expired fields of one key.
+    pub fn sweep_fields_of(&mut self, key: &[u8]) {
+        if self.get(key).and_then(Item::field_expiry_ms).is_some_and(|at_ms| at_ms <= self.last.wall_ms()) {
+            self.remove_fields(&[Blob::from(key)], self.last, usize::MAX);
+        }
+    }
+
     pub(super) fn remove_fields(&mut self, keys: &[Blob], at: Timestamp, mut limit: usize) -> Vec<Expired> {
         let mut changed = Vec::new();
         for key in keys.iter().map(Blob::as_slice) {
             // A hash that has expired as a whole leaves the index with its item.
-            let Some(version) = self.get(key).map(|item| item.version).filter(|_| limit > 0) else {
+            let Some(&Item { version, past, .. }) = self.get(key).filter(|_| limit > 0) else {
                 continue;
             };
             self.edit(key, at, |value| {
@@ -57,7 +65,7 @@ impl ShardState {
                 limit -= std::iter::from_fn(|| hash.remove_due(at.wall_ms())).take(limit).count();
                 ((), true)
             });
-            changed.push(Expired { key: key.to_vec(), version, at });
+            changed.push(Expired { key: key.to_vec(), version, at, past, item: None });
         }
         changed
     }

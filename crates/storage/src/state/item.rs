@@ -1,9 +1,9 @@
 //! The value of one key, and its encoding in snapshots and digests.
 //!
 //! ```text
-//! byte  0        1       2       3 ..          (11 ..)          ..                    ..
-//!       | format | kind  | flags | version     | expires at ms  | key                 | value
-//!       | u8 = 1 | u8    | u8    | u64 le      | u64 le         | u32 le n, n bytes   |
+//! byte  0        1       2       3 ..      (11 ..)          (..)          ..                  ..
+//!       | format | kind  | flags | version | expires at ms  | born at ms  | key               | value
+//!       | u8 = 1 | u8    | u8    | u64 le  | u64 le         | u64 le      | u32 le n, n bytes |
 //!
 //! value of a string          | u32 le n, n bytes
 //! value of a collection      | elements of this record u32 le | element | element …      (`elements`, `list`, `stream`)
@@ -12,8 +12,10 @@
 //! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, and 6 a stream. Kind 7 is a
 //! hash with expiring fields: each field is followed by its expiry (u64 le), or 0. Flag 1: the item
 //! has an expiry. Flag 2: the value was edited in place (`Item::edited`). Flag 4: the record
-//! continues the collection of the previous record. No other flag is defined. The format version is
-//! 1. Kinds 2 to 7 and flag 4 were added later, and builds without them reject them.
+//! continues the collection of the previous record. The other flags hold the item's `Past`. Flag 8:
+//! the time of birth follows. Flag 16: it is the time of the version. Flag 32: the key is open.
+//! Flag 64: its history was compacted. The format version is 1. Kinds 2 to 7 and the flags from 4
+//! on were added later, and builds without them reject them.
 //!
 //! A string is one record. A collection takes as many as it needs: a record ends with the element
 //! that brings its size to `RECORD_BYTES`. An item therefore has exactly one encoding, and no
@@ -26,6 +28,7 @@ use super::blob::Blob;
 use super::elements::{Element, Elements, Field, Member, put_piece};
 use super::hash::Hash;
 use super::list::{List, ListEnd};
+use super::past::Past;
 use super::sorted_set::SortedSet;
 use super::stream::{Part, Stream};
 use super::value::{Collection, Value};
@@ -48,10 +51,15 @@ const KIND_EXPIRING_HASH: u8 = 7;
 const FLAG_EXPIRES: u8 = 1;
 const FLAG_EDITED: u8 = 2;
 const FLAG_CONTINUES: u8 = 4;
+const FLAG_BORN: u8 = 8;
+const FLAG_BORN_AT_VERSION: u8 = 16;
+const FLAG_OPEN: u8 = 32;
+const FLAG_COMPACTED: u8 = 64;
+const FLAGS_OF_PAST: u8 = FLAG_BORN | FLAG_BORN_AT_VERSION | FLAG_OPEN | FLAG_COMPACTED;
 /// A record of a collection ends once its elements have this many bytes.
 const RECORD_BYTES: usize = 64 * 1024;
 /// Everything before the key's bytes.
-const MAX_HEAD_BYTES: usize = 3 + 8 + 8 + 4;
+const MAX_HEAD_BYTES: usize = 3 + 8 + 8 + 8 + 4;
 
 /// A value with its version and its expiry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,6 +69,8 @@ pub struct Item {
     /// The commit timestamp of the write that made it.
     pub version: Timestamp,
     expires_at_ms: Option<NonZeroU64>,
+    /// What arbitration needs to know about it. The state sets it when it stores the item.
+    pub past: Past,
 }
 
 impl Item {
@@ -70,6 +80,7 @@ impl Item {
             value,
             version,
             expires_at_ms: expires_at_ms.map(|at| NonZeroU64::new(at).unwrap_or(NonZeroU64::MIN)),
+            past: Past::NONE,
         }
     }
 
@@ -113,6 +124,17 @@ impl Item {
     }
 
     #[inline]
+    fn flags_of_past(&self) -> u8 {
+        let born = match self.past.born_ms() {
+            0 => 0,
+            ms if ms == self.version.wall_ms() => FLAG_BORN_AT_VERSION,
+            _ => FLAG_BORN,
+        };
+        born | (u8::from(self.past.is_open()) * FLAG_OPEN)
+            | (u8::from(self.past.is_compacted()) * FLAG_COMPACTED)
+    }
+
+    #[inline]
     fn head(&self, key: &[u8], continues: u8) -> ([u8; MAX_HEAD_BYTES], usize) {
         let mut head = [0; MAX_HEAD_BYTES];
         head[0] = FORMAT;
@@ -127,12 +149,17 @@ impl Item {
         };
         let expires = if self.expires_at_ms.is_some() { FLAG_EXPIRES } else { 0 };
         let edited = if self.is_edited() { FLAG_EDITED } else { 0 };
-        head[2] = expires | edited | continues;
+        let past = self.flags_of_past();
+        head[2] = expires | edited | continues | past;
         head[3..11].copy_from_slice(&self.version.0.to_le_bytes());
         let mut end = 11;
         if let Some(at) = self.expires_at_ms {
             head[11..19].copy_from_slice(&at.get().to_le_bytes());
             end = 19;
+        }
+        if past & FLAG_BORN != 0 {
+            head[end..end + 8].copy_from_slice(&self.past.born_ms().to_le_bytes());
+            end += 8;
         }
         let length = u32::try_from(key.len()).expect("keys are bounded");
         head[end..end + 4].copy_from_slice(&length.to_le_bytes());
@@ -318,7 +345,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         _ => return Err(ItemError::Kind(kind)),
     };
     let flags = number::<1>(&mut rest)? as u8;
-    if flags & !(FLAG_EXPIRES | flag) != 0 {
+    if flags & !(FLAG_EXPIRES | FLAGS_OF_PAST | flag) != 0 {
         return Err(ItemError::Flags);
     }
     let version = Timestamp(number::<8>(&mut rest)?);
@@ -326,6 +353,13 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         0 => None,
         _ => Some(number::<8>(&mut rest)?).filter(|&at| at > 0).map(Some).ok_or(ItemError::Flags)?,
     };
+    let born_ms = match flags & (FLAG_BORN | FLAG_BORN_AT_VERSION) {
+        0 => 0,
+        FLAG_BORN => number::<8>(&mut rest)?,
+        _ => version.wall_ms(),
+    };
+    let past =
+        Past::born_at(born_ms).with_open(flags & FLAG_OPEN != 0).with_compacted(flags & FLAG_COMPACTED != 0);
     let key = Bytes::copy_from_slice(piece(&mut rest, MAX_KEY_BYTES)?);
     let value = match kind {
         KIND_SET => decode_run::<Elements<Member>, _>(&mut rest, Element::decode, Elements::push)?,
@@ -336,8 +370,12 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         KIND_STREAM => decode_stream(&mut rest, flags & FLAG_CONTINUES != 0)?,
         _ => Value::String(Blob::from(piece(&mut rest, MAX_VALUE_BYTES)?)),
     };
+    let item = Item { past, ..Item::new(value, version, expires_at_ms) };
+    // An item has exactly one encoding.
+    if item.flags_of_past() != flags & FLAGS_OF_PAST || past.born_ms() != born_ms {
+        return Err(ItemError::Flags);
+    }
     *input = rest;
-    let item = Item::new(value, version, expires_at_ms);
     let item = if flags & FLAG_EDITED == 0 { item } else { item.edited() };
     Ok(Record { key, item, continues: flags & FLAG_CONTINUES != 0 })
 }
@@ -393,7 +431,9 @@ impl Item {
         fn all<E: Element>(into: &mut Elements<E>, more: &Elements<E>) -> bool {
             more.iter().all(|element| into.push(element.clone()))
         }
-        if (self.version, self.expires_at_ms) != (record.version, record.expires_at_ms) {
+        if (self.version, self.expires_at_ms, self.past)
+            != (record.version, record.expires_at_ms, record.past)
+        {
             return false;
         }
         match (&mut self.value, &record.value) {
@@ -450,6 +490,14 @@ mod tests {
             (vec![1; MAX_KEY_BYTES], Item::new(string(&[2; 100_000]), Timestamp(1), Some(1))),
             (b"e".to_vec(), Item::string(b"edited", Timestamp(3)).edited()),
             (b"middling".to_vec(), Item::string(&[3; 480], Timestamp(2))),
+            (
+                b"new".to_vec(),
+                Item { past: Past::born_at(5), ..Item::string(b"v", Timestamp::from_wall_ms(5)) },
+            ),
+            (
+                b"old".to_vec(),
+                Item { past: Past::born_at(4).with_open(true), ..Item::string(b"v", Timestamp(9)) },
+            ),
         ]
     }
 
@@ -470,6 +518,17 @@ mod tests {
         let item = Item::new(Value::String(Blob::from(&b"val"[..])), Timestamp(0x0102), Some(0x0304));
         let expected = b"\x01\x01\x01\x02\x01\0\0\0\0\0\0\x04\x03\0\0\0\0\0\0\x01\0\0\0k\x03\0\0\0val";
         assert_eq!(&encoded(b"k", &item)[..], expected);
+    }
+
+    #[test]
+    fn the_bytes_of_a_past_are_fixed() {
+        let with = |past| encoded(b"k", &Item { past, ..Item::string(b"v", Timestamp::from_wall_ms(5)) });
+        assert_eq!(
+            &with(Past::born_at(5).with_open(true))[..],
+            b"\x01\x01\x30\0\0\x05\0\0\0\0\0\x01\0\0\0k\x01\0\0\0v"
+        );
+        let expected = b"\x01\x01\x48\0\0\x05\0\0\0\0\0\x04\0\0\0\0\0\0\0\x01\0\0\0k\x01\0\0\0v";
+        assert_eq!(&with(Past::born_at(4).with_compacted(true))[..], expected);
     }
 
     #[test]
@@ -536,7 +595,8 @@ mod tests {
         assert_eq!(with(0, 2), Err(ItemError::Format(2)));
         assert_eq!(with(1, 9), Err(ItemError::Kind(9)));
         assert_eq!(with(2, 4), Err(ItemError::Flags));
-        assert_eq!(with(2, 8), Err(ItemError::Flags));
+        assert_eq!(with(2, 1 | 16), Err(ItemError::Flags));
+        assert_eq!(with(2, 128), Err(ItemError::Flags));
         assert_eq!(with(22, 1), Err(ItemError::Size));
     }
 }

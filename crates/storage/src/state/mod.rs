@@ -32,6 +32,7 @@ mod item_chunks;
 mod item_trie;
 mod lazy_free;
 mod list;
+mod past;
 mod prefetch;
 mod sampling;
 mod sequence;
@@ -49,6 +50,7 @@ pub use item::{Item, ItemError, Record, decode_item, decode_record, encode_item,
 pub use item_chunks::{decode_chunk, encode_chunk};
 pub use lazy_free::LazyFree;
 pub use list::{List, ListEnd, Run};
+pub use past::Past;
 pub use prefetch::prefetch;
 pub use sequence::{Iter, Sequence, Summed};
 pub use slot::SlotState;
@@ -75,6 +77,10 @@ pub struct Expired {
     pub version: Timestamp,
     /// The time at which it counts as deleted: its expiry, or its version if that is later.
     pub at: Timestamp,
+    /// The past of its value.
+    pub past: Past,
+    /// The item, if it has expired as a whole.
+    pub item: Option<Item>,
 }
 
 /// The data of one shard: a range of slots.
@@ -91,6 +97,8 @@ pub struct ShardState {
     lazy_free: LazyFree,
     /// Whether the only element of `slots` holds the keys of all slots.
     is_sparse: bool,
+    /// Whether new values get a time of birth. Logs of earlier releases produce none.
+    records_births: bool,
 }
 
 impl ShardState {
@@ -107,7 +115,23 @@ impl ShardState {
             bytes: 0,
             lazy_free: LazyFree::default(),
             is_sparse: false,
+            records_births: false,
         }
+    }
+
+    /// Gives all values that are created from now on a time of birth.
+    pub fn record_births(&mut self) {
+        self.records_births = true;
+    }
+
+    /// Whether [`ShardState::record_births`] was called.
+    pub fn records_births(&self) -> bool {
+        self.records_births
+    }
+
+    #[inline]
+    fn birth(&self, at: Timestamp) -> Past {
+        if self.records_births { Past::born_at(at.wall_ms()) } else { Past::NONE }
     }
 
     /// An empty state at this time, for copies of keys of any slots. It is cheap to create, and
@@ -198,13 +222,19 @@ impl ShardState {
         self.slot(slot_of(key)).get(key).filter(|item| !self.is_overdue(item))
     }
 
+    /// The item of a key, even if it is overdue.
+    pub fn stored(&self, key: &[u8]) -> Option<&Item> {
+        self.slot(slot_of(key)).get(key)
+    }
+
     fn is_overdue(&self, item: &Item) -> bool {
         item.expires_at_ms().is_some_and(|at| at <= self.last.wall_ms())
     }
 
-    /// The approximate memory use of a key and its item; `None` if the key is absent.
+    /// The approximate memory use of a key and its item; `None` if the key is absent. Transactions
+    /// store this number, so it is the same in all releases and omits the item's `Past`.
     pub fn bytes_of(&self, key: &[u8]) -> Option<u64> {
-        self.get(key).map(|item| slot::weight(key, item))
+        self.get(key).map(|item| slot::weight(key, item) - size_of::<Past>() as u64)
     }
 
     /// The version of a key's value. For an absent key, its slot's newest deletion.
@@ -218,8 +248,30 @@ impl ShardState {
         self.slot(slot).newest_deletion().max(overdue.unwrap_or_default())
     }
 
-    /// Stores an item, and returns the one that it replaces. Copies the key.
-    pub fn put(&mut self, key: &[u8], item: Item) -> Option<Item> {
+    /// Stores a new value, and returns the item that it replaces. Copies the key.
+    pub fn put(&mut self, key: &[u8], mut item: Item) -> Option<Item> {
+        item.past = self.birth(item.version);
+        self.put_with_past(key, item)
+    }
+
+    /// Stores the next version of a key's value, which keeps its time of birth.
+    pub fn put_changed(&mut self, key: &[u8], mut item: Item) {
+        let old = self.records_births.then(|| self.get(key)).flatten();
+        item.past = old.map_or_else(|| self.birth(item.version), |old| old.past.after_write());
+        self.put_with_past(key, item);
+    }
+
+    /// Changes the past of a key's item, even if it is overdue. Its version stays.
+    pub fn change_past(&mut self, key: &[u8], change: impl FnOnce(Past) -> Past) {
+        let Some(old) = self.stored(key).map(|item| item.past) else { return };
+        let (index, past) = (self.index(slot_of(key)), change(old));
+        if past != old {
+            Arc::make_mut(&mut self.slots[index]).edit(key, |item| item.past = past);
+        }
+    }
+
+    /// Stores an item exactly as it is, and returns the one that it replaces.
+    pub fn put_with_past(&mut self, key: &[u8], item: Item) -> Option<Item> {
         self.settle(key);
         let slot = slot_of(key);
         let index = self.index(slot);
@@ -245,10 +297,10 @@ impl ShardState {
 
     /// Like [`ShardState::put`] of a string without expiry, and cheaper where it replaces one.
     pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp) {
-        let index = self.index(slot_of(key));
+        let (index, past) = (self.index(slot_of(key)), self.birth(at));
         let content = Arc::make_mut(&mut self.slots[index]);
         let before = content.bytes();
-        if content.overwrite(key, value, at) {
+        if content.overwrite(key, value, at, past) {
             self.bytes = self.bytes - before + content.bytes();
         } else {
             self.put(key, Item::string(value, at));
@@ -273,7 +325,7 @@ impl ShardState {
             let (result, changed) = change(&mut item.value);
             self.field_expiries.moved(key, before_ms, item.field_expiry_ms());
             if changed {
-                item.version = at;
+                (item.version, item.past) = (at, item.past.after_write());
             }
             (result, item.value.is_empty_collection())
         })?;
@@ -366,9 +418,10 @@ impl ShardState {
         if self.expiry.overdue_len() == 0 {
             return None;
         }
-        let item = self.slot(slot_of(key)).get(key).filter(|item| self.is_overdue(item))?;
+        let item = self.stored(key).filter(|item| self.is_overdue(item))?;
         let at = item.expires_at_ms().map(Timestamp::from_wall_ms).unwrap_or_default();
-        Some(Expired { key: key.to_vec(), version: item.version, at: at.max(item.version) })
+        let Item { version, past, .. } = *item;
+        Some(Expired { key: key.to_vec(), version, at: at.max(version), past, item: Some(item.clone()) })
     }
 
     /// Removes a key's item if it is overdue, before the key is written. The caller must first
@@ -419,12 +472,12 @@ impl ShardState {
         let slots = || keys.iter().map(|key| slot_of(key).0);
         let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
-        excerpt.last = self.last;
+        (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
         for &key in keys {
             let index = excerpt.index(slot_of(key));
             Arc::make_mut(&mut excerpt.slots[index]).note_deletion(self.newest_deletion(slot_of(key)));
             if let Some(item) = self.get(key) {
-                excerpt.put(key, item.clone());
+                excerpt.put_with_past(key, item.clone());
             }
         }
         excerpt
@@ -442,6 +495,12 @@ impl ShardState {
             lazy_free: LazyFree::default(),
             ..*self
         }
+    }
+
+    /// Like [`ShardState::overlay`], for listing the keys that exist at a later time. Its counts
+    /// still include the keys that have expired since the last entry.
+    pub fn listing_at(&self, at: Timestamp) -> ShardState {
+        ShardState { last: at.max(self.last), ..self.overlay() }
     }
 
     /// Like [`ShardState::overlay`], without the items and fields that expire by this time.

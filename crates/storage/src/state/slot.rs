@@ -5,6 +5,7 @@
 
 use super::item::Item;
 use super::item_trie::{Entry, ItemTrie, ROOT_ITEMS};
+use super::past::Past;
 use super::value::Value;
 use proto::database::Database;
 use proto::hlc::Timestamp;
@@ -116,13 +117,13 @@ impl SlotState {
 
     /// Overwrites a string without expiry in place. Returns `false` if the key holds no such
     /// string.
-    pub(super) fn overwrite(&mut self, key: &[u8], content: &[u8], at: Timestamp) -> bool {
+    pub(super) fn overwrite(&mut self, key: &[u8], content: &[u8], at: Timestamp, past: Past) -> bool {
         let is_plain = |item: &Item| matches!(item.value, Value::String(_)) && item.expires_at_ms().is_none();
         let assign = |item: &mut Item| {
             if let Value::String(old) = &mut item.value {
                 old.assign(content);
             }
-            item.version = at;
+            (item.version, item.past) = (at, past);
         };
         self.edit_if(key, is_plain, assign).is_some()
     }
@@ -294,6 +295,6 @@ mod tests {
 
     #[test]
     fn an_entry_is_nine_words() {
-        assert_eq!(size_of::<Entry>(), 72);
+        assert_eq!(size_of::<Entry>(), 80);
     }
 }

@@ -26,7 +26,8 @@ fn keys_expire_exactly_at_their_expiry() {
     state.advance(at(99));
     assert_eq!(state.len(), 3);
     state.advance(at(100));
-    assert_eq!(state.sweep(9), [Expired { key: b"a".to_vec(), version: at(1), at: at(100) }]);
+    let (key, item) = (b"a".to_vec(), state.stored(b"a").cloned());
+    assert_eq!(state.sweep(9), [Expired { key, version: at(1), at: at(100), past: Past::NONE, item }]);
     assert!(state.get(b"a").is_none() && state.get(b"b").is_some());
     assert_eq!(state.version_of(b"a"), at(100));
     assert_eq!(state.next_expiry_ms(), Some(200));

@@ -31,6 +31,7 @@ fn levels(row: &Row) -> String {
         Levels::Strong => "strong".to_owned(),
         Levels::AllButCausal => "all but causal".to_owned(),
         Levels::All => "all".to_owned(),
+        Levels::AllFor(arguments) => format!("all with {arguments}; otherwise strong"),
         Levels::AllWithout(options) => format!("all; strong with `{}`", options.join("`, `")),
     }
 }

@@ -253,6 +253,8 @@ impl Core {
             postponed: GroupSet::default(),
             effort: 0,
             memory: Memory::new(config.memory_limit_bytes),
+            quotas: Default::default(),
+            conflict_records: Vec::new(),
             eviction: Eviction::new(config.seed ^ me.0),
             remains: LazyFree::default(),
             disk_health: DiskHealth::default(),

@@ -227,6 +227,9 @@ impl Core {
     /// Installs a received snapshot in the state machine, once it is durable and the Raft library
     /// has restored it.
     pub(in crate::core) fn install_restored(&mut self, id: GroupId) {
+        if self.groups.get(&id).is_some_and(|group| group.restored.is_some()) {
+            self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
+        }
         let Some(group) = self.groups.get_mut(&id) else { return };
         let Some(point) = group.restored.take() else { return };
         let complete = group.received.take().expect("a restoration follows a received snapshot");

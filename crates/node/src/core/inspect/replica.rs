@@ -4,14 +4,17 @@
 use crate::core::Core;
 use crate::core::inspect::whole_node::WholeNode;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::arbitration::{format_write, overlay};
+use crate::state_machine::arbitration::overlay::Held;
+use crate::state_machine::arbitration::{KeyView, Supply};
+use crate::state_machine::arbitration::{format_writes, overlay};
+use crate::tentative::Shard;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
 use proto::ops::Read;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Operation};
+use proto::tentative::Dot;
 use std::borrow::Borrow;
 
 /// One key in this node's replica.
@@ -23,7 +26,10 @@ pub struct ReplicaKey<'a> {
     /// The version of the committed value.
     pub version: Timestamp,
     machine: &'a ShardMachine,
-    unresolved: Vec<&'a Operation>,
+    key: &'a Bytes,
+    unresolved: Vec<Held<'a>>,
+    now_ms: u64,
+    shard: Option<&'a Shard>,
 }
 
 impl ReplicaKey<'_> {
@@ -34,14 +40,17 @@ impl ReplicaKey<'_> {
 
     /// Reads the value with the unresolved writes applied.
     pub fn visible(&self, read: &Read) -> Reply {
-        overlay::read(self.machine, &self.unresolved, self.applied_at.wall_ms(), read).reply
+        let view = KeyView::new(self.machine, self.key, self.now_ms, &self.unresolved, &|operation| {
+            self.shard.map_or(Supply::Nothing, |shard| shard.own_copy(self.machine, operation))
+        });
+        overlay::read_views(self.machine, &[(self.key, &view)], self.now_ms, read).reply
     }
 
     /// The key's unresolved writes, the oldest first: the ID, the time, and the command.
     pub fn unresolved(&self) -> impl ExactSizeIterator<Item = (Dot, Timestamp, String)> {
         self.unresolved
             .iter()
-            .map(|operation| (operation.dot, operation.time, format_write(&operation.write)))
+            .map(|Held { operation, .. }| (operation.dot, operation.time, format_writes(operation.writes())))
     }
 }
 
@@ -52,13 +61,20 @@ impl<C: Borrow<Core>> WholeNode<C> {
         let core = self.of(id);
         let group = core.groups.get(&id)?;
         let machine = group.machine.as_shard()?;
-        let held = core
-            .tentative
-            .shard(id)
-            .map(|shard| shard.holdings.of_keys([key], machine.arbitration.marks(), None));
-        let mut unresolved = held.unwrap_or_default();
-        unresolved.sort_by_key(|operation| (operation.time, operation.dot));
+        let shard = core.tentative.shard(id);
+        let held = shard.map(|shard| shard.holdings.visible(key, machine.arbitration.marks(), None));
+        let unresolved = held.unwrap_or_default();
+        let now_ms = core.clock.peek(core.now.wall_ms).max(machine.state.last()).wall_ms();
         let (applied_at, version) = (machine.state.last(), machine.state.version_of(key));
-        Some(ReplicaKey { applied: group.view().applied, applied_at, version, machine, unresolved })
+        Some(ReplicaKey {
+            applied: group.view().applied,
+            applied_at,
+            version,
+            machine,
+            key,
+            unresolved,
+            now_ms,
+            shard,
+        })
     }
 }

@@ -219,6 +219,7 @@ impl Core {
         if self.is_busy_with(id) {
             return;
         }
+        self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
         let Some(group) = self.groups.remove(&id) else { return };
         self.earlier_expired_keys += group.expired_keys;
         self.earlier_superseded_writes += group.superseded_writes;

@@ -25,6 +25,9 @@ impl Core {
                 action => self.passes(group, |it| it.owns_action(action)),
             },
             Message::ForwardTentative { group, write, .. } => self.passes(group, |it| it.owns_write(write)),
+            Message::ForwardTentativeSteps { group, steps, .. } => {
+                self.passes(group, |it| it.owns_steps(&[], steps))
+            }
             Message::ReplicateTentative { group, operations, .. }
             | Message::ProposeTentative { group, operations }
             | Message::HandOffHints { group, operations } => {

@@ -18,6 +18,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::siblings::messages::WorkerMessage;
 use crate::state_machine::rebuilds::Rebuild;
+use crate::tentative::WeakAction;
 use crate::tentative::{Weak, WeakRequest, WriteBatch};
 use bytes::Bytes;
 use proto::blocking::WaitingStep;
@@ -148,7 +149,36 @@ impl Core {
                 let answered = ReadReply { outcome, observed, state, age_ms, lookups };
                 self.coordinator.handle_read_reply(incarnation, id, answered);
             }
-            message @ Message::ForwardTentative { .. } => self.forwarded_tentative(sender, message),
+            message @ (Message::ForwardTentative { .. } | Message::ForwardTentativeSteps { .. }) => {
+                self.forwarded_tentative(sender, message);
+            }
+            Message::CopiesWanted { group, dots } => {
+                self.with_tentative(|tentative, ctx| tentative.copies_wanted(ctx, from, group, &dots));
+            }
+            Message::Copies { group, copies } => {
+                self.with_tentative(|tentative, ctx| tentative.copies_received(ctx, from, group, copies));
+            }
+            Message::HintPromiseWanted { group } => {
+                self.with_tentative(|tentative, ctx| tentative.hint_promise_wanted(ctx, from, group));
+            }
+            Message::HintPromise { group, promise } => {
+                self.with_tentative(|tentative, ctx| tentative.hint_promised(ctx, from, group, promise));
+            }
+            Message::QuotaReport { budget_bytes, shards } => {
+                self.quotas.reported(now, from, budget_bytes, &shards, &self.routing);
+            }
+            Message::ChangeQuota { group: id, since, quota } => {
+                if let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves)
+                    && group
+                        .machine
+                        .as_shard()
+                        .and_then(|shard| shard.quota())
+                        .is_some_and(|it| it.since == since)
+                {
+                    group.leader_state.propose_quota(since, quota, 0);
+                    self.dirty.insert(id);
+                }
+            }
             Message::TentativeReply { incarnation, id, outcome, session, dot } => {
                 self.coordinator.handle_tentative_reply(from, incarnation, id, outcome, &session, dot);
             }
@@ -448,13 +478,31 @@ impl Core {
 
     /// Handles a causal or eventual write. A duplicate message has no effect.
     fn forwarded_tentative(&mut self, from: CoordinatorId, message: Message) {
-        let Message::ForwardTentative { group, id, incarnation, deadline_ms, session, client, acks, write } =
-            message
-        else {
-            return impossible();
+        let (group, id, incarnation, deadline_ms, session, client, acks, action) = match message {
+            Message::ForwardTentative {
+                group,
+                id,
+                incarnation,
+                deadline_ms,
+                session,
+                client,
+                acks,
+                write,
+            } => (group, id, incarnation, deadline_ms, session, client, acks, WeakAction::Command(write)),
+            Message::ForwardTentativeSteps {
+                group,
+                id,
+                incarnation,
+                deadline_ms,
+                session,
+                client,
+                acks,
+                steps,
+            } => (group, id, incarnation, deadline_ms, session, client, acks, WeakAction::Transaction(steps)),
+            _ => return impossible(),
         };
         if self.tentative.once.is_first(from, incarnation, id) {
-            let what = Weak::Write { write, client, required_replicas: usize::from(acks) };
+            let what = Weak::Write { action, client, required_replicas: usize::from(acks) };
             let (deadline, bound) = (self.until(deadline_ms), Timestamp::ZERO);
             let request = WeakRequest { coordinator: from, incarnation, id, deadline, session, bound, what };
             self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, group, request));

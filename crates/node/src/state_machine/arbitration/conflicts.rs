@@ -8,10 +8,11 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_CONFLICT_BYTES, MAX_CONFLICTS};
 use proto::ops::{
-    End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StringWrite, Write,
+    AddOptions, BitmapWrite, End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite,
+    StringWrite, Write,
 };
 use proto::reply::Reply;
-use proto::superseded::{Superseded, SupersededBy};
+use proto::superseded::Superseded;
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -42,14 +43,14 @@ pub struct Conflict {
 impl Conflict {
     pub(super) fn new(
         key: &Bytes,
-        lost: &Write,
+        lost: &[Write],
         operation: &Operation,
         why: SupersedeReason,
         at: Timestamp,
     ) -> Conflict {
         Conflict {
             key: Bytes::copy_from_slice(&key[..key.len().min(SHOWN_BYTES)]),
-            write: format_write(lost),
+            write: format_writes(lost.iter()),
             dot: operation.dot,
             time: operation.time,
             seen: operation.seen,
@@ -69,19 +70,13 @@ impl Conflict {
 
     /// The conflict as CONFLICTS returns it.
     pub(crate) fn shown(&self) -> Reply {
-        let by = match self.why {
-            SupersedeReason::Strong(at) => SupersededBy::StrongWrite { at },
-            SupersedeReason::Newer { dot, at } => SupersededBy::NewerWrite { operation: dot.to_string(), at },
-            SupersedeReason::Floor(at) => SupersededBy::Floor { at },
-            SupersedeReason::Rejected => SupersededBy::Value,
-        };
         let told = Superseded {
             key: self.key.clone(),
             write: self.write.clone(),
             operation: self.dot.to_string(),
             taken: self.time,
             seen: self.seen,
-            by,
+            by: self.why.into(),
             decided: self.at,
         };
         told.reply()
@@ -129,9 +124,21 @@ impl From<Conflicts> for Vec<Conflict> {
     }
 }
 
+/// Formats the writes of a transaction, or a single one, like `format_write`.
+pub(crate) fn format_writes<'a>(mut writes: impl Iterator<Item = &'a Write>) -> String {
+    let mut text = writes.next().map(format_write).unwrap_or_default();
+    for write in writes {
+        if text.len() > SHOWN_BYTES {
+            return text + "; …";
+        }
+        text = text + "; " + &format_write(write);
+    }
+    text
+}
+
 /// Formats a tentative write as a truncated command without its key. The text is replicated state
 /// and must not change.
-pub(crate) fn format_write(write: &Write) -> String {
+fn format_write(write: &Write) -> String {
     let quoted = |bytes: &[u8]| format!(" \"{}\"", bytes[..bytes.len().min(SHOWN_BYTES)].escape_ascii());
     let all = |name: &str, parts: &mut dyn Iterator<Item = String>| {
         let mut text = name.to_owned();
@@ -159,7 +166,12 @@ pub(crate) fn format_write(write: &Write) -> String {
             all("HDEL", &mut fields.iter().map(|field| quoted(field)))
         }
         Write::SortedSet(SortedSetWrite::Add { members, options, .. }) => all(
-            if options.incr { "ZINCRBY" } else { "ZADD" },
+            match options {
+                AddOptions { incr: true, .. } => "ZINCRBY",
+                AddOptions { gt: true, .. } => "ZADD GT",
+                AddOptions { lt: true, .. } => "ZADD LT",
+                _ => "ZADD",
+            },
             &mut members.iter().map(|(score, member)| format!(" {}{}", score.get(), quoted(member))),
         ),
         Write::SortedSet(SortedSetWrite::Remove { members, .. }) => {
@@ -182,6 +194,11 @@ pub(crate) fn format_write(write: &Write) -> String {
             let end = if *end == End::Left { "LPUSH" } else { "RPUSH" };
             let name = if *only_if_present { format!("{end}X") } else { end.to_owned() };
             all(&name, &mut values.iter().map(|value| quoted(value)))
+        }
+        Write::List(ListWrite::Trim { start, stop, .. }) => format!("LTRIM {start} {stop}"),
+        Write::Bitmap(BitmapWrite::Set { offset, .. }) => format!("SETBIT {offset} 1"),
+        Write::Bitmap(BitmapWrite::HyperLogLogAdd { elements, .. }) => {
+            all("PFADD", &mut elements.iter().map(|element| quoted(element)))
         }
         _ => "an effect".to_owned(),
     };

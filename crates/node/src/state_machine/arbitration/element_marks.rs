@@ -24,6 +24,9 @@ use std::ops::Bound;
 const MARKS_CHECKED: usize = 2;
 /// This many bytes of names weigh as much as one mark.
 const NAME_BYTES_PER_MARK: usize = 256;
+/// The memory of a map's first node, and of each mark without its name.
+const FIRST_NODE_BYTES: usize = 1_792;
+const MARK_BYTES: usize = 288;
 
 /// The marks of one key's elements.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -46,7 +49,7 @@ impl ElementMarks {
 
     /// Inserts or replaces a mark.
     pub(super) fn put(&mut self, name: &Bytes, mark: ElementMark) {
-        if self.marks.insert(name.clone(), mark).is_none() {
+        if self.marks.insert(Bytes::copy_from_slice(name), mark).is_none() {
             self.name_bytes += name.len();
         }
     }
@@ -58,6 +61,15 @@ impl ElementMarks {
     /// The number of marks, where long names count as more than one.
     pub(super) fn weight(&self) -> usize {
         self.marks.len() + self.name_bytes / NAME_BYTES_PER_MARK
+    }
+
+    /// The memory that is allocated for them.
+    pub(super) fn bytes(&self) -> usize {
+        if self.marks.is_empty() {
+            0
+        } else {
+            FIRST_NODE_BYTES + MARK_BYTES * self.marks.len() + self.name_bytes
+        }
     }
 
     /// Checks a few marks, some of them after this name, and drops those that the gc floor has

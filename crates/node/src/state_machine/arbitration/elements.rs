@@ -6,7 +6,7 @@ use proto::ops::{HashWrite, SetWrite, SortedSetWrite, Write};
 use storage::state::{ShardState, Value};
 
 /// Whether a key's collection has this element.
-pub(super) fn is_there(state: &ShardState, key: &[u8], name: &[u8]) -> bool {
+pub(crate) fn is_there(state: &ShardState, key: &[u8], name: &[u8]) -> bool {
     state.get(key).is_some_and(|item| match &item.value {
         Value::Set(set) => set.contains(name),
         Value::Hash(hash) => hash.contains(name),

@@ -5,15 +5,20 @@
 //! once a watermark covers it, which means that it is resolved on every shard. The latest of those
 //! times is kept, first in the history and then in the key's slot.
 //!
+//! A shard with a quota replaces excess histories by hashes. Without one, it raises the gc floor
+//! past them, as protocol 13 does.
+//!
 //! To bound its cost, one entry processes a limited number of histories. The next entry continues
 //! from there.
 
 use super::{Arbitration, MARK_BYTES};
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
+use crate::state_machine::origin_filters::OriginFilters;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_MARKS;
 use proto::tentative::Watermark;
+use storage::state::ShardState;
 
 /// The maximum number of histories that one gc floor entry drops, or removes dots from.
 const MARKS_PER_ENTRY: usize = 4_096;
@@ -85,6 +90,22 @@ impl Arbitration {
         }
     }
 
+    /// Replaces the oldest history by hashes in the filters of the origins that may not have seen
+    /// it.
+    pub(in crate::state_machine) fn compact_oldest(
+        &mut self,
+        state: &mut ShardState,
+        filters: &mut OriginFilters,
+    ) {
+        let key = self.keys.oldest().expect("only histories use their quota");
+        let history = self.keys.get(&key).expect("it was just listed");
+        reached(Mark::HistoryCompacted);
+        filters.forget_key(&key, |origin| history.written_by_others(origin), history.later.timed);
+        self.compacted = self.compacted.max(history.resolved_at);
+        state.change_past(&key, |past| past.with_compacted(true));
+        self.forget(&key);
+    }
+
     /// Drops the oldest histories while there are too many, and raises the gc floor to them. So an
     /// assignment that had not seen them is superseded.
     pub(crate) fn bound_marks(&mut self) {
@@ -114,7 +135,7 @@ impl Arbitration {
     }
 
     /// The planted bug: the history of a deleted key is dropped at once.
-    pub(crate) fn drop_deletions(&mut self, state: &storage::state::ShardState) {
+    pub(crate) fn drop_deletions(&mut self, state: &ShardState) {
         let gone: Vec<_> = self.keys.names().filter(|key| state.get(key).is_none()).cloned().collect();
         gone.iter().for_each(|key| self.forget(key));
     }

@@ -2,12 +2,13 @@
 //!
 //! Invariants of [`Marks`]: `order` has each key once. Keys without dots come first, and in both
 //! groups the key that changed longest ago. `weight` counts the keys and the marks of their
-//! elements.
+//! elements, and `bytes` their memory.
 
 use super::element_marks::ElementMarks;
+use super::later_history::LaterHistory;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Dots, Operation};
+use proto::tentative::{Dot, Dots, Stamp, SupersedeReason};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::collections::btree_map::Entry;
@@ -23,19 +24,20 @@ pub(super) struct Winner {
 }
 
 impl Winner {
-    pub(super) fn of(operation: &Operation, at: Timestamp) -> Winner {
-        Winner { time: operation.time, dot: operation.dot, at }
+    pub(super) fn of((time, dot): Stamp, at: Timestamp) -> Winner {
+        Winner { time, dot, at }
     }
 
-    pub(super) fn beats(&self, operation: &Operation) -> bool {
-        (self.time, self.dot) > (operation.time, operation.dot)
+    /// Why a write with this stamp loses, if this one is newer.
+    pub(super) fn supersedes(&self, stamp: Stamp) -> Option<SupersedeReason> {
+        ((self.time, self.dot) > stamp).then_some(SupersedeReason::Newer { dot: self.dot, at: self.at })
     }
 }
 
-/// Makes this write the winner, unless the present one beats it.
-pub(super) fn newest(winner: &mut Option<Winner>, operation: &Operation, at: Timestamp) {
-    if !winner.is_some_and(|winner| winner.beats(operation)) {
-        *winner = Some(Winner::of(operation, at));
+/// Makes the write with this stamp the winner, unless the present one is newer.
+pub(super) fn newest(winner: &mut Option<Winner>, stamp: Stamp, at: Timestamp) {
+    if winner.and_then(|winner| winner.supersedes(stamp)).is_none() {
+        *winner = Some(Winner::of(stamp, at));
     }
 }
 
@@ -85,6 +87,9 @@ pub(super) struct KeyHistory {
     pub(super) folded: Timestamp,
     /// The marks of its fields or members.
     pub(super) elements: ElementMarks,
+    /// What only a shard with a quota records.
+    #[serde(skip)]
+    pub(super) later: LaterHistory,
 }
 
 impl KeyHistory {
@@ -106,10 +111,19 @@ impl KeyHistory {
     fn weight(&self, key: &[u8]) -> usize {
         1 + key.len() / 128 + self.elements.weight()
     }
+
+    /// The memory that is allocated for it. Replicas must agree on this.
+    pub(super) fn bytes(&self, key: &[u8]) -> usize {
+        let names = if key.len() > INLINE_NAME_BYTES { 2 * key.len() } else { 0 };
+        HISTORY_BYTES + names + 32 * self.dots.len() + self.elements.bytes() + self.later.heap_bytes()
+    }
 }
 
 /// A key. Most are stored inline, so a search follows no pointers.
-type Name = SmallVec<[u8; 24]>;
+type Name = SmallVec<[u8; INLINE_NAME_BYTES]>;
+const INLINE_NAME_BYTES: usize = 24;
+/// The memory of a tombstone with its two index entries.
+const HISTORY_BYTES: usize = 416;
 
 /// All histories of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -118,6 +132,7 @@ pub(super) struct Marks {
     keys: BTreeMap<Name, Box<KeyHistory>>,
     order: BTreeSet<(bool, Timestamp, Name)>,
     weight: usize,
+    bytes: usize,
 }
 
 impl Marks {
@@ -135,6 +150,26 @@ impl Marks {
         self.weight
     }
 
+    /// The memory of all histories.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The later part of each history, in the order of their keys.
+    pub(super) fn later_parts(&self) -> Vec<&LaterHistory> {
+        self.keys.values().map(|history| &history.later).collect()
+    }
+
+    /// Completes histories that were just deserialized. Returns `false` if the numbers differ.
+    pub(super) fn restore(&mut self, later_parts: Vec<LaterHistory>) -> bool {
+        let is_complete = later_parts.len() == self.keys.len();
+        for (history, later) in self.keys.values_mut().zip(later_parts) {
+            self.bytes += later.heap_bytes();
+            history.later = later;
+        }
+        is_complete
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<&KeyHistory> {
         self.keys.get(key).map(|mark| &**mark)
     }
@@ -147,6 +182,7 @@ impl Marks {
         let (key, mark) = self.keys.remove_entry(key)?;
         self.order.remove(&mark.place(&key));
         self.weight -= mark.weight(&key);
+        self.bytes -= mark.bytes(&key);
         Some(*mark)
     }
 
@@ -155,9 +191,11 @@ impl Marks {
         let key = Name::from_slice(key);
         let place = mark.place(&key);
         self.weight += mark.weight(&key);
+        self.bytes += mark.bytes(&key);
         if let Some(old) = self.keys.insert(Name::from_slice(&key), Box::new(mark)) {
             self.order.remove(&old.place(&key));
             self.weight -= old.weight(&key);
+            self.bytes -= old.bytes(&key);
         }
         self.order.insert(place);
     }
@@ -175,11 +213,13 @@ impl Marks {
             Entry::Occupied(entry) => {
                 self.order.remove(&entry.get().place(&key));
                 self.weight -= entry.get().weight(&key);
+                self.bytes -= entry.get().bytes(&key);
                 entry.into_mut()
             }
         };
         change(mark);
         self.weight += mark.weight(&key);
+        self.bytes += mark.bytes(&key);
         self.order.insert((!mark.dots.is_empty(), mark.resolved_at, key));
     }
 
@@ -234,7 +274,8 @@ impl Marks {
         }
         assert_eq!(self.order.len(), self.keys.len(), "the index has a history that was dropped");
         assert_eq!(self.weight, weight, "the histories have miscounted their weight");
-        assert!(weight <= proto::limits::MAX_MARKS, "the histories exceed their limit");
+        let bytes: usize = self.keys.iter().map(|(key, history)| history.bytes(key)).sum();
+        assert_eq!(self.bytes, bytes, "the histories have miscounted their bytes");
     }
 }
 

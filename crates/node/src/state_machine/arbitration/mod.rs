@@ -12,11 +12,14 @@
 //!   history counts as strongly written at its version;
 //! * the gc floor (`gc_floor`): histories below it can be dropped, and an assignment whose origin
 //!   had seen less is superseded;
+//! * the time up to which histories were *compacted*: replaced by hashes in the origins' filters;
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
-//! `rules` implements the rules. `strong` records strong writes and expiries. `overlay` applies the
-//! same rules to unresolved writes on a copy. `elements` splits writes of several fields.
-//! `watched` remembers dropped histories for `WATCH`, outside the replicated state.
+//! `resolving` checks a write's order and request ID. `defeats` says what loses, `rules` applies
+//! the rest, and `expiry_rules` adds lifetimes. `strong` records strong writes and expiries.
+//! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value`
+//! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
+//! outside the replicated state.
 //!
 //! A hint can set a field despite a newer resolved deletion of it, if that deletion found no key
 //! and its history has been dropped.
@@ -24,44 +27,57 @@
 //! Conservative approximations:
 //! * A strong write to an element of a key without a history creates none. For origins that had not
 //!   seen it, it then counts as a write to all fields.
-//! * EXPIRE and PERSIST are assignments of the whole key.
+//! * A compacted write of another origin counts as a strong write of the whole key.
 //! * A strong write that changed nothing counts if its reply asserted presence or absence
 //!   (`strong`). It does not count if its condition was not met.
 //!
-//! `node::tentative` holds the unresolved writes, and `node::tentative::gc_floor` collects the gc
-//! floor.
+//! `node::tentative` holds the unresolved writes, and `node::tentative::gc_floor` collects the
+//! promises that raise the gc floor.
 
 mod conflicts;
+mod defeats;
 mod element_marks;
 mod elements;
+mod expiry_rules;
 mod gc_floor;
+mod kept_value;
+mod key_view;
+mod later_history;
 mod marks;
 pub mod overlay;
 mod pairs;
+mod resolving;
 mod rules;
 mod slot_marks;
 mod strong;
 mod watched;
 
 pub use conflicts::Conflict;
-pub(crate) use conflicts::format_write;
-pub(crate) use rules::resolve;
+pub(crate) use conflicts::format_writes;
+pub(crate) use elements::is_there;
+pub(crate) use expiry_rules::Supply;
+pub(crate) use kept_value::KeptValue;
+pub(crate) use key_view::KeyView;
+pub(crate) use resolving::{needs_copy, resolve};
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
 
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
+use crate::state_machine::origin_filters::OriginFilters;
 use bytes::Bytes;
 use conflicts::Conflicts;
+use later_history::LaterHistory;
 use marks::{KeyHistory, Marks};
+use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
+use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
 use serde::{Deserialize, Serialize};
 use slot_marks::SlotMarks;
 use std::ops::Range;
-use storage::state::ShardState;
+use storage::state::{Past, ShardState};
 use watched::Watched;
 
 /// The outcome of a tentative write in the log.
@@ -71,12 +87,21 @@ pub enum Verdict {
     Applied,
     /// It was superseded, in whole or in part, and will never take effect.
     Superseded(SupersedeReason),
+    /// Its value had expired, so it had no effect.
+    Expired,
     /// It was resolved before. The entry changed nothing.
     Repeated,
     /// A write that comes before it is not resolved. The entry changed nothing, and a holder
     /// proposes the write again.
     TooEarly,
+    /// It needs a copy of an expired value. The entry changed nothing, and the leader proposes the
+    /// write again with one.
+    LacksCopy,
 }
+
+/// The snapshot encoding of what a shard has gained with its quota: the time of the latest
+/// compacted history, the flushes of databases, and the later part of each history.
+pub(super) type LaterParts<History = LaterHistory> = (Timestamp, Vec<(Database, Timestamp)>, Vec<History>);
 
 /// Everything that a shard keeps to resolve tentative writes.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -97,6 +122,13 @@ pub struct Arbitration {
     fold_from: Option<(Timestamp, Bytes)>,
     conflicts: Conflicts,
     superseded: u64,
+    /// No compacted history has a later change than this.
+    #[serde(skip)]
+    compacted: Timestamp,
+    /// The last FLUSHDB of each database since the shard has a quota: a strong write of every key
+    /// in it.
+    #[serde(skip)]
+    flushed_databases: Vec<(Database, Timestamp)>,
     /// Local to this replica.
     #[serde(skip)]
     watched: Watched,
@@ -111,6 +143,7 @@ impl Arbitration {
     pub(crate) fn take_over(&mut self, other: &Arbitration, slots: &Range<Slot>) {
         self.gc_floor = self.gc_floor.max(other.gc_floor);
         self.flushed = self.flushed.max(other.flushed);
+        self.compacted = self.compacted.max(other.compacted);
         for conflict in other.conflicts.iter().filter(|conflict| slots.contains(&slot_of(&conflict.key))) {
             self.conflicts.note(conflict.clone());
             self.superseded += 1;
@@ -143,6 +176,47 @@ impl Arbitration {
     /// The gc floor: an assignment whose origin had seen less is superseded.
     pub fn floor(&self) -> Timestamp {
         self.gc_floor
+    }
+
+    /// The time up to which histories may have been dropped or compacted.
+    pub fn horizon(&self) -> Timestamp {
+        self.gc_floor.max(self.compacted)
+    }
+
+    /// The last FLUSHDB of a key's database, as far as it is on record.
+    fn flush_of_database(&self, key: &[u8]) -> Timestamp {
+        let flush = self.flushed_databases.iter().find(|(database, _)| *database == Database::of(key));
+        flush.map_or(Timestamp::ZERO, |(_, at)| *at)
+    }
+
+    /// Whether a compacted history of this key may have a write after `seen` that this write's
+    /// origin did not make.
+    fn is_in_filter(
+        &self,
+        filters: &OriginFilters,
+        operation: &Operation,
+        key: &[u8],
+        seen: Timestamp,
+    ) -> bool {
+        seen < self.compacted
+            && !self.planted.is(Planted::FilterNotRead)
+            && filters.may_be_written(operation.dot.origin, key, seen)
+    }
+
+    /// What a snapshot needs beside the serialized fields.
+    pub(super) fn later_parts(&self) -> LaterParts<&LaterHistory> {
+        (self.compacted, self.flushed_databases.clone(), self.keys.later_parts())
+    }
+
+    /// Completes a state that was just deserialized. Returns `false` if the parts do not fit.
+    pub(super) fn restore(&mut self, (compacted, flushed_databases, histories): LaterParts) -> bool {
+        (self.compacted, self.flushed_databases) = (compacted, flushed_databases);
+        self.keys.restore(histories)
+    }
+
+    /// Whether a watermark could drop a dot.
+    pub(crate) fn has_dots(&self) -> bool {
+        !self.kept.is_empty()
     }
 
     /// Whether a gc floor or a watermark could drop something.
@@ -182,7 +256,12 @@ impl Arbitration {
 
     /// About how many bytes of memory it occupies.
     pub fn bytes(&self) -> u64 {
-        (self.keys.weight() * MARK_BYTES + self.conflicts.bytes()) as u64
+        (self.keys.bytes() + self.conflicts.bytes()) as u64
+    }
+
+    /// The part of that which counts toward the quota.
+    pub fn history_bytes(&self) -> u64 {
+        self.keys.bytes() as u64
     }
 
     /// Whether nothing here concerns any key. This is the common case, which must cost nothing.
@@ -277,36 +356,52 @@ impl Arbitration {
     pub(crate) fn was_there_since(&self, state: &ShardState, key: &[u8], as_of: Timestamp) -> bool {
         match self.keys.get(key) {
             Some(mark) => mark.resolved_at > as_of,
-            None => self.gc_floor.max(self.flushed) > as_of && state.newest_deletion(slot_of(key)) > as_of,
+            None => {
+                self.horizon().max(self.flushed).max(self.flush_of_database(key)) > as_of
+                    && state.newest_deletion(slot_of(key)) > as_of
+            }
         }
     }
 
-    /// The newest strong write of a key, as far as it is on record.
-    fn strong(&self, state: &ShardState, key: &[u8]) -> Timestamp {
-        let without_mark = || {
-            let version = state.get(key).map(|item| item.version);
-            let expired = || state.overdue(key).map(|expired| expired.version);
-            version.or_else(expired).unwrap_or_default().max(self.flushed)
+    /// The history that a key without one counts as having.
+    fn implied_history(&self, state: &ShardState, key: &[u8]) -> KeyHistory {
+        let mut history = match state.stored(key) {
+            Some(item) => self.history_of_version(item.version, item.past),
+            None if self.compacted > self.gc_floor => {
+                KeyHistory::default().with_unknown_past(true, state.version_of(key).min(self.compacted))
+            }
+            None => KeyHistory::default(),
         };
-        self.keys.get(key).map_or_else(without_mark, |mark| mark.strong)
+        history.strong = history.strong.max(self.flushed);
+        history.whole = history.strong;
+        history
     }
 
-    /// A copy of the part that concerns these keys, for speculative writes.
-    fn excerpt(&self, keys: &[&[u8]]) -> Arbitration {
+    /// The history that an item without one counts as having. Its version is that of a strong
+    /// write, unless its history was compacted.
+    fn history_of_version(&self, version: Timestamp, past: Past) -> KeyHistory {
+        match past.is_compacted() {
+            true => KeyHistory::new(self.flushed).with_unknown_past(true, version),
+            false => KeyHistory::new(version),
+        }
+    }
+
+    /// A copy of the part that concerns this key, for speculative writes.
+    fn excerpt(&self, key: &[u8]) -> Arbitration {
         let mut excerpt = Arbitration {
             gc_floor: self.gc_floor,
             flushed: self.flushed,
+            compacted: self.compacted,
+            flushed_databases: self.flushed_databases.clone(),
             watermarks: self.watermarks.clone(),
             planted: self.planted,
             ..Arbitration::default()
         };
-        for &key in keys {
-            if let Some(mark) = self.keys.get(key) {
-                excerpt.keys.put(key, mark.clone());
-            }
-            if let Some((dots, folded)) = self.slots.of(key) {
-                excerpt.slots.keep(key, dots, folded);
-            }
+        if let Some(mark) = self.keys.get(key) {
+            excerpt.keys.put(key, mark.clone());
+        }
+        if let Some((dots, folded)) = self.slots.of(key) {
+            excerpt.slots.keep(key, dots, folded);
         }
         excerpt
     }
@@ -314,14 +409,20 @@ impl Arbitration {
 
 /// The newest recorded strong write of a key. The session of an assignment joins it.
 pub fn strong_time(shard: &ShardMachine, key: &[u8]) -> Timestamp {
-    shard.arbitration.strong(&shard.state, key)
+    let of = |history: &KeyHistory| history.strong.max(history.later.forgotten);
+    let implied = || of(&shard.arbitration.implied_history(&shard.state, key));
+    shard.arbitration.keys.get(key).map_or_else(implied, of)
 }
 
-/// About how many bytes a history occupies, or the mark of an element in it.
+/// The bytes that protocol 13 counts for a history, or the mark of an element in it.
 const MARK_BYTES: usize = 256;
 
 #[cfg(debug_assertions)]
 impl Arbitration {
+    pub(super) fn weight(&self) -> usize {
+        self.keys.weight()
+    }
+
     pub(super) fn check_invariants(&self) {
         assert!(
             self.watermarks.is_sorted_by(|one, next| one.origin < next.origin),

@@ -14,6 +14,8 @@
 //! slot also gets a newer deletion, to which hints always lose.
 //!
 //! A write whose condition was not met (SET NX, ZADD GT, EXPIRE of an absent key) records nothing.
+//! Once the shard has a quota, a removal of an absent key always counts, because a holder may still
+//! restore the key.
 
 use super::Arbitration;
 use super::elements::named;
@@ -122,13 +124,34 @@ pub(crate) fn apply(
     at: Timestamp,
     write: &Write,
 ) -> (Applied, Dots) {
-    if let Write::Key(KeyWrite::FlushDatabase { database }) = write {
-        return flush_database(state, arbitration, at, *database);
-    }
     if let Some((key, _)) = write.as_plain_set() {
         arbitration.keys.take(key);
         return (apply::apply(state, at, write), Dots::NONE);
     }
+    let is_permanent =
+        |state: &ShardState, key| state.get(key).is_some_and(|it| it.expires_at_ms().is_none());
+    match write {
+        Write::Key(KeyWrite::FlushDatabase { database }) => flush_database(state, arbitration, at, *database),
+        Write::Key(KeyWrite::ExpireAfter { key, .. } | KeyWrite::ExpireAt { key, .. })
+        | Write::String(StringWrite::GetEx { key, .. })
+            if state.records_births() && is_permanent(state, key) =>
+        {
+            let result = apply_to_keys(state, arbitration, at, write);
+            if !is_permanent(state, key) {
+                arbitration.keys.update(key, || KeyHistory::strongly(at), |history| history.later.timed = at);
+            }
+            result
+        }
+        _ => apply_to_keys(state, arbitration, at, write),
+    }
+}
+
+fn apply_to_keys(
+    state: &mut ShardState,
+    arbitration: &mut Arbitration,
+    at: Timestamp,
+    write: &Write,
+) -> (Applied, Dots) {
     // Most others are of one key, in a shard without histories.
     if arbitration.keys.is_empty()
         && let Some(key) = apply::single_key(write)
@@ -162,16 +185,28 @@ pub(crate) fn apply(
     }
 }
 
-/// Deletes the keys of one database. If the shard has no others, that is a FLUSHALL, and costs
-/// little. Otherwise each key leaves a tombstone, so that the others stay as they are.
+/// Deletes the keys of one database. If the shard has no others, that costs little; without a quota
+/// it is a FLUSHALL. Otherwise each key leaves a tombstone, so that the others stay as they are.
 fn flush_database(
     state: &mut ShardState,
     arbitration: &mut Arbitration,
     at: Timestamp,
     database: Database,
 ) -> (Applied, Dots) {
-    if state.len_in(database) == state.len() {
-        return apply(state, arbitration, at, &Write::Key(KeyWrite::Flush));
+    let (flush, has_quota) = (Write::Key(KeyWrite::Flush), state.records_births());
+    if has_quota {
+        arbitration.flushed_databases.retain(|(other, _)| *other != database);
+        arbitration.flushed_databases.push((database, at));
+    }
+    if state.len_in(database) == state.len() && !has_quota {
+        return apply(state, arbitration, at, &flush);
+    }
+    // An overdue item of another database still stands for its last strong write.
+    if state.len_in(database) == state.len() && state.overdue_len() == 0 {
+        arbitration.note_flush(state, at);
+        let names = arbitration.keys.names().filter(|key| Database::of(key) == database);
+        names.cloned().collect::<Vec<_>>().iter().for_each(|key| drop(arbitration.keys.take(key)));
+        return (apply::apply(state, at, &flush), Dots::NONE);
     }
     let keys = state.iter_database(database).map(|(key, _)| Bytes::copy_from_slice(key)).collect();
     let (applied, dots) = apply(state, arbitration, at, &Write::Key(KeyWrite::Del { keys }));
@@ -191,8 +226,9 @@ fn one(
     let mut dots = Dots::NONE;
     arbitration.join_dependencies(key, &mut dots, &mut Timestamp::default());
     if state.len() < len {
-        let kept = arbitration.keys.take(key).map(|mark| (mark.dots, mark.folded)).unwrap_or_default();
-        let tombstone = KeyHistory { dots: kept.0, folded: kept.1, ..KeyHistory::strongly(at) };
+        let KeyHistory { dots, folded, later, .. } = arbitration.keys.take(key).unwrap_or_default();
+        let mut tombstone = KeyHistory { dots, folded, ..KeyHistory::strongly(at) };
+        tombstone.later.timed = later.timed;
         arbitration.keys.put(key, tombstone);
     } else if was_changed(state, key, at) {
         if arbitration.keys.get(key).is_some() {
@@ -222,14 +258,26 @@ fn counts_as_write(state: &ShardState, key: &[u8], write: &Write, applied: &Appl
                 !(options.nx || options.xx || options.gt || options.lt)
             }
             Write::Key(KeyWrite::Persist { .. }) => state.get(key).is_some(),
-            _ => false,
+            _ => state.records_births() && state.get(key).is_none() && would_delete(write, state.last()),
         }
+}
+
+/// Whether a write would have deleted its key, or might have.
+fn would_delete(write: &Write, at: Timestamp) -> bool {
+    match write {
+        Write::String(
+            StringWrite::GetDel { .. } | StringWrite::DelIfEq { .. } | StringWrite::DelEx { .. },
+        )
+        | Write::Key(KeyWrite::Delete { .. } | KeyWrite::ExpireAfter { after_ms: ..=0, .. }) => true,
+        Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => i128::from(*at_ms) <= i128::from(at.wall_ms()),
+        _ => false,
+    }
 }
 
 /// Records a strong write in its key's history.
 fn note_write(arbitration: &mut Arbitration, state: &ShardState, key: &Bytes, at: Timestamp, write: &Write) {
-    let (gc_floor, before) = (arbitration.gc_floor, arbitration.strong(state, key));
-    let mut mark = arbitration.keys.take(key).unwrap_or_else(|| KeyHistory::new(before));
+    let gc_floor = arbitration.gc_floor;
+    let mut mark = arbitration.keys.take(key).unwrap_or_else(|| arbitration.implied_history(state, key));
     mark.strong = at;
     mark.resolved_at = mark.resolved_at.max(at);
     if let Some(names) = named(write) {
@@ -282,7 +330,9 @@ fn several(
     for (key, was_there) in keys.iter().zip(were_there) {
         let mark = || KeyHistory { dots: dots.clone(), folded, ..KeyHistory::strongly(at) };
         if state.get(key).is_none() && (was_there || counts_as_write(state, key, write, &applied)) {
-            arbitration.keys.put(key, mark());
+            let mut tombstone = mark();
+            tombstone.later.timed = arbitration.keys.get(key).map_or(Timestamp::ZERO, |it| it.later.timed);
+            arbitration.keys.put(key, tombstone);
             state.note_absence(key, at);
         } else if was_changed(state, key, at) {
             if dots.is_empty() && folded == Timestamp::ZERO {
@@ -298,10 +348,11 @@ fn several(
 /// Records expired keys. An expiry is no strong write, so a key's history stays. A key without one
 /// still counts as written strongly at its version.
 pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>) {
-    for Expired { key, version, at } in expired {
+    for Expired { key, version, at, past, .. } in expired {
         let known = arbitration.keys.take(&key);
-        if known.is_none() && version <= arbitration.gc_floor {
-            // The gc floor already supersedes an assignment that had not seen this version.
+        if known.is_none() && (version <= arbitration.gc_floor || past.is_compacted()) {
+            // The gc floor or a filter already supersedes an assignment that had not seen this
+            // version.
             arbitration.watched.note_dropped(&key, at);
             continue;
         }
@@ -313,7 +364,8 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
 
 /// Records that fields of a hash have expired. Its new version must not count as a strong write.
 pub(crate) fn note_expired_fields(arbitration: &mut Arbitration, hash: &Expired) {
-    let mut mark = arbitration.keys.take(&hash.key).unwrap_or_else(|| KeyHistory::new(hash.version));
+    let known = arbitration.keys.take(&hash.key);
+    let mut mark = known.unwrap_or_else(|| arbitration.history_of_version(hash.version, hash.past));
     mark.resolved_at = mark.resolved_at.max(hash.at);
     arbitration.keys.put(&hash.key, mark);
 }

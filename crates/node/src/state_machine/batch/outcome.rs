@@ -82,7 +82,7 @@ impl ShardMachine {
     pub(super) fn date_expiries(&mut self, at: Timestamp, prepared: &PreparedPart) {
         for key in prepared.saved.keys() {
             match self.state.get(key).map(|item| with_version(item, at)) {
-                Some(item) => drop(self.state.put(key, item)),
+                Some(item) => self.state.put_changed(key, item),
                 None => self.state.note_absence(key, at),
             }
         }

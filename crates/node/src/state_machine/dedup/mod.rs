@@ -7,7 +7,7 @@
 //! * **request IDs**: the idempotent writes of clients (`request_ids`).
 //!
 //! Invariant: a number is applied at most once. A duplicate whose reply has been dropped is
-//! rejected, never applied again. For a client this holds until it has been idle for
+//! rejected, never applied again. For a client this holds for all attempts that it sends within
 //! `IDEMPOTENT_REPLY_RETENTION_MS`.
 //!
 //! The counts of bytes come from snapshots too, so their arithmetic saturates instead of panicking.
@@ -15,7 +15,6 @@
 //! State digests cover the stored replies, including their error texts. Changing such a text would
 //! make replicas of different releases diverge.
 
-mod id_hashes;
 mod independent_replies;
 mod request_ids;
 

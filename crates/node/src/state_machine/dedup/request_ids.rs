@@ -3,17 +3,19 @@
 //! For each client the table has a *window*: its highest `MAX_REPLIES_PER_CLIENT` numbers. A client
 //! stays until it has been idle for `IDEMPOTENT_REPLY_RETENTION_MS`. An ID outlives its reply:
 //!
-//! 1. Over the quota for replies, the oldest are dropped. Their numbers stay in the windows.
-//! 2. Over the quota for clients, the longest idle ones are replaced by hashes (`id_hashes`).
+//! 1. Over the quota, the oldest replies are dropped. Their numbers stay in the windows.
+//! 2. If the windows need half of the quota, the longest idle clients are replaced by a filter.
 //!
-//! So a full table rejects no write, and a retry whose reply is gone gets `Expired`.
+//! So a full table rejects no write, and a retry whose reply is gone gets `Expired`. An attempt
+//! that an origin has accepted can arrive much later, so a number that leaves the table also goes
+//! to `origin_filters`.
 //!
-//! The quota is in the shard's log. Until its first `LogEntry::RequestIdQuota`, a shard follows the
-//! rules of protocol 13: a full table rejects new IDs, and a dropped reply leaves the window.
+//! Until its first `LogEntry::Quota`, a shard follows the rules of protocol 13: a full table
+//! rejects new IDs, and a dropped reply leaves the window.
 
-use super::id_hashes::{IdHashes, Match};
 use super::weight;
 use crate::marks::{Mark, reached};
+use crate::state_machine::filter::{Filter, Name};
 use bytes::Bytes;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -21,8 +23,9 @@ use proto::limits::{
     IDEMPOTENT_REPLY_RETENTION_MS, MAX_IDEMPOTENT_CLIENTS, MAX_IDEMPOTENT_REPLY_BYTES,
     MAX_REPLIES_PER_CLIENT, MAX_REPLY_BYTES_PER_CLIENT,
 };
-use proto::log_entry::{ClientRequestId, RequestIdQuota};
+use proto::log_entry::ClientRequestId;
 use proto::outcome::Outcome;
+use proto::quota::Quota;
 use proto::stored_errors;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,9 +36,11 @@ use std::mem::take;
 const CLIENT_BYTES: u64 = 376;
 const NUMBER_BYTES: u64 = 8;
 const REPLY_BYTES: u64 = 128;
-/// The most that one write can add to the hashes, averaged over consecutive writes: a client takes
-/// at most twice its bytes there.
-const HASH_BYTES_PER_WRITE: u64 = 2 * (CLIENT_BYTES + MAX_REPLIES_PER_CLIENT as u64 * NUMBER_BYTES);
+/// The most that one write can add to the filter, averaged over consecutive writes.
+const FILTER_BYTES_PER_WRITE: u64 = 4_096;
+/// The `Name::kind` which says that a client had a floor: numbers that had left its window. The
+/// later kinds describe the floor by its bits, so that the filter needs no values.
+const HAS_FLOOR: u8 = 1;
 /// A reply that is dropped at a lower age is reported, because its client may still retry.
 const EARLY_DROP_MS: u64 = 10_000;
 /// From this rate of false matches on, the table is reported as full.
@@ -48,9 +53,9 @@ pub enum IdState<'a> {
     New,
     /// It was applied, with this outcome.
     Replied(&'a Outcome),
-    /// It was applied, and its reply was dropped.
+    /// It was used, and its reply was dropped or its attempt had no effect.
     Applied,
-    /// It was applied, unless it only shares a shortened hash with an ID that was.
+    /// It was applied, unless it only shares a hash with an ID that was.
     ProbablyApplied,
     /// It is below its client's window, so it is not known whether it was applied.
     BelowWindow,
@@ -66,9 +71,14 @@ pub struct RequestIds {
     by_age: BTreeSet<(Timestamp, Bytes)>,
     reply_bytes: usize,
     #[serde(skip)]
-    quota: Option<RequestIdQuota>,
+    quota: Option<Quota>,
     #[serde(skip)]
-    hashes: IdHashes,
+    seed: u64,
+    #[serde(skip)]
+    filter: Filter,
+    /// The IDs that have left the table during this entry, with a time by which each was used.
+    #[serde(skip)]
+    departed: Vec<(ClientRequestId, Timestamp)>,
     /// Derived: the commit timestamp, client and number of each reply.
     #[serde(skip)]
     by_reply_age: BTreeSet<(Timestamp, Bytes, u64)>,
@@ -99,10 +109,10 @@ struct Client {
 /// The snapshot encoding of what a table has gained with its quota.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StoredQuotaState {
-    quota: RequestIdQuota,
+    quota: Quota,
+    seed: u64,
     /// `Client::dropped` of each client, in the order of their names.
     dropped: Vec<Vec<u64>>,
-    hashes: IdHashes,
 }
 
 fn time_of(outcome: &Outcome) -> Timestamp {
@@ -138,15 +148,19 @@ impl RequestIds {
                 return IdState::Applied;
             }
         }
-        let mut floor = client.map_or(0, |client| client.kept_from);
-        if !self.hashes.is_empty() {
-            match self.hashes.find(&id.client, id.number) {
-                Some(Match::Whole) => return IdState::Applied,
-                Some(Match::Prefix) => return IdState::ProbablyApplied,
-                None => floor = floor.max(self.hashes.floor(&id.client)),
+        let mut is_below = client.is_some_and(|client| id.number < client.kept_from);
+        if !self.filter.is_empty() {
+            let has =
+                |kind, number| self.filter.matches(Name { bytes: &id.client, number, kind }, Timestamp::ZERO);
+            if has(0, id.number) {
+                return IdState::ProbablyApplied;
             }
+            // A number is below a floor if they first differ in a bit that only the floor has.
+            let mut zeros = (0..64).filter(|bit| id.number >> bit & 1 == 0);
+            is_below = is_below
+                || has(HAS_FLOOR, 0) && zeros.any(|bit| has(HAS_FLOOR + 1 + bit, id.number >> bit | 1));
         }
-        match id.number < floor {
+        match is_below {
             true => IdState::BelowWindow,
             false if self.lacks_room(client.is_none()) => IdState::NoRoom,
             false => IdState::New,
@@ -177,8 +191,12 @@ impl RequestIds {
     pub fn stays_new(&self, id: &ClientRequestId, earlier: &BTreeSet<ClientRequestId>) -> bool {
         // Without a quota, the earlier replies could fill the table.
         let Some(quota) = self.quota else { return false };
-        let may_shorten =
-            self.hashes.bytes() + (earlier.len() as u64 + 1) * HASH_BYTES_PER_WRITE > quota.hash_bytes;
+        let writes = earlier.len() as u64 + 1;
+        let stays_empty = self.filter.is_empty()
+            && self.counted_client_bytes() + writes * (CLIENT_BYTES + NUMBER_BYTES) <= quota.reply_bytes / 2;
+        let may_shorten = !stays_empty
+            && (self.filter.is_shortened()
+                || self.filter.bytes() + writes * FILTER_BYTES_PER_WRITE > quota.filter_bytes / 2);
         // The window passes a number only if more than a window of numbers are higher.
         let higher = earlier.range(id..).take_while(|other| other.client == id.client);
         let stored = self.clients.get(&id.client).into_iter().flat_map(Client::numbers);
@@ -195,6 +213,26 @@ impl RequestIds {
             table.add(name, client, id.number, Some(outcome));
         });
         self.enforce_quota(at);
+    }
+
+    /// Records that a weak attempt without effect has used this ID at commit timestamp `at`.
+    pub fn consume(&mut self, id: &ClientRequestId, at: Timestamp) {
+        if self.quota.is_some() {
+            self.with_client(&id.client, at, |table, name, client| table.add(name, client, id.number, None));
+            self.enforce_quota(at);
+        }
+    }
+
+    fn depart(&mut self, name: &Bytes, number: u64, used_by: Timestamp) {
+        if self.quota.is_some() {
+            self.departed.push((ClientRequestId { client: name.clone(), number }, used_by));
+        }
+    }
+
+    /// Takes an ID that has left the table, with a time by which it was used.
+    #[inline]
+    pub(in crate::state_machine) fn take_departed(&mut self) -> Option<(ClientRequestId, Timestamp)> {
+        self.departed.pop()
     }
 
     /// Changes a client, which last wrote at `at`, and trims its window.
@@ -244,7 +282,9 @@ impl RequestIds {
             if client.replies.front().is_some_and(|(first, _)| first_dropped.is_none_or(|it| first < it)) {
                 self.drop_reply(name, client, 0);
             }
-            client.kept_from = client.kept_from.max(client.dropped.remove(0) + 1);
+            let lowest = client.dropped.remove(0);
+            client.kept_from = client.kept_from.max(lowest.saturating_add(1));
+            self.depart(name, lowest, client.last);
             self.numbers -= 1;
         }
     }
@@ -270,13 +310,26 @@ impl RequestIds {
         for (number, outcome) in &client.replies {
             self.by_reply_age.remove(&(time_of(outcome), name.clone(), *number));
         }
+        client.numbers().for_each(|number| self.depart(&name, number, client.last));
         Some((name, client))
     }
 
     /// The newest reply and its client always stay, so a retry that follows at once gets its reply.
     fn enforce_quota(&mut self, now: Timestamp) {
         let Some(quota) = self.quota else { return };
-        while self.counted_reply_bytes() > quota.reply_bytes && self.by_reply_age.len() > 1 {
+        while self.counted_client_bytes() > quota.reply_bytes / 2 && self.clients.len() > 1 {
+            reached(Mark::ClientReplacedByHashes);
+            let Some((name, client)) = self.remove_oldest() else { break };
+            client.replies.iter().for_each(|(_, outcome)| self.note_drop(time_of(outcome), now));
+            let floor = client.kept_from;
+            let bits =
+                (0..64).filter(|bit| floor >> bit & 1 == 1).map(|bit| (HAS_FLOOR + 1 + bit, floor >> bit));
+            let numbers = client.numbers().map(|number| (0, number));
+            for (kind, number) in numbers.chain((floor > 0).then_some((HAS_FLOOR, 0))).chain(bits) {
+                self.filter.insert(self.seed, Name { bytes: &name, number, kind }, client.last);
+            }
+        }
+        while self.table_bytes() > quota.reply_bytes && self.by_reply_age.len() > 1 {
             reached(Mark::ReplyDroppedForQuota);
             let (at, name, number) = self.by_reply_age.first().expect("it is not empty").clone();
             let mut client = take(self.clients.get_mut(&name).expect("a reply has a client"));
@@ -284,13 +337,6 @@ impl RequestIds {
             self.drop_reply(&name, &mut client, place);
             self.clients.insert(name, client);
             self.note_drop(at, now);
-        }
-        while self.counted_client_bytes() > quota.client_bytes && self.clients.len() > 1 {
-            reached(Mark::ClientReplacedByHashes);
-            let Some((name, client)) = self.remove_oldest() else { break };
-            client.replies.iter().for_each(|(_, outcome)| self.note_drop(time_of(outcome), now));
-            self.hashes.add(&name, client.numbers(), client.kept_from, client.last);
-            self.hashes.fit(quota.hash_bytes);
         }
     }
 
@@ -310,21 +356,39 @@ impl RequestIds {
         self.clients.len() as u64 * CLIENT_BYTES + self.numbers * NUMBER_BYTES
     }
 
-    /// The quota, once the log has had one.
-    pub fn quota(&self) -> Option<RequestIdQuota> {
-        self.quota
-    }
-
-    /// Sets the quota at commit timestamp `at`.
-    pub fn set_quota(&mut self, quota: RequestIdQuota, at: Timestamp) {
-        self.quota = Some(quota);
+    /// Sets the quota at commit timestamp `at`. Only the first `seed` counts.
+    pub fn set_quota(&mut self, quota: Quota, seed: u64, at: Timestamp) {
+        if self.quota.replace(quota).is_none() {
+            self.seed = seed;
+        }
         self.enforce_quota(at);
-        self.hashes.fit(quota.hash_bytes);
     }
 
-    /// Merges in the table of another shard, whose last entry has the time `at`.
+    /// The key of the filter's hashes.
+    pub(in crate::state_machine) fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// The filter of the clients that no longer fit.
+    pub(in crate::state_machine) fn filter(&self) -> &Filter {
+        &self.filter
+    }
+
+    /// The size of what `shrink_filter` would shrink, or 0. The filter may always use half of the
+    /// quota for filters, so that `stays_new` need not know about the others.
+    pub(in crate::state_machine) fn shrinkable_bytes(&self) -> u64 {
+        let has_excess = self.quota.is_some_and(|quota| self.filter.bytes() > quota.filter_bytes / 2);
+        if has_excess { self.filter.shrinkable_bytes() } else { 0 }
+    }
+
+    /// Takes one small step in shrinking the filter.
+    pub(in crate::state_machine) fn shrink_filter(&mut self) {
+        self.filter.shrink();
+    }
+
+    /// Merges in the table of another shard, whose last entry has the time `at`. If that has a
+    /// quota, this one must have one too.
     pub fn join(&mut self, other: &RequestIds, at: Timestamp) {
-        self.quota = self.quota.or(other.quota);
         for (name, known) in &other.clients {
             let last = self.clients.get(name).map_or(known.last, |client| client.last.max(known.last));
             self.with_client(name, last, |table, name, client| {
@@ -336,10 +400,8 @@ impl RequestIds {
                 known.dropped.iter().for_each(|number| table.add(name, client, *number, None));
             });
         }
-        self.hashes.join(&other.hashes);
-        if let Some(quota) = self.quota {
-            self.set_quota(quota, at);
-        }
+        self.filter.join(&other.filter);
+        self.enforce_quota(at);
     }
 
     /// Compensates for a forward clock step of `by_ms`, which must not count as client idle time.
@@ -347,7 +409,7 @@ impl RequestIds {
         let later = |time: Timestamp| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms));
         self.clients.values_mut().for_each(|client| client.last = later(client.last));
         self.by_age = self.clients.iter().map(|(name, client)| (client.last, name.clone())).collect();
-        self.hashes.shift(later);
+        self.filter.shift(later);
     }
 
     /// Drops the clients that have been idle for too long at commit timestamp `now`.
@@ -357,27 +419,28 @@ impl RequestIds {
         while self.by_age.first().is_some_and(|(last, _)| is_old(*last)) {
             self.remove_oldest();
         }
-        if !self.hashes.is_empty() {
-            self.hashes.age(now);
+        if !self.filter.is_empty() {
+            self.filter.release(Timestamp::from_wall_ms(
+                now.wall_ms().saturating_sub(IDEMPOTENT_REPLY_RETENTION_MS),
+            ));
         }
     }
 
-    /// What a snapshot needs beside the serialized fields; `None` without a quota.
+    /// What a snapshot needs beside the serialized fields and the filter; `None` without a quota.
     pub(crate) fn stored_quota_state(&self) -> Option<StoredQuotaState> {
         let quota = self.quota?;
         let dropped = self.clients.values().map(|client| client.dropped.clone()).collect();
-        Some(StoredQuotaState { quota, dropped, hashes: self.hashes.clone() })
+        Some(StoredQuotaState { quota, seed: self.seed, dropped })
     }
 
     /// Completes a table that was just deserialized. Returns `false` if the parts do not fit.
-    pub(crate) fn restore(&mut self, stored: Option<StoredQuotaState>) -> bool {
-        if let Some(StoredQuotaState { quota, dropped, hashes }) = stored {
-            if dropped.len() != self.clients.len() || !hashes.is_valid() {
+    pub(crate) fn restore(&mut self, stored: Option<(StoredQuotaState, Filter)>) -> bool {
+        if let Some((StoredQuotaState { quota, seed, dropped }, mut filter)) = stored {
+            if dropped.len() != self.clients.len() || !filter.restore() {
                 return false;
             }
             self.clients.values_mut().zip(dropped).for_each(|(client, dropped)| client.dropped = dropped);
-            self.quota = Some(quota);
-            self.hashes = hashes;
+            (self.quota, self.seed, self.filter) = (Some(quota), seed, filter);
         }
         for (name, client) in &self.clients {
             self.numbers += client.len() as u64;
@@ -389,17 +452,22 @@ impl RequestIds {
 
     /// Whether no ID is known.
     pub fn is_empty(&self) -> bool {
-        self.clients.is_empty() && self.hashes.is_empty()
+        self.clients.is_empty() && self.filter.is_empty()
     }
 
     /// About how much memory the table occupies.
     pub fn bytes(&self) -> u64 {
-        self.counted_reply_bytes().saturating_add(self.counted_client_bytes() + self.hashes.bytes())
+        self.table_bytes().saturating_add(self.filter.bytes())
+    }
+
+    /// The same without the filter.
+    pub fn table_bytes(&self) -> u64 {
+        self.counted_reply_bytes().saturating_add(self.counted_client_bytes())
     }
 
     /// Whether writes with new IDs are being rejected.
     pub fn is_full(&self) -> bool {
-        self.lacks_room(true) || self.hashes.false_match_rate() >= REPORTED_FALSE_MATCH_RATE
+        self.lacks_room(true) || self.filter.false_match_rate() >= REPORTED_FALSE_MATCH_RATE
     }
 
     /// The age of the latest reply that was dropped early, if that was within the retention time
@@ -441,14 +509,11 @@ impl RequestIds {
         assert_eq!(self.reply_bytes, bytes, "the request IDs have miscounted their replies");
         assert_eq!(self.numbers, numbers as u64, "the request IDs have miscounted their numbers");
         if let Some(quota) = self.quota {
-            assert!(
-                self.counted_reply_bytes() <= quota.reply_bytes || replies <= 1,
-                "replies exceed their quota"
-            );
-            let fit = self.counted_client_bytes() <= quota.client_bytes;
+            assert!(self.table_bytes() <= quota.reply_bytes || replies <= 1, "replies exceed their quota");
+            let fit = self.counted_client_bytes() <= quota.reply_bytes / 2;
             assert!(fit || self.clients.len() <= 1, "clients exceed their quota");
         }
-        self.hashes.check_invariants();
+        assert!(self.departed.is_empty(), "an ID has left the table, and is in no origin's filter");
     }
 }
 
@@ -458,8 +523,8 @@ mod tests {
     use proto::outcome::Certificate;
     use proto::reply::Reply;
 
-    const SMALL: RequestIdQuota =
-        RequestIdQuota { reply_bytes: 4_000, client_bytes: 4_000, hash_bytes: 64_000 };
+    const SMALL: Quota = Quota { history_bytes: 0, reply_bytes: 5_000, filter_bytes: 16_000 };
+    const LARGE: Quota = Quota::of_budget(128 << 20);
 
     fn id(name: impl ToString, number: u64) -> ClientRequestId {
         ClientRequestId { client: name.to_string().into(), number }
@@ -469,7 +534,7 @@ mod tests {
         Timestamp::from_wall_ms(ms)
     }
 
-    fn table(quota: Option<RequestIdQuota>) -> RequestIds {
+    fn table(quota: Option<Quota>) -> RequestIds {
         RequestIds { quota, ..RequestIds::default() }
     }
 
@@ -481,6 +546,10 @@ mod tests {
         if is_new {
             table.remember(id, Outcome::Done { reply: Reply::bulk(vec![0; bytes]), certificate }, ms(at_ms));
         }
+        while table.quota.is_some_and(|quota| table.filter.bytes() > quota.filter_bytes) {
+            table.shrink_filter();
+        }
+        table.departed.clear();
         is_new
     }
 
@@ -489,7 +558,8 @@ mod tests {
     }
 
     fn through_snapshot(table: &RequestIds) -> RequestIds {
-        let bytes = postcard::to_stdvec(&(table, table.stored_quota_state())).unwrap();
+        let bytes =
+            postcard::to_stdvec(&(table, table.stored_quota_state().zip(Some(&table.filter)))).unwrap();
         let (mut restored, stored): (RequestIds, _) = postcard::from_bytes(&bytes).unwrap();
         assert!(restored.restore(stored));
         RequestIds { dropped_replies: table.dropped_replies, early_drop: table.early_drop, ..restored }
@@ -497,7 +567,7 @@ mod tests {
 
     #[test]
     fn the_newest_64_replies_of_a_client_are_kept_and_older_numbers_expire() {
-        for quota in [None, Some(RequestIdQuota::DEFAULT)] {
+        for quota in [None, Some(LARGE)] {
             let mut table = table(quota);
             (1..=65).for_each(|number| assert!(write(&mut table, &id("c", number), 1, number)));
             assert!(has_reply(&table, &id("c", 2)) && has_reply(&table, &id("c", 65)));
@@ -523,7 +593,7 @@ mod tests {
 
     #[test]
     fn a_large_reply_displaces_its_clients_replies_but_not_their_ids() {
-        let mut table = table(Some(RequestIdQuota::DEFAULT));
+        let mut table = table(Some(LARGE));
         write(&mut table, &id("c", 2), 1, 1);
         write(&mut table, &id("c", 3), MAX_REPLY_BYTES_PER_CLIENT, 2);
         assert_eq!([1, 2].map(|number| table.state_of(&id("c", number))), [IdState::New, IdState::Applied]);
@@ -531,10 +601,10 @@ mod tests {
 
     #[test]
     fn more_names_than_protocol_13_allows_are_accepted_and_remembered() {
-        let (mut table, names) = (table(Some(RequestIdQuota::DEFAULT)), MAX_IDEMPOTENT_CLIENTS + 5_000);
+        let (mut table, names) = (table(Some(LARGE)), MAX_IDEMPOTENT_CLIENTS + 5_000);
         assert!((0..names).all(|name| write(&mut table, &id(name, 1), 1, 1)));
         assert!((0..names).all(|name| table.repeated(&id(name, 1)).is_some()));
-        assert_eq!((table.clients.len(), table.is_full()), (MAX_IDEMPOTENT_CLIENTS, false));
+        assert!(table.clients.len() < names && !table.is_full());
     }
 
     #[test]
@@ -546,18 +616,18 @@ mod tests {
         table.keep_longer(5_000);
         assert!(write(&mut table, &id("c", 141), 1, 5_999 + IDEMPOTENT_REPLY_RETENTION_MS));
         let states = [12, 13, 14].map(|number| table.state_of(&id("c", number)));
-        assert_eq!(states, [IdState::BelowWindow, IdState::New, IdState::Applied]);
+        assert_eq!(states, [IdState::BelowWindow, IdState::New, IdState::ProbablyApplied]);
         table.age(ms(6_001 + IDEMPOTENT_REPLY_RETENTION_MS));
-        assert!(table.hashes.is_empty());
+        assert!(table.filter.is_empty());
     }
 
     #[test]
     fn far_more_ids_than_fit_stay_within_the_quota_and_none_is_applied_twice() {
         let mut table = table(Some(SMALL));
-        let whole_hashes = SMALL.hash_bytes / 8;
+        let whole_hashes = SMALL.filter_bytes / 9;
         let mut applied = Vec::new();
         for name in 0..5 * whole_hashes {
-            applied.extend(write(&mut table, &id(name, 1), 1, name).then_some(name));
+            applied.extend(write(&mut table, &id(name, 1), 1, name + 1).then_some(name));
             if name == whole_hashes {
                 assert!(!table.is_full());
             } else if name == whole_hashes * 3 / 2 {
@@ -565,7 +635,7 @@ mod tests {
             }
         }
         assert!(table.is_full());
-        assert!(table.bytes() <= SMALL.reply_bytes + SMALL.client_bytes + SMALL.hash_bytes);
+        assert!(table.bytes() <= SMALL.bytes());
         assert!(applied.iter().all(|name| table.repeated(&id(name, 1)).is_some()));
         assert_eq!(table.state_of(&id(0, 1)), IdState::ProbablyApplied);
         assert_eq!(through_snapshot(&table), table);
@@ -574,7 +644,7 @@ mod tests {
     /// Each batch has IDs of a few busy clients, out of order, and of many others.
     #[test]
     fn predictions_for_a_batch_come_true_and_snapshots_lose_nothing() {
-        let mut table = table(Some(RequestIdQuota { hash_bytes: 400_000, ..SMALL }));
+        let mut table = table(Some(Quota { filter_bytes: 4_000_000, ..SMALL }));
         let (mut applied, mut predicted) = (BTreeSet::new(), 0);
         for batch in 0..30_u64 {
             let ids = (0..200_u64).map(|place| {
@@ -584,7 +654,7 @@ mod tests {
             let (before, mut earlier) = (table.clone(), BTreeSet::new());
             for id in ids {
                 let is_predicted = before.stays_new(&id, &earlier);
-                let is_applied = write(&mut table, &id, 100, batch * 5_000);
+                let is_applied = write(&mut table, &id, 100, 1 + batch * 5_000);
                 assert!(is_applied || !is_predicted, "{id:?}");
                 assert!(!is_applied || applied.insert(id.clone()), "{id:?} was applied twice");
                 predicted += u64::from(is_predicted);
@@ -602,10 +672,14 @@ mod tests {
         write(&mut two, &id("b", 7), 1, 1);
         (0..20).for_each(|name| assert!(write(&mut two, &id(name, 1), 1_000, 2)));
         write(&mut two, &id("a", 2), 1, 9);
+        one.set_quota(SMALL, 7, ms(5));
         one.join(&two, ms(9));
         assert!(has_reply(&one, &id("a", 1)) && has_reply(&one, &id("a", 2)));
         assert!((0..20).all(|name| one.repeated(&id(name, 1)).is_some()));
-        assert_eq!([7, 8].map(|number| one.state_of(&id("b", number))), [IdState::Applied, IdState::New]);
+        assert_eq!(
+            [7, 8].map(|number| one.state_of(&id("b", number))),
+            [IdState::ProbablyApplied, IdState::New]
+        );
         one.age(ms(6 + IDEMPOTENT_REPLY_RETENTION_MS));
         assert_eq!(one.clients.len(), 1, "each is as old as its newest write");
     }

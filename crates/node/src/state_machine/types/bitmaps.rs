@@ -78,7 +78,7 @@ fn copy(bytes: &[u8], bits: u64) -> Vec<u8> {
 
 fn put(state: &mut ShardState, ts: Timestamp, key: &[u8], bytes: Vec<u8>) {
     let expires_at_ms = state.get(key).and_then(Item::expires_at_ms);
-    state.put(key, Item::new(Value::String(Blob::from(bytes)), ts, expires_at_ms).edited());
+    state.put_changed(key, Item::new(Value::String(Blob::from(bytes)), ts, expires_at_ms).edited());
 }
 
 fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], offset: u64, bit: bool) -> Result<Reply, Reply> {

@@ -44,7 +44,7 @@ pub(super) fn replace(state: &mut ShardState, ts: Timestamp, key: &[u8], due: Du
     };
     if item.expires_at_ms() != expires_at_ms {
         let item = Item::new(item.value.clone(), ts, expires_at_ms);
-        state.put(key, item);
+        state.put_changed(key, item);
     }
 }
 

@@ -234,7 +234,7 @@ fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8], expiry: 
 /// Replaces the value of a key, and keeps the expiry.
 pub(super) fn replace(state: &mut ShardState, ts: Timestamp, key: &[u8], value: Blob) {
     let expires_at_ms = state.get(key).and_then(Item::expires_at_ms);
-    state.put(key, Item::new(Value::String(value), ts, expires_at_ms));
+    state.put_changed(key, Item::new(Value::String(value), ts, expires_at_ms));
 }
 
 fn too_long(length: u64) -> Option<Reply> {
@@ -254,7 +254,7 @@ fn append(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8]) -> Re
     }
     let joined = Blob::from([old_content, value].concat());
     let item = Item::new(Value::String(joined), ts, old.expires_at_ms()).edited();
-    state.put(key, item);
+    state.put_changed(key, item);
     Reply::Int(length as i64)
 }
 
@@ -275,7 +275,7 @@ fn set_range(state: &mut ShardState, ts: Timestamp, key: &[u8], offset: u64, val
     changed[start..end].copy_from_slice(value);
     let item =
         Item::new(Value::String(Blob::from(&changed[..])), ts, old.and_then(Item::expires_at_ms)).edited();
-    state.put(key, item);
+    state.put_changed(key, item);
     Reply::Int(changed.len() as i64)
 }
 

@@ -19,7 +19,8 @@ equal
 ---
 1: SET k v PX 800 → OK
 1: SET other w → OK
-k at 1 2 3: "v"
+k at 1 2: "v"
+k at 3: "v", shown as nothing
 1: GET k → nothing
 k at 1 2 3: nothing
 all replicas are equal

@@ -10,6 +10,6 @@ start 2
 1: SET k v
 1: STRLEN "filling:7"
 ---
-2 does not start: the snapshot is damaged: snapshot-1-15
+2 does not start: the snapshot is damaged: snapshot-1-24
 1: SET k v → OK
 1: STRLEN filling:7 → 1001

@@ -8,6 +8,7 @@ run 100ms
 log 3
 run 10s
 disk 3 usual
+run 4s
 equal
 ---
 1: SET a 1 → OK

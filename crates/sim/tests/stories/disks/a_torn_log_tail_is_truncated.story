@@ -11,7 +11,7 @@ log 2
 ---
 1: SET k v → OK
 its end is torn
-term 1: SET k v, uncommitted
+term 1: SET k v
 
 disk 2 usual
 start 2

@@ -15,9 +15,9 @@ run 100ms
 2: SET k v
 ---
 1: SETRANGE pad 12000 x → 12001
-the memory of 1 is full
 the memory of 2 is full
 the memory of 3 is full
+the memory of 1 is full
 1: SET k v → OOM
 2: SET k v → OOM
 1: STRLEN filling:0 → 1000

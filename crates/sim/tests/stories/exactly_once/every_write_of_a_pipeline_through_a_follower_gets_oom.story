@@ -15,9 +15,9 @@ run 200ms
 2: EXISTS a b c
 ---
 1: SETRANGE pad 12000 x → 12001
-the memory of 1 is full
 the memory of 2 is full
 the memory of 3 is full
+the memory of 1 is full
 2 receives WITH a linearizable DEADLINE 5000 DO SET a 1 → OOM
 2 receives WITH b linearizable DEADLINE 5000 DO SET b 2 → OOM
 2 receives WITH c linearizable DEADLINE 5000 DO SET c 3 → OOM

@@ -15,4 +15,4 @@ conflicts b
 5: SET@eventual b mine → OK (tentative)
 1: SET b theirs → OK
 b at 2 3 4: "theirs"
-at 2 3 4: n5 hint:1 SET "mine" lost to a strong write that it had not seen
+at 2 3 4: n5 hint:1 SET "mine" lost to the gc floor, which is above what it had seen

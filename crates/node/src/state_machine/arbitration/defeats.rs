@@ -1,0 +1,217 @@
+//! The reasons why a tentative write, or a part of it, loses. Nothing here changes the shard.
+//!
+//! * An effect never loses.
+//! * An assignment loses to a strong write that its origin had not seen, to a newer tentative
+//!   write, and to whatever may be either of them and was forgotten. No promise waits for hints, so
+//!   a hint loses to anything that may have been forgotten.
+//! * A removal spares what its origin had not observed.
+
+use super::Arbitration;
+use super::elements::is_there;
+use super::marks::{KeyHistory, Winner};
+use super::rules::Context;
+use crate::marks::Mark;
+use crate::planted::Planted;
+use crate::state_machine::origin_filters::OriginFilters;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::ops::{WeakSemantics, Write};
+use proto::tentative::{Dot, Operation, SupersedeReason};
+use storage::state::ShardState;
+
+/// What the shard knew about a key before the write.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Known {
+    /// The key's newest strong write.
+    pub(super) strong: Timestamp,
+    /// The newest tentative write in its history.
+    winner: Option<Winner>,
+    /// For an absent key without a history, its slot's newest deletion: it may have been of this
+    /// key. Zero for all others.
+    pub(super) deleted: Timestamp,
+    /// Whether earlier writes may be in the filters.
+    pub(super) is_partial: bool,
+    /// No write of the key that was compacted is later than this.
+    pub(super) forgotten: Timestamp,
+    /// Whether a compacted write that the origin had not seen may be among them.
+    pub(super) is_in_filter: bool,
+}
+
+impl Known {
+    pub(super) fn of(
+        (state, arbitration, filters): (&ShardState, &Arbitration, &OriginFilters),
+        operation: &Operation,
+        key: &[u8],
+    ) -> Known {
+        let (implied, mut deleted);
+        deleted = Timestamp::ZERO;
+        let history = match arbitration.keys.get(key) {
+            Some(history) => history,
+            None => {
+                implied = arbitration.implied_history(state, key);
+                if state.get(key).is_none() {
+                    deleted = state.version_of(key);
+                }
+                &implied
+            }
+        };
+        let (is_partial, forgotten) = (history.later.is_partial, history.later.forgotten);
+        let is_in_filter = is_partial && arbitration.is_in_filter(filters, operation, key, operation.seen);
+        Known { strong: history.strong, winner: history.winner, deleted, is_partial, forgotten, is_in_filter }
+    }
+}
+
+/// Why a write loses, and whether nothing of it remains.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Defeat {
+    pub(super) why: SupersedeReason,
+    pub(super) is_whole: bool,
+}
+
+/// One write, and the state against which it is checked.
+pub(super) struct Contest<'a> {
+    pub(super) state: &'a ShardState,
+    pub(super) arbitration: &'a Arbitration,
+    pub(super) filters: &'a OriginFilters,
+    pub(super) place: Context,
+    pub(super) operation: &'a Operation,
+    pub(super) key: &'a Bytes,
+    pub(super) known: Known,
+}
+
+impl Contest<'_> {
+    pub(super) fn history(&self) -> Option<&KeyHistory> {
+        self.arbitration.keys.get(self.key)
+    }
+
+    fn is_hint(&self) -> bool {
+        self.operation.dot.origin.is_hints()
+    }
+
+    /// Why an assignment loses to something that the shard no longer has a history of.
+    pub(super) fn unrecorded(&self) -> Option<SupersedeReason> {
+        let (gc_floor, known) = (self.arbitration.gc_floor, &self.known);
+        let of_database = || self.unseen(self.arbitration.flush_of_database(self.key));
+        if self.is_hint() {
+            // A present key without a history counts as written strongly, and the histories that
+            // are kept are compared elsewhere. So only a forgotten deletion or a compacted write
+            // could be undone.
+            let forgotten = known.deleted.max(known.forgotten);
+            if forgotten == Timestamp::ZERO {
+                return of_database();
+            }
+            self.place.reached(Mark::HintBelowForgottenDeletion);
+            return Some(SupersedeReason::Floor(gc_floor.max(forgotten)));
+        }
+        let is_below =
+            self.operation.seen < gc_floor && !self.arbitration.planted.is(Planted::FloorNotEnforced);
+        is_below.then_some(SupersedeReason::Floor(gc_floor)).or_else(|| self.compacted()).or_else(of_database)
+    }
+
+    fn compacted(&self) -> Option<SupersedeReason> {
+        self.known.is_in_filter.then(|| {
+            self.place.reached(Mark::FilterSupersedes);
+            SupersedeReason::Floor(self.arbitration.horizon())
+        })
+    }
+
+    /// Why a write loses if its origin had not seen the strong write at this time.
+    pub(super) fn unseen(&self, strong: Timestamp) -> Option<SupersedeReason> {
+        let is_overlay = matches!(self.place, Context::Overlay(_));
+        if strong <= self.operation.seen
+            || is_overlay && self.arbitration.planted.is(Planted::OverlayByOtherRules)
+        {
+            return None;
+        }
+        // A version at or below the gc floor may also be that of a tentative write whose history
+        // was dropped.
+        if self.is_hint() && strong <= self.arbitration.gc_floor {
+            self.place.reached(Mark::StrongTimeUnsure);
+            return Some(SupersedeReason::Floor(self.arbitration.gc_floor));
+        }
+        Some(SupersedeReason::Strong(strong))
+    }
+
+    fn newer(&self, winner: Option<Winner>) -> Option<SupersedeReason> {
+        winner.and_then(|winner| winner.supersedes(self.operation.stamp()))
+    }
+
+    /// Why a write of the whole key loses to a strong write.
+    pub(super) fn strong_wins(&self) -> Option<SupersedeReason> {
+        self.unrecorded().or_else(|| self.unseen(self.known.strong))
+    }
+
+    /// Why an assignment of the whole key loses.
+    pub(super) fn key_loses(&self) -> Option<SupersedeReason> {
+        self.strong_wins().or_else(|| self.newer(self.known.winner))
+    }
+
+    /// Why a write of an element loses. Unless it `yields_to_newer`, only a strong write can win.
+    pub(super) fn element_loses(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
+        let Some(history) = self.history() else { return self.unseen(self.known.strong) };
+        let newer = |winner| self.newer(winner).filter(|_| yields_to_newer);
+        if self.is_hint() {
+            // Marks of elements are forgotten one by one. The gc floor that makes up for that does
+            // not hold for hints, so a hint must beat the newest write of any element.
+            return self.unseen(history.strong).or_else(|| newer(history.winner));
+        }
+        let element = history.elements.get(name);
+        let strong = element.map_or(history.whole, |element| element.strong.max(history.whole));
+        self.unseen(strong)
+            .or_else(|| newer(history.whole_winner))
+            .or_else(|| newer(element.and_then(|element| element.winner)))
+    }
+
+    /// Why a removal keeps a member: the origin had not observed a write that added it.
+    pub(super) fn add_wins(&self, name: &[u8]) -> Option<SupersedeReason> {
+        if !is_there(self.state, self.key, name) || self.arbitration.planted.is(Planted::RemovalTakesUnseen) {
+            return None;
+        }
+        let Some(element) = self.history().and_then(|history| history.elements.get(name)) else {
+            // No record remains of the write that added the member.
+            let horizon = self.arbitration.horizon();
+            let forgotten = || match self.is_hint() {
+                true => (horizon > Timestamp::ZERO).then_some(SupersedeReason::Floor(horizon)),
+                false => self.unrecorded(),
+            };
+            return self.unseen(self.history().map_or(self.known.strong, |it| it.whole)).or_else(forgotten);
+        };
+        let unobserved = element.adds.iter().find(|(dot, at)| !has_observed(self.operation, *dot, *at));
+        let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
+        self.unseen(element.strong).or(newer).or_else(|| self.compacted())
+    }
+
+    /// Whether a write would lose now, in whole or in part.
+    pub(super) fn defeat_of(&self, write: &Write) -> Option<Defeat> {
+        let whole = |why| Defeat { why, is_whole: true };
+        let of_elements = |names: &[&Bytes], loses: &dyn Fn(&[u8]) -> Option<SupersedeReason>| {
+            let why = names.iter().find_map(|name| loses(name))?;
+            Some(Defeat { why, is_whole: names.iter().all(|name| loses(name).is_some()) })
+        };
+        let assigned = |names: &[&Bytes], yields_to_newer| {
+            let of_each = || of_elements(names, &|name| self.element_loses(name, yields_to_newer));
+            self.unrecorded().map(whole).or_else(of_each)
+        };
+        match write.weak_semantics()? {
+            WeakSemantics::Assigns => self.key_loses().map(whole),
+            WeakSemantics::Caps => self.strong_wins().map(whole),
+            WeakSemantics::AssignsElements(names) => assigned(&names, true),
+            WeakSemantics::ImprovesElements(names) => assigned(&names, false),
+            WeakSemantics::RemovesElements(names) => {
+                of_elements(&names, &|name| self.add_wins(name).filter(is_conflict))
+            }
+            WeakSemantics::Adds | WeakSemantics::AddsElements(_) | WeakSemantics::AddsToElement(_) => None,
+        }
+    }
+}
+
+/// Whether a removal that spares a member for this reason counts as superseded. An unobserved
+/// tentative add that survives is not a conflict.
+pub(super) fn is_conflict(why: &SupersedeReason) -> bool {
+    matches!(why, SupersedeReason::Strong(_) | SupersedeReason::Floor(_))
+}
+
+/// Whether a write's origin had observed the write with this dot, which was resolved at this time.
+pub(super) fn has_observed(operation: &Operation, dot: Dot, at: Timestamp) -> bool {
+    dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin) || at <= operation.seen
+}

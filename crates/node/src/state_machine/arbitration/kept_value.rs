@@ -1,0 +1,179 @@
+//! A holder's own state of one key, from which it makes the copy that a write may need.
+//!
+//! It begins as a committed value with its history, or as nothing. The holder then adds tentative
+//! writes by the usual rules. Time stands still here: a value ends only when a write's origin found
+//! it expired.
+//!
+//! Invariant: the value has every strong write up to `as_of`, and every tentative write of its key
+//! that `includes` covers. The log relies on this when it decides whether a copy may be restored.
+
+use super::Arbitration;
+use super::expiry_rules::Supply;
+use super::later_history::LaterHistory;
+use super::marks::KeyHistory;
+use super::overlay::Held;
+use super::rules::{Context, rule};
+use crate::state_machine::ShardMachine;
+use crate::state_machine::origin_filters::OriginFilters;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::lifetime::ValueCopy;
+use proto::tentative::{Dot, Dots, Operation};
+use std::collections::BTreeSet;
+use storage::state::{Element, Expired, Item, ShardState, Value, decode_item, encode_item};
+
+/// The time of the state to which writes are added. No expiry is that early.
+const STANDSTILL: Timestamp = Timestamp(1);
+
+#[derive(Clone, Debug)]
+pub(crate) struct KeptValue {
+    item: Option<Item>,
+    history: KeyHistory,
+    gc_floor: Timestamp,
+    horizon: Timestamp,
+    as_of: Timestamp,
+    includes: Dots,
+}
+
+/// The encoding in the journal.
+type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots);
+
+impl KeptValue {
+    /// A key's committed value, even if it is overdue.
+    pub(crate) fn of(shard: &ShardMachine, key: &[u8]) -> Option<KeptValue> {
+        let item = shard.state.stored(key)?.clone();
+        Some(KeptValue::of_item(&shard.arbitration, key, item, shard.state.last()))
+    }
+
+    /// A value that was just removed from a state that has no write after `as_of`.
+    pub(crate) fn expired(
+        arbitration: &Arbitration,
+        expired: &Expired,
+        as_of: Timestamp,
+    ) -> Option<KeptValue> {
+        Some(KeptValue::of_item(arbitration, &expired.key, expired.item.clone()?, as_of))
+    }
+
+    fn of_item(arbitration: &Arbitration, key: &[u8], item: Item, as_of: Timestamp) -> KeptValue {
+        let implied = || arbitration.history_of_version(item.version, item.past);
+        let mut history = arbitration.keys.get(key).map_or_else(implied, KeyHistory::clone);
+        arbitration.join_dependencies(key, &mut history.dots, &mut history.folded);
+        let flushed = arbitration.flush_of_database(key);
+        (history.strong, history.whole) = (history.strong.max(flushed), history.whole.max(flushed));
+        let (gc_floor, horizon) = (arbitration.gc_floor, arbitration.horizon());
+        KeptValue {
+            item: Some(item),
+            history,
+            gc_floor,
+            horizon,
+            as_of,
+            includes: arbitration.resolved.clone(),
+        }
+    }
+
+    /// The state before a write that found no value or replaces it. `None` for any other write.
+    pub(crate) fn before(first: &Operation) -> Option<KeptValue> {
+        let mut includes = first.held.clone();
+        includes.add(Dot { origin: first.dot.origin, number: first.predecessor });
+        let (history, zero) = (KeyHistory::default(), Timestamp::ZERO);
+        (first.details.is_some() && first.found().is_none()).then_some(KeptValue {
+            item: None,
+            history,
+            gc_floor: zero,
+            horizon: zero,
+            as_of: first.seen,
+            includes,
+        })
+    }
+
+    pub(crate) fn item(&self) -> Option<&Item> {
+        self.item.as_ref()
+    }
+
+    pub(crate) fn includes(&self) -> &Dots {
+        &self.includes
+    }
+
+    /// Adds those of these writes that it lacks, which are in the order of their stamps. From then
+    /// on it claims to have all that `complete` covers.
+    pub(crate) fn add(&mut self, key: &[u8], filters: &OriginFilters, writes: &[Held<'_>], complete: &Dots) {
+        let mut state = ShardState::sparse(STANDSTILL);
+        state.record_births();
+        if let Some(item) = self.item.take() {
+            state.put_with_past(key, item);
+        }
+        let mut arbitration =
+            Arbitration { gc_floor: self.gc_floor, compacted: self.horizon, ..Arbitration::default() };
+        arbitration.keys.put(key, std::mem::take(&mut self.history));
+        let mut ids = BTreeSet::new();
+        for &Held { operation, lifetime } in writes {
+            let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
+            if operation.dot.number <= self.includes.of(operation.dot.origin)
+                || is_repeat
+                || operation.client.as_ref().is_some_and(|id| !ids.insert(id))
+            {
+                continue;
+            }
+            if state.get(key).is_some_and(|item| has_ended(item, operation)) {
+                state.remove(key, STANDSTILL);
+            }
+            let scene = (&mut state, &mut arbitration, filters);
+            rule(scene, Context::Overlay(STANDSTILL), operation, lifetime, &mut || Supply::Nothing);
+        }
+        self.item = state.get(key).cloned();
+        self.history = arbitration.keys.take(key).unwrap_or_default();
+        self.includes.join(complete);
+    }
+
+    /// The copy for a write, once the writes that it held are added.
+    pub(crate) fn into_copy(self, operation: &Operation) -> Option<ValueCopy<Item>> {
+        let item = self.item.filter(|item| !has_ended(item, operation))?;
+        let KeyHistory { dots, folded, .. } = self.history;
+        Some(ValueCopy { item, as_of: self.as_of, includes: self.includes, dots, folded })
+    }
+
+    /// Whether another item has all its elements. A string counts as one element, which an item of
+    /// the same birth has.
+    pub(crate) fn is_contained_in(&self, other: &Item) -> bool {
+        let Some(item) = &self.item else { return true };
+        match (&item.value, &other.value) {
+            (Value::Set(own), Value::Set(other)) => own.iter().all(|it| other.contains(it.name().as_slice())),
+            (Value::Hash(own), Value::Hash(other)) => {
+                own.iter().all(|it| other.contains(it.name().as_slice()))
+            }
+            (Value::SortedSet(own), Value::SortedSet(other)) => {
+                own.members().iter().all(|it| other.score(it.name().as_slice()).is_some())
+            }
+            (Value::List(own), Value::List(other)) => {
+                let mut rest = other.iter();
+                own.iter().all(|element| rest.any(|it| it == element))
+            }
+            _ => item.past.born_ms() == other.past.born_ms(),
+        }
+    }
+
+    /// About how much memory it occupies.
+    pub(crate) fn bytes(&self, key: &[u8]) -> usize {
+        self.history.bytes(key) + self.item.as_ref().map_or(0, Item::heap_bytes)
+    }
+
+    pub(crate) fn encode(&self, key: &[u8]) -> Bytes {
+        let item = self.item.as_ref().map(|item| encode_item(key, item));
+        let times = [self.gc_floor, self.horizon, self.as_of];
+        let stored = (item, &self.history, &self.history.later, times, &self.includes);
+        postcard::to_stdvec(&stored).expect("encoding to memory cannot fail").into()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<KeptValue> {
+        let (item, history, later, [gc_floor, horizon, as_of], includes): Stored =
+            postcard::from_bytes(bytes).ok()?;
+        let item = item.map(|item| decode_item(&item)).transpose().ok()?;
+        Some(KeptValue { item, history: KeyHistory { later, ..history }, gc_floor, horizon, as_of, includes })
+    }
+}
+
+/// Whether this value had expired for a write's origin.
+fn has_ended(item: &Item, operation: &Operation) -> bool {
+    item.expires_at_ms().is_some_and(|at_ms| at_ms <= operation.time.wall_ms())
+        && operation.found().is_none_or(|found| found.born_ms != item.past.born_ms())
+}

@@ -1,0 +1,317 @@
+//! The overlay of one key: its unresolved writes on top of its committed value, as the log would
+//! resolve them now.
+//!
+//! The writes are applied to a copy of the key, by the same rules as in the log. The copy is cheap,
+//! because large values are shared. A view is built in the order of the writes' stamps. So no
+//! reader sees a write that is certain to lose, no losing assignment hides an effect, and only a
+//! newer write can change what a reader has seen.
+//!
+//! A view can be extended by later writes and moved forward in time, so that a key with many
+//! unresolved writes need not be replayed for each request. Every such method returns `false` if
+//! the view must be built again instead.
+
+use super::expiry_rules::Supply;
+use super::overlay::Held;
+use super::resolving::{Attempt, attempt_of};
+use super::rules::{Context, rule};
+use super::{Arbitration, Verdict};
+use crate::planted::Planted;
+use crate::state_machine::followed::KeyChange;
+use crate::state_machine::{ShardMachine, apply};
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
+use proto::log_entry::ClientRequestId;
+use proto::ops::{KeyWrite, SetExpiry, StringWrite, WeakSemantics, Write};
+use proto::tentative::{Dot, Dots, Operation, Stamp};
+use std::collections::BTreeSet;
+use storage::state::{Item, ShardState};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Supplies the copy that a write needs.
+pub(crate) type Supplier<'a> = &'a dyn Fn(&Operation) -> Supply;
+
+/// The memory of a view without its value and history.
+const VIEW_BYTES: u64 = 2_048;
+
+#[derive(Debug)]
+pub(crate) struct KeyView {
+    key: Bytes,
+    state: ShardState,
+    history: Arbitration,
+    /// The size of the committed value, which the view shares.
+    shared_bytes: u64,
+    /// The writes that it has, and how many of them are unresolved.
+    included: Dots,
+    len: usize,
+    /// The hashes of their request IDs.
+    ids: BTreeSet<u64>,
+    /// The greatest stamp among them, and among those that replace the value.
+    newest: Option<Stamp>,
+    replaced: Option<Stamp>,
+    /// Whether they are all assignments of the whole key, and whether they are all effects.
+    only_assigns: bool,
+    only_effects: bool,
+    /// The end of their longest lifetime.
+    lasts_until_ms: u64,
+    /// The end of the latest lifetime that is over.
+    ended_ms: Option<u64>,
+    /// The time of the sessions whose writes are visible. `None` if no write is.
+    shown: Option<Timestamp>,
+    lacks_copy: bool,
+    /// How many committed changes it has followed.
+    followed: usize,
+}
+
+fn hash_of(id: &ClientRequestId) -> u64 {
+    xxh3_64_with_seed(&id.client, id.number)
+}
+
+impl KeyView {
+    /// The view at this time of these writes, which are in the order of their stamps.
+    pub(crate) fn new(
+        shard: &ShardMachine,
+        key: &Bytes,
+        now_ms: u64,
+        writes: &[Held<'_>],
+        supply: Supplier<'_>,
+    ) -> KeyView {
+        let mut state = shard.state.excerpt(&[key]);
+        state.record_births();
+        let mut view = KeyView {
+            key: key.clone(),
+            shared_bytes: state.bytes(),
+            state,
+            history: shard.arbitration.excerpt(key),
+            included: Dots::NONE,
+            len: 0,
+            ids: BTreeSet::new(),
+            newest: None,
+            replaced: None,
+            only_assigns: true,
+            only_effects: true,
+            lasts_until_ms: 0,
+            ended_ms: None,
+            shown: None,
+            lacks_copy: false,
+            followed: 0,
+        };
+        // An expired key whose item is still there gets the history that it would have after the
+        // removal.
+        super::note_expired(&mut view.history, shard.state.overdue(key).into_iter().collect());
+        view.advance(now_ms);
+        view.ended_ms = None;
+        writes.iter().for_each(|held| view.add(shard, *held, supply));
+        view
+    }
+
+    /// Moves the view forward to this time. It fails if the value expires before one of the writes.
+    pub(crate) fn advance(&mut self, now_ms: u64) -> bool {
+        if now_ms <= self.state.last().wall_ms() || self.history.planted.is(Planted::WeakReadBySafeTime) {
+            return true;
+        }
+        self.state.advance(Timestamp::from_wall_ms(now_ms));
+        for hash in self.state.sweep_fields(MAX_FIELDS_EXPIRED_AT_ONCE) {
+            super::note_expired_fields(&mut self.history, &hash);
+        }
+        let Some(expired) = self.state.settle(&self.key) else { return true };
+        self.ended_ms = expired.item.as_ref().and_then(Item::expires_at_ms).max(self.ended_ms);
+        super::note_expired(&mut self.history, vec![expired]);
+        self.lasts_until_ms <= now_ms
+    }
+
+    /// Adds a write that arrived later. It fails if the order of the stamps would give another
+    /// result.
+    pub(crate) fn extend(&mut self, shard: &ShardMachine, held: Held<'_>, supply: Supplier<'_>) -> bool {
+        let fits = self.fits(held.operation) && self.advance(held.operation.time.wall_ms());
+        if fits {
+            self.add(shard, held, supply);
+        }
+        fits
+    }
+
+    fn fits(&self, operation: &Operation) -> bool {
+        Some(operation.stamp()) > if operation.replaces_value() { self.newest } else { self.replaced }
+    }
+
+    fn add(&mut self, shard: &ShardMachine, held: Held<'_>, supply: Supplier<'_>) {
+        let operation = held.operation;
+        let holds_all =
+            |dot: Dot| dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin);
+        let is_latest = self.included.iter().all(holds_all);
+        self.included.add(operation.dot);
+        self.len += 1;
+        let takes_effect = match attempt_of(shard, operation) {
+            Attempt::First => operation.client.as_ref().is_none_or(|id| self.ids.insert(hash_of(id))),
+            Attempt::Untracked => true,
+            Attempt::Duplicate | Attempt::ProbablyDuplicate => false,
+        };
+        self.only_assigns &=
+            operation.writes().all(|write| write.weak_semantics() == Some(WeakSemantics::Assigns));
+        if !takes_effect {
+            return;
+        }
+        let verdict = self.resolve(shard, held, supply);
+        let until_ms = match held.lifetime {
+            Some(lifetime) => lifetime.until_ms,
+            None => self.item().and_then(Item::expires_at_ms),
+        };
+        // A change of the expiry moves the lifetimes of the writes that it held.
+        let sets_lifetimes =
+            operation.writes().any(|write| write.replaces_value() || write.changes_only_expiry());
+        if is_latest && sets_lifetimes && verdict == Verdict::Applied {
+            self.lasts_until_ms = 0;
+        }
+        self.lasts_until_ms = self.lasts_until_ms.max(until_ms.unwrap_or(u64::MAX));
+        let now_ms = self.state.last().wall_ms();
+        self.ended_ms = held
+            .lifetime
+            .map_or_else(|| expiry_of(&operation.write), |_| until_ms)
+            .filter(|at| *at <= now_ms)
+            .max(self.ended_ms);
+    }
+
+    fn resolve(
+        &mut self,
+        shard: &ShardMachine,
+        Held { operation, lifetime }: Held<'_>,
+        supply: Supplier<'_>,
+    ) -> Verdict {
+        self.newest = self.newest.max(Some(operation.stamp()));
+        self.only_effects &= operation.writes().all(Write::is_effect);
+        let place = Context::Overlay(self.state.last());
+        let copy = &mut || match supply(operation) {
+            Supply::Missing => {
+                self.lacks_copy = true;
+                Supply::Nothing
+            }
+            answer => answer,
+        };
+        let scene = (&mut self.state, &mut self.history, &shard.filters);
+        let resolution = rule(scene, place, operation, lifetime, copy);
+        if resolution.replaces {
+            (self.replaced, self.shown, self.lacks_copy) = (self.newest, None, false);
+        }
+        if matches!(resolution.verdict, Verdict::Applied | Verdict::Expired) {
+            self.shown = self.shown.max(Some(operation.dep_hlc));
+        }
+        resolution.verdict
+    }
+
+    /// Follows what the log has done to the key.
+    ///
+    /// The log may order concurrent effects differently. So that this cannot last, the call fails
+    /// once the view has followed more changes than building it again would replay.
+    pub(crate) fn follow(&mut self, shard: &ShardMachine, change: &KeyChange) -> bool {
+        self.followed += 1;
+        let is_followed = match change {
+            KeyChange::Resolved(operation, _)
+                if operation.dot.number <= self.included.of(operation.dot.origin) =>
+            {
+                self.len = self.len.saturating_sub(1);
+                !operation.replaces_value() || self.included.len() == 1
+            }
+            KeyChange::Resolved(operation, _)
+                if operation.client.as_ref().is_some_and(|id| self.has_id(id)) =>
+            {
+                false
+            }
+            KeyChange::Resolved(_, false) => true,
+            KeyChange::Resolved(operation, true) => {
+                let continues =
+                    self.replaced.is_none() && !operation.replaces_value() && self.item().is_some();
+                let held = Held { operation, lifetime: operation.lifetime() };
+                continues && self.resolve(shard, held, &|_| Supply::Nothing) == Verdict::Applied
+            }
+            KeyChange::Strong(write) => {
+                let at = self.state.last();
+                self.only_effects
+                    && write.is_effect()
+                    && self.item().is_some()
+                    && !apply::apply(&mut self.state, at, write).reply.is_error()
+            }
+            KeyChange::Other => false,
+        };
+        is_followed && self.followed <= self.len
+    }
+
+    /// The visible value.
+    pub(crate) fn item(&self) -> Option<&Item> {
+        self.state.get(&self.key)
+    }
+
+    /// A state with only this key, for trying out writes.
+    pub(crate) fn scratch(&self) -> ShardState {
+        self.state.excerpt(&[&self.key])
+    }
+
+    /// The writes that it has.
+    pub(crate) fn included(&self) -> &Dots {
+        &self.included
+    }
+
+    /// The number of unresolved writes that it has.
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Whether one of its writes may have this request ID.
+    pub(crate) fn has_id(&self, id: &ClientRequestId) -> bool {
+        self.ids.contains(&hash_of(id))
+    }
+
+    /// Whether any unresolved write is visible.
+    pub(crate) fn shows_writes(&self) -> bool {
+        self.shown.is_some()
+    }
+
+    /// Whether all its writes assign the whole key, so that the result depends on nothing else.
+    pub(crate) fn only_assigns(&self) -> bool {
+        self.only_assigns
+    }
+
+    /// Whether a write continues a value that only another node has.
+    pub(crate) fn lacks_copy(&self) -> bool {
+        self.lacks_copy
+    }
+
+    /// Whether the lifetime of a write has ended after the log's last entry.
+    pub(crate) fn is_ahead_of(&self, shard: &ShardMachine) -> bool {
+        self.ended_ms.is_some_and(|at_ms| at_ms > shard.state.last().wall_ms())
+    }
+
+    /// Joins everything on which the key's readers depend, apart from its committed version: the
+    /// dots of the writes that made the visible value, the times of their sessions, and an expiry
+    /// that the log has reached.
+    pub(crate) fn join_dependencies(&self, shard: &ShardMachine, dots: &mut Dots, seen: &mut Timestamp) {
+        self.history.join_dependencies(&self.key, dots, seen);
+        if self.followed > 0 {
+            shard.arbitration.join_dependencies(&self.key, dots, seen);
+        }
+        let ended = self.ended_ms.filter(|_| !self.is_ahead_of(shard)).map(Timestamp::from_wall_ms);
+        *seen = self.shown.max(ended).unwrap_or_default().max(*seen);
+    }
+
+    /// About how much memory it occupies beyond the committed value.
+    pub(crate) fn bytes(&self) -> u64 {
+        let own = self.state.bytes().saturating_sub(self.shared_bytes) + self.history.bytes();
+        VIEW_BYTES + own + 16 * self.ids.len() as u64
+    }
+
+    /// Frees what the view's writes have replaced.
+    pub(crate) fn tidy(&mut self) {
+        *self.state.lazy_free() = Default::default();
+    }
+}
+
+/// The expiry that a write of protocol 13 sets.
+fn expiry_of(write: &Write) -> Option<u64> {
+    match write {
+        Write::String(
+            StringWrite::Set { expiry: SetExpiry::AtMs(at_ms), .. }
+            | StringWrite::Put { expiry: SetExpiry::AtMs(at_ms), .. },
+        ) => Some(*at_ms),
+        Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => u64::try_from(*at_ms).ok(),
+        _ => None,
+    }
+}

@@ -1,0 +1,115 @@
+//! The part of a key's history that only a shard with a quota keeps: what compaction and the
+//! restoring of expired values need to know.
+//!
+//! Snapshots store it apart from the rest, whose encoding is that of the earlier releases.
+
+use super::marks::{KeyHistory, Winner};
+use proto::hlc::Timestamp;
+use proto::tentative::{Dot, Dots, Operation, Origin};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LaterHistory {
+    /// Whether earlier writes of the key may be in the filters.
+    pub(super) is_partial: bool,
+    /// None of those is later than this. It is zero if the key cannot have existed.
+    pub(super) forgotten: Timestamp,
+    /// When the key last got an expiry, other than by SET.
+    pub(super) timed: Timestamp,
+    weak: Option<Box<WeakWrites>>,
+}
+
+impl LaterHistory {
+    /// About how much memory it owns.
+    pub(super) fn heap_bytes(&self) -> usize {
+        self.weak.as_ref().map_or(0, |weak| 176 + 32 * weak.removed.len())
+    }
+}
+
+/// What a history knows about the tentative writes of its key.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct WeakWrites {
+    /// The origin of the latest one, and its commit timestamp.
+    latest: Option<(Origin, Timestamp)>,
+    /// The latest commit timestamp among those of the other origins.
+    of_others: Timestamp,
+    /// The writes up to this time were resolved before the shard had a quota. Each counts as a
+    /// removal by an unknown origin.
+    unattributed: Timestamp,
+    /// The newest removal of each origin.
+    removed: Dots,
+    /// The newest write that set the expiry.
+    pub(super) expiry_winner: Option<Winner>,
+    /// The origin that last failed to supply a usable copy, and the birth of that value.
+    supplied: Option<(Origin, u64)>,
+}
+
+impl WeakWrites {
+    /// Records a write that was resolved at this time.
+    pub(super) fn note(&mut self, dot: Dot, at: Timestamp, removes: bool) {
+        if let Some((_, before)) = self.latest.replace((dot.origin, at)).filter(|(of, _)| *of != dot.origin) {
+            self.of_others = self.of_others.max(before);
+        }
+        if removes {
+            self.removed.add(dot);
+        }
+    }
+}
+
+impl KeyHistory {
+    /// The same history, of a key whose earlier writes may be in the filters.
+    pub(super) fn with_unknown_past(mut self, is_partial: bool, forgotten: Timestamp) -> KeyHistory {
+        (self.later.is_partial, self.later.forgotten) = (is_partial, forgotten);
+        self
+    }
+
+    /// The record of the tentative writes, to be changed.
+    pub(super) fn weak_writes(&mut self) -> &mut WeakWrites {
+        let unattributed = self.unattributed();
+        self.later.weak.get_or_insert_with(|| Box::new(WeakWrites { unattributed, ..WeakWrites::default() }))
+    }
+
+    /// The time up to which the key had tentative writes whose origins are not on record.
+    pub(super) fn unattributed(&self) -> Timestamp {
+        match &self.later.weak {
+            Some(weak) => weak.unattributed,
+            None => self.winner.map_or(Timestamp::ZERO, |_| self.resolved_at),
+        }
+    }
+
+    /// The latest write of the key that was strong, or of another origin than this.
+    pub(super) fn written_by_others(&self, origin: Origin) -> Timestamp {
+        let tentative = self.later.weak.as_ref().map_or(Timestamp::ZERO, |weak| match weak.latest {
+            Some((of, at)) if of != origin => at,
+            _ => weak.of_others,
+        });
+        self.strong.max(self.unattributed()).max(tentative)
+    }
+
+    /// The writes that a change of the expiry must beat.
+    pub(super) fn expiry_winners(&self) -> [Option<Winner>; 2] {
+        [self.whole_winner, self.later.weak.as_ref().and_then(|weak| weak.expiry_winner)]
+    }
+
+    /// Whether these dots omit a removal.
+    pub(super) fn has_removal_outside(&self, dots: &Dots) -> bool {
+        self.later
+            .weak
+            .as_ref()
+            .is_some_and(|weak| weak.removed.iter().any(|dot| dot.number > dots.of(dot.origin)))
+    }
+
+    /// Records that this write's origin has no usable copy of the value that the write found.
+    pub(super) fn note_supplied(&mut self, operation: &Operation) {
+        self.weak_writes().supplied = value_of(operation);
+    }
+
+    /// Whether `note_supplied` was called for an earlier write of the same origin and value.
+    pub(super) fn was_supplied(&self, operation: &Operation) -> bool {
+        self.later.weak.as_ref().is_some_and(|weak| weak.supplied == value_of(operation))
+    }
+}
+
+fn value_of(operation: &Operation) -> Option<(Origin, u64)> {
+    operation.found().map(|found| (operation.dot.origin, found.born_ms))
+}

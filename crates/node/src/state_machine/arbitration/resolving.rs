@@ -1,0 +1,135 @@
+//! Resolves a tentative write that the log has committed.
+//!
+//! Order is checked first: each origin's writes are resolved once, in order, and after all writes
+//! of the shard that the origin held. Then the first attempt with a request ID consumes that ID,
+//! whatever its verdict. `rules` decides the rest. Whatever does not take effect is recorded.
+
+use super::Verdict;
+use super::conflicts::Conflict;
+use super::expiry_rules::{Supply, wants_copy};
+use super::rules::{Context, Resolution, rule};
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::dedup::IdState;
+use proto::conflict_record::{ConflictRecord, Loss};
+use proto::hlc::Timestamp;
+use proto::ids::NodeId;
+use proto::lifetime::Supplied;
+use proto::ops::single_key;
+use proto::outcome::{Certificate, Outcome};
+use proto::tentative::{Dot, Operation, SupersedeReason};
+use storage::state::decode_item;
+
+/// What a write's request ID says about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// It is the first attempt, or it has no ID.
+    First,
+    /// Only without a quota: the table cannot store its ID. The origin has already acknowledged the
+    /// write, so it is applied anyway.
+    Untracked,
+    /// Another attempt came first.
+    Duplicate,
+    /// The shard cannot tell its ID from one that was used. It is superseded, so that a false match
+    /// appears in the conflict log.
+    ProbablyDuplicate,
+}
+
+pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt {
+    let Some(id) = &operation.client else { return Attempt::First };
+    if operation.details.as_ref().is_some_and(|details| details.is_repeat) {
+        return Attempt::Duplicate;
+    }
+    match shard.dedup.ids.state_of(id) {
+        IdState::Replied(_) | IdState::Applied => Attempt::Duplicate,
+        IdState::New if shard.quota().is_none() => Attempt::First,
+        _ if shard.quota().is_none() => Attempt::Untracked,
+        state => match shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New) {
+            true => Attempt::ProbablyDuplicate,
+            false => Attempt::First,
+        },
+    }
+}
+
+/// Whether the log would refuse this write at this time, unless its entry has a copy of the value.
+pub(crate) fn needs_copy(shard: &ShardMachine, at: Timestamp, operation: &Operation) -> bool {
+    wants_copy((&shard.state, &shard.arbitration, &shard.filters), at, operation)
+        && attempt_of(shard, operation) == Attempt::First
+}
+
+/// Resolves a tentative write that was committed at this timestamp.
+pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Operation) -> Verdict {
+    let (origin, arbitration) = (operation.dot.origin, &shard.arbitration);
+    let mark = arbitration.mark(origin);
+    if operation.dot.number <= mark {
+        return Verdict::Repeated;
+    }
+    let follows = operation.predecessor == mark || arbitration.planted.is(Planted::PredecessorNotChecked);
+    let lacks = |held: Dot| held.origin != origin && held.number > arbitration.mark(held.origin);
+    // The new rules keep state that only a shard with a quota stores.
+    let lacks_quota = operation.details.is_some() && shard.quota().is_none();
+    if !follows || operation.held.iter().any(lacks) || lacks_quota {
+        return Verdict::TooEarly;
+    }
+    let attempt = attempt_of(shard, operation);
+    let resolution = match attempt {
+        Attempt::Duplicate => {
+            reached(Mark::NumberedBefore);
+            Resolution::without_effect(
+                Verdict::Applied,
+                Loss::Duplicate(operation.writes().cloned().collect()),
+            )
+        }
+        Attempt::ProbablyDuplicate => {
+            reached(Mark::IdFilterSupersedes);
+            Resolution::superseded(operation.writes(), SupersedeReason::Floor(at))
+        }
+        Attempt::First | Attempt::Untracked => {
+            let scene = (&mut shard.state, &mut shard.arbitration, &shard.filters);
+            rule(scene, Context::Log(at), operation, operation.lifetime(), &mut || attached_copy(operation))
+        }
+    };
+    let Resolution { verdict, reply, version, losses, .. } = resolution;
+    if verdict == Verdict::LacksCopy {
+        reached(Mark::EntryLacksCopy);
+        return verdict;
+    }
+    shard.arbitration.resolved.add(operation.dot);
+    losses.into_iter().for_each(|loss| record(shard, at, operation, loss));
+    if let (Attempt::First, Some(id)) = (attempt, &operation.client) {
+        let has_reply = matches!(verdict, Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected));
+        let given = operation.details.as_ref().and_then(|details| details.reply.clone());
+        let reply = given.filter(|_| verdict == Verdict::Applied).unwrap_or(reply);
+        let certificate = Certificate { version, as_of: at, served_by: NodeId::default() };
+        if has_reply {
+            shard.dedup.ids.remember(id, Outcome::Done { reply, certificate }, at);
+            shard.independent_replies.record(at, false);
+        } else {
+            shard.dedup.ids.consume(id, at);
+        }
+    }
+    verdict
+}
+
+fn attached_copy(operation: &Operation) -> Supply {
+    match operation.details.as_ref().and_then(|details| details.copy.as_ref()) {
+        None => Supply::Missing,
+        Some(Supplied::Nothing) => Supply::Nothing,
+        Some(Supplied::Value(copy)) => {
+            decode_item(&copy.item).map_or(Supply::Nothing, |item| Supply::Value(copy.with_item(item)))
+        }
+    }
+}
+
+/// Records a loss for the conflict file, and a superseded write also in the conflict log.
+fn record(shard: &mut ShardMachine, at: Timestamp, operation: &Operation, loss: Loss) {
+    let Some(key) = single_key(&operation.write) else { return };
+    if let Loss::Superseded(lost, why) = &loss {
+        shard.arbitration.superseded += 1;
+        shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
+    }
+    if !shard.arbitration.planted.is(Planted::LossNotRecorded) {
+        shard.conflict_records.push(ConflictRecord::new(key, operation, at, loss));
+    }
+}

@@ -1,0 +1,120 @@
+//! What the holder of a shard's unresolved writes must learn about applied entries: the values that
+//! expire, which a write may still need, and the writes that outdate a cached overlay.
+//!
+//! This is not replicated state. Nothing is recorded unless the holder asks for it.
+
+use super::arbitration::{KeptValue, Verdict};
+use super::written::{empties, written_by};
+use super::{Applied, ShardMachine, StateMachine};
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::log_entry::{EntryAction, LogEntry};
+use proto::ops::{Write, single_key};
+use proto::tentative::Operation;
+
+/// What the holder wants to learn.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Interest {
+    pub(crate) expiries: bool,
+    pub(crate) writes: bool,
+}
+
+/// What an entry did to one key.
+#[derive(Debug)]
+pub(crate) enum KeyChange {
+    /// It resolved this tentative write. The flag says whether the write took effect.
+    Resolved(Box<Operation>, bool),
+    /// It applied this strong write to an existing value.
+    Strong(Box<Write>),
+    /// Anything else.
+    Other,
+}
+
+/// The record since the holder last took it.
+#[derive(Debug, Default)]
+pub(crate) struct Followed {
+    interest: Interest,
+    /// The time of the state after which `changes` is complete.
+    pub(crate) since: Option<Timestamp>,
+    pub(crate) changes: Vec<(Bytes, KeyChange)>,
+    pub(crate) expired: Vec<(Bytes, KeptValue)>,
+}
+
+impl Followed {
+    pub(super) fn wants_expiries(&self) -> bool {
+        self.interest.expiries
+    }
+
+    pub(super) fn wants_writes(&self) -> bool {
+        self.interest.writes
+    }
+}
+
+impl ShardMachine {
+    /// Records the keys that an entry is about to change. `follow_result` refines the record.
+    pub(super) fn follow_entry(&mut self, entry: &LogEntry) {
+        if empties(entry, &self.two_phase, &self.batches) {
+            self.followed.since = None;
+        }
+        let keys = match entry {
+            LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
+            _ => written_by(entry, &self.two_phase, &self.batches),
+        };
+        let changes = keys.into_iter().map(|key| (Bytes::copy_from_slice(key), KeyChange::Other));
+        self.followed.changes.extend(changes);
+    }
+
+    /// Records what an entry with a single write did.
+    pub(super) fn follow_result(&mut self, entry: &LogEntry, applied: &Applied) {
+        let change = match (entry, applied) {
+            (
+                _,
+                Applied::Tentative {
+                    verdict: Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy,
+                    ..
+                },
+            ) => {
+                return drop(self.followed.changes.pop());
+            }
+            (LogEntry::Tentative { operation, .. }, Applied::Tentative { verdict, .. }) => {
+                KeyChange::Resolved(Box::new(operation.clone()), *verdict == Verdict::Applied)
+            }
+            (
+                LogEntry::Write { action: EntryAction::Apply(write), .. },
+                Applied::Write { fresh: true, .. },
+            ) if single_key(write)
+                .and_then(|key| self.state.get(key))
+                .is_some_and(|item| item.past.born_ms() < self.state.last().wall_ms()) =>
+            {
+                KeyChange::Strong(Box::new(write.clone()))
+            }
+            _ => return,
+        };
+        if let Some((_, recorded)) = self.followed.changes.last_mut() {
+            *recorded = change;
+        }
+    }
+}
+
+impl StateMachine {
+    /// Sets what is recorded about the next entries.
+    #[inline]
+    pub(crate) fn follow(&mut self, interest: Interest) {
+        if let StateMachine::Shard(shard) = self
+            && shard.followed.interest != interest
+        {
+            let expired = std::mem::take(&mut shard.followed.expired);
+            let since = interest.writes.then(|| shard.state.last());
+            let expired = if interest.expiries { expired } else { Vec::new() };
+            shard.followed = Followed { interest, since, changes: Vec::new(), expired };
+        }
+    }
+
+    /// Takes the record, and begins the next one.
+    pub(crate) fn take_followed(&mut self) -> Followed {
+        let StateMachine::Shard(shard) = self else { return Followed::default() };
+        let interest = shard.followed.interest;
+        let since = interest.writes.then(|| shard.state.last());
+        std::mem::replace(&mut shard.followed, Followed { interest, since, ..Followed::default() })
+    }
+}

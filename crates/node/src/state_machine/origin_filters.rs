@@ -1,0 +1,218 @@
+//! Each origin's promise, and the filters of what the shard has forgotten since.
+//!
+//! An origin promises that none of its unresolved or future writes has seen less than a certain
+//! time. Whatever happened up to then cannot conflict with its writes. Later histories and request
+//! IDs that no longer fit in the quota enter its filters. So an absent origin costs only hashes,
+//! and its writes lose only on keys that others wrote, apart from false matches.
+//!
+//! All hints share one promise, which covers only request IDs.
+//!
+//! Invariant: a listed origin's filters have everything that was forgotten and is later than its
+//! promise.
+
+use super::filter::{Filter, Name};
+use super::origins::Origins;
+use proto::hlc::Timestamp;
+use proto::limits::IDEMPOTENT_REPLY_RETENTION_MS;
+use proto::log_entry::ClientRequestId;
+use proto::tentative::{Operation, Origin};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Row {
+    promise: Timestamp,
+    /// The keys that others wrote.
+    written: Filter,
+    /// The keys that got an expiry.
+    timed: Filter,
+    /// The request IDs that were used.
+    ids: Filter,
+}
+
+impl Row {
+    fn filters(&self) -> [&Filter; 3] {
+        [&self.written, &self.timed, &self.ids]
+    }
+
+    fn filters_mut(&mut self) -> [&mut Filter; 3] {
+        [&mut self.written, &mut self.timed, &mut self.ids]
+    }
+
+    fn advance(&mut self, promise: Timestamp) {
+        if promise > self.promise {
+            self.promise = promise;
+            self.filters_mut().into_iter().for_each(|filter| filter.release(promise));
+        }
+    }
+}
+
+/// The promises and filters of one shard. They are empty until it has a quota.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct OriginFilters {
+    seed: u64,
+    /// In the order of the shard's list.
+    origins: Vec<(Origin, Row)>,
+    hints: Row,
+    /// Derived: the sum over all filters.
+    #[serde(skip)]
+    bytes: u64,
+}
+
+impl OriginFilters {
+    pub(super) fn new(seed: u64) -> OriginFilters {
+        OriginFilters { seed, ..OriginFilters::default() }
+    }
+
+    fn row(&self, origin: Origin) -> Option<&Row> {
+        self.origins.iter().find(|(known, _)| *known == origin).map(|(_, row)| row)
+    }
+
+    fn rows_mut(&mut self) -> impl Iterator<Item = &mut Row> {
+        self.origins.iter_mut().map(|(_, row)| row).chain([&mut self.hints])
+    }
+
+    fn filters(&self) -> impl Iterator<Item = &Filter> {
+        self.origins.iter().map(|(_, row)| row).chain([&self.hints]).flat_map(Row::filters)
+    }
+
+    fn recount(&mut self) {
+        self.bytes = self.filters().map(Filter::bytes).sum();
+    }
+
+    /// Follows the shard's list of origins. A new origin has seen everything up to `forgotten`.
+    pub(super) fn follow(&mut self, listed: &Origins, forgotten: Timestamp) {
+        let mut old = std::mem::take(&mut self.origins);
+        for origin in listed.iter() {
+            let kept = old.iter().position(|(known, _)| *known == origin).map(|at| old.swap_remove(at));
+            self.origins.push(kept.unwrap_or_else(|| (origin, Row { promise: forgotten, ..Row::default() })));
+        }
+        self.recount();
+    }
+
+    /// Records promises, and drops the hashes that they have passed.
+    pub(super) fn advance(&mut self, promises: &[(Origin, Timestamp)], hints: Timestamp) {
+        for (origin, row) in &mut self.origins {
+            promises.iter().filter(|(of, _)| of == origin).for_each(|(_, promise)| row.advance(*promise));
+        }
+        self.hints.advance(hints);
+        self.recount();
+    }
+
+    /// The recorded promise of each listed origin.
+    pub(crate) fn promises(&self) -> impl Iterator<Item = (Origin, Timestamp)> {
+        self.origins.iter().map(|(origin, row)| (*origin, row.promise))
+    }
+
+    /// Whether any request ID is kept for hints.
+    pub(crate) fn waits_for_hints(&self) -> bool {
+        !self.hints.ids.is_empty()
+    }
+
+    /// Whether this promise for hints would free memory.
+    pub(crate) fn would_release_for_hints(&self, promise: Timestamp) -> bool {
+        promise > self.hints.promise && self.hints.ids.would_release(promise)
+    }
+
+    /// Compensates for a forward clock step, which moves the promise for hints forward too.
+    pub(super) fn keep_longer(&mut self, by_ms: u64) {
+        self.hints.ids.shift(|time| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms)));
+    }
+
+    /// Records a key whose history is dropped. `written` returns the time of the latest write by
+    /// others than an origin, and `timed` is when the key last got an expiry.
+    pub(super) fn forget_key(&mut self, key: &[u8], written: impl Fn(Origin) -> Timestamp, timed: Timestamp) {
+        for (origin, row) in &mut self.origins {
+            for (filter, at) in [(&mut row.written, written(*origin)), (&mut row.timed, timed)] {
+                if at > row.promise {
+                    let before = filter.bytes();
+                    filter.insert(self.seed, Name::new(key, 0), at);
+                    self.bytes = self.bytes + filter.bytes() - before;
+                }
+            }
+        }
+    }
+
+    /// Records a request ID that has left the dedup table. It was used at or before `at`.
+    pub(super) fn forget_id(&mut self, id: &ClientRequestId, at: Timestamp) {
+        let (seed, mut bytes) = (self.seed, self.bytes);
+        for row in self.rows_mut().filter(|row| at > row.promise) {
+            let before = row.ids.bytes();
+            row.ids.insert(seed, Name::new(&id.client, id.number), at);
+            bytes = bytes + row.ids.bytes() - before;
+        }
+        self.bytes = bytes;
+    }
+
+    /// Whether a dropped history of this key may have had a write by another origin, or a strong
+    /// one, after `seen`.
+    pub(super) fn may_be_written(&self, origin: Origin, key: &[u8], seen: Timestamp) -> bool {
+        self.row(origin).is_none_or(|row| seen < row.promise || row.written.matches(Name::new(key, 0), seen))
+    }
+
+    /// Whether a dropped history of this key may say that it got an expiry after `seen`.
+    pub(super) fn may_be_timed(&self, origin: Origin, key: &[u8], seen: Timestamp) -> bool {
+        self.row(origin).is_some_and(|row| row.timed.matches(Name::new(key, 0), seen))
+    }
+
+    /// Whether this write's request ID, which is not in the dedup table, may have been used. `None`
+    /// if no promise covers the write.
+    pub(super) fn may_be_used(&self, operation: &Operation, id: &ClientRequestId) -> Option<bool> {
+        let (row, after) = match operation.dot.origin.is_hints() {
+            true => (&self.hints, earliest_attempt(operation.time)),
+            false => (self.row(operation.dot.origin)?, operation.seen),
+        };
+        let matches = row.ids.matches(Name::new(&id.client, id.number), after);
+        (matches || after >= row.promise).then_some(matches)
+    }
+
+    /// About how much memory the filters occupy.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The size of what `shrink` would shrink, or 0.
+    pub(super) fn shrinkable_bytes(&self) -> u64 {
+        self.filters().map(Filter::shrinkable_bytes).max().unwrap_or(0)
+    }
+
+    /// Takes one small step in shrinking the largest filter.
+    pub(super) fn shrink(&mut self) {
+        let filters = self.rows_mut().flat_map(Row::filters_mut);
+        filters.max_by_key(|filter| filter.shrinkable_bytes()).into_iter().for_each(Filter::shrink);
+        self.recount();
+    }
+
+    /// The highest probability with which a filter matches a name that it was not given.
+    pub(crate) fn false_match_rate(&self) -> f64 {
+        self.filters().map(Filter::false_match_rate).fold(0.0, f64::max)
+    }
+
+    /// Adds the content to a state digest.
+    pub(super) fn summarize(&self, out: &mut Vec<u64>) {
+        out.extend(self.promises().map(|(_, promise)| promise.0).chain([self.hints.promise.0, self.seed]));
+        self.filters().for_each(|filter| filter.summarize(out));
+    }
+
+    /// Completes filters that were just deserialized. Returns `false` if they are invalid.
+    pub(super) fn restore(&mut self) -> bool {
+        let is_valid = self.rows_mut().flat_map(Row::filters_mut).all(Filter::restore);
+        if is_valid {
+            self.recount();
+        }
+        is_valid
+    }
+}
+
+/// A time before every attempt with the request ID of a hint that is accepted at `time`.
+pub(crate) fn earliest_attempt(time: Timestamp) -> Timestamp {
+    Timestamp::from_wall_ms(time.wall_ms().saturating_sub(IDEMPOTENT_REPLY_RETENTION_MS))
+}
+
+#[cfg(debug_assertions)]
+impl OriginFilters {
+    pub(super) fn check_invariants(&self, listed: &Origins) {
+        assert!(self.promises().map(|(origin, _)| origin).eq(listed.iter()), "an origin has no filters");
+        let bytes: u64 = self.filters().map(Filter::bytes).sum();
+        assert_eq!(self.bytes, bytes, "the filters have miscounted their bytes");
+    }
+}

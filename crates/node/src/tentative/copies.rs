@@ -1,0 +1,247 @@
+//! Brings the copies of expired values to the leader.
+//!
+//! Nearly all writes find their value in the log, so no copy is sent unasked. Before the leader
+//! proposes a write, it checks whether the log would need one. If so, and it has none itself, that
+//! origin's writes wait while it asks the origin, for this write and for later ones.
+//!
+//! If the origin is silent, the leader asks the other replicas, and finally proposes the write
+//! without a copy. If the leader did not foresee the need, the log refuses the entry, and it tries
+//! again.
+
+use super::kept_values::KeptValues;
+use super::unresolved::Unresolved;
+use super::{Tentative, TentativeContext};
+use crate::marks::{Mark, reached};
+use crate::resources::outbox::Outbox;
+use crate::resources::resend_timer::ResendTimer;
+use crate::small_map::SmallMap;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::arbitration::needs_copy;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, NodeId};
+use proto::lifetime::{Supplied, ValueCopy};
+use proto::limits::{MAX_COPIES_WANTED, MAX_COPY_BYTES};
+use proto::ops::single_key;
+use proto::peer::Message;
+use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::time::Mono;
+use proto::wire::SharedOperation;
+use std::collections::BTreeMap;
+use storage::state::{Item, encode_item};
+
+/// How many later writes are checked when a request is sent.
+const LOOK_AHEAD: usize = 8 * MAX_COPIES_WANTED;
+/// A reply ends once its copies have this many bytes.
+const REPLY_BYTES: usize = 1024 * 1024;
+/// After this many requests while the origin is silent, the writes go ahead.
+const TRIES_WITHOUT_ORIGIN: u32 = 2;
+
+/// A request for the copies of one origin's writes.
+#[derive(Debug)]
+struct Request {
+    dots: Vec<Dot>,
+    timer: ResendTimer,
+    /// When it was last sent.
+    sent_at: Mono,
+    tries_without_origin: u32,
+}
+
+/// The copies that a shard's leader waits for or has received.
+#[derive(Debug, Default)]
+pub(super) struct Copies {
+    requests: SmallMap<Origin, Request>,
+    received: BTreeMap<Dot, Supplied>,
+}
+
+/// The writes of an origin after the one that the leader is about to propose.
+pub(super) type LaterWrites<'a> = Box<dyn Iterator<Item = SharedOperation> + 'a>;
+
+/// What the leader uses to complete a write.
+pub(super) struct Proposer<'a> {
+    pub(super) group: GroupId,
+    pub(super) machine: &'a ShardMachine,
+    pub(super) holdings: &'a Unresolved,
+    pub(super) kept: &'a KeptValues,
+    pub(super) own: Origin,
+    pub(super) replicas: &'a [NodeId],
+    pub(super) outbox: &'a mut Outbox,
+    pub(super) now: Mono,
+    /// The time of the next entry.
+    pub(super) at: Timestamp,
+}
+
+impl Proposer<'_> {
+    /// Whether the log will probably need a copy. It will not if an earlier write brings the value
+    /// back.
+    fn foresees_need(&self, operation: &Operation) -> bool {
+        let Some(key) = single_key(&operation.write) else { return false };
+        let Dot { origin, number } = operation.dot;
+        let earlier = self
+            .holdings
+            .of_origin(key, origin, self.machine.arbitration.mark(origin), number - 1)
+            .next_back();
+        let lifetime = earlier.and_then(|held| self.holdings.lifetime_of(&held.operation));
+        lifetime.is_none_or(|it| it.is_over_at(self.at.wall_ms()))
+            && needs_copy(self.machine, self.at, operation)
+    }
+}
+
+fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>) -> Supplied {
+    let (Some(key), Some(copy)) = (single_key(&operation.write), copy) else { return Supplied::Nothing };
+    // An item in memory is rarely more than four times as large as its encoding.
+    let item = (copy.item.heap_bytes() <= 4 * MAX_COPY_BYTES).then(|| encode_item(key, &copy.item));
+    match item.filter(|item| item.len() <= MAX_COPY_BYTES) {
+        Some(item) => Supplied::Value(Box::new(copy.with_item(item))),
+        None => Supplied::Nothing,
+    }
+}
+
+fn with_copy(mut operation: SharedOperation, copy: Supplied) -> SharedOperation {
+    if let Some(details) = &mut operation.edit().details {
+        details.copy = Some(copy);
+    }
+    operation
+}
+
+impl Copies {
+    /// The write as the leader can propose it. `None` if it must wait for a copy. `later` has the
+    /// origin's following writes.
+    pub(super) fn complete<'a>(
+        &mut self,
+        proposer: &mut Proposer<'_>,
+        operation: SharedOperation,
+        later: &mut dyn FnMut() -> LaterWrites<'a>,
+    ) -> Option<SharedOperation> {
+        let (dot, origin) = (operation.dot, operation.dot.origin);
+        if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime)) {
+            return Some(operation);
+        }
+        if let Some(copy) = self.received.get(&dot) {
+            return Some(with_copy(operation, copy.clone()));
+        }
+        if !proposer.foresees_need(&operation) {
+            return Some(operation);
+        }
+        if self.requests.get(&origin).is_none_or(|request| !request.dots.contains(&dot)) {
+            let copy = proposer.kept.copy_for(Some(proposer.machine), proposer.holdings, &operation);
+            let is_found = |copy: &ValueCopy<Item>| {
+                operation.found().is_some_and(|it| it.born_ms == copy.item.past.born_ms())
+            };
+            if origin == proposer.own
+                || copy.as_ref().is_some_and(|it| is_found(it) && KeptValues::is_complete(it, &operation))
+            {
+                let copy = encoded(&operation, copy);
+                return Some(with_copy(operation, copy));
+            }
+            let is_wanted =
+                |it: &SharedOperation| !self.received.contains_key(&it.dot) && proposer.foresees_need(it);
+            let later = later().take(LOOK_AHEAD).filter(is_wanted).map(|it| it.dot);
+            let dots = std::iter::once(dot).chain(later).take(MAX_COPIES_WANTED).collect();
+            let timer = ResendTimer::default();
+            self.requests.insert(origin, Request { dots, timer, sent_at: Mono(0), tries_without_origin: 0 });
+        }
+        self.ask(proposer, origin);
+        self.received.get(&dot).map(|copy| with_copy(operation, copy.clone()))
+    }
+
+    /// Sends a request if that is due, or gives it up.
+    fn ask(&mut self, proposer: &mut Proposer<'_>, origin: Origin) {
+        let (Proposer { group, outbox, now, .. }, Some(request)) =
+            (&mut *proposer, self.requests.get_mut(&origin))
+        else {
+            return;
+        };
+        let (is_heard, timeout) =
+            (outbox.may_hand_to(origin.node), outbox.round_trips().request_timeout(origin.node));
+        let is_in_flight =
+            is_heard && request.sent_at > Mono(0) && !outbox.has_delivered(origin.node, request.sent_at);
+        if !request.timer.is_due(*now) || is_in_flight {
+            return;
+        }
+        request.timer.back_off(*now, timeout);
+        request.sent_at = *now;
+        if is_heard {
+            return outbox
+                .send(origin.node, Message::CopiesWanted { group: *group, dots: request.dots.clone() });
+        }
+        request.tries_without_origin += 1;
+        if request.tries_without_origin > TRIES_WITHOUT_ORIGIN {
+            reached(Mark::OriginOfCopySilent);
+            request.dots.iter().for_each(|dot| _ = self.received.entry(*dot).or_insert(Supplied::Nothing));
+            return drop(self.requests.remove(&origin));
+        }
+        let me = outbox.me();
+        for peer in proposer.replicas.iter().filter(|peer| ![me, origin.node].contains(peer)) {
+            proposer
+                .outbox
+                .send(*peer, Message::CopiesWanted { group: proposer.group, dots: request.dots.clone() });
+        }
+    }
+
+    /// Drops what belongs to resolved writes.
+    pub(super) fn prune(&mut self, marks: &Dots) {
+        let is_open = |dot: &Dot| dot.number > marks.of(dot.origin);
+        self.received.retain(|dot, _| is_open(dot));
+        self.requests.retain(|_, request| request.dots.last().is_some_and(is_open));
+    }
+
+    /// About how much memory they occupy.
+    pub(super) fn bytes(&self) -> usize {
+        self.received.values().map(Supplied::weight_bytes).sum()
+    }
+}
+
+impl Tentative {
+    /// Handles a leader's request for copies.
+    pub(crate) fn copies_wanted(
+        &self,
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+        dots: &[Dot],
+    ) {
+        let (mut copies, mut bytes) = (Vec::new(), 0);
+        for &dot in dots.iter().take(MAX_COPIES_WANTED) {
+            let found = self.shards.get(&id).and_then(|shard| {
+                let operation = &shard.holdings.get(dot)?.operation;
+                let copy = shard.kept.copy_for(ctx.groups.shard(id), &shard.holdings, operation)?;
+                (dot.origin == self.origin || KeptValues::is_complete(&copy, operation))
+                    .then(|| encoded(operation, Some(copy)))
+            });
+            // Only the origin's node can say that there is no copy.
+            let Some(copy) = found.or((dot.origin.node == ctx.outbox.me()).then_some(Supplied::Nothing))
+            else {
+                continue;
+            };
+            bytes += copy.weight_bytes();
+            copies.push((dot, copy));
+            if bytes >= REPLY_BYTES {
+                break;
+            }
+        }
+        if !copies.is_empty() {
+            ctx.outbox.send_bulk(from, Message::Copies { group: id, copies });
+        }
+    }
+
+    /// Handles a holder's reply.
+    pub(crate) fn copies_received(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+        mut copies: Vec<(Dot, Supplied)>,
+    ) {
+        let (Some(shard), Some((first, _))) = (self.shards.get_mut(&id), copies.first()) else { return };
+        let origin = first.origin;
+        let Some(request) = shard.copies.requests.get(&origin) else { return };
+        copies.retain(|(dot, _)| request.dots.binary_search(dot).is_ok());
+        // The writes without an answer are asked for again when they are next. Without the origin,
+        // the request runs on, so that it is given up in the end.
+        if from == origin.node && !copies.is_empty() {
+            shard.copies.requests.remove(&origin);
+        }
+        shard.copies.received.extend(copies);
+        self.propose_held(ctx, id);
+    }
+}

@@ -1,0 +1,194 @@
+//! Turns a client's command into what its origin logs, by trying it on the visible value.
+//!
+//! The trial gives the estimated reply, and the details that the log needs later: the value that
+//! the write found, and its lifetime. It also decides the commands that have no rule of their own:
+//!
+//! * GETEX and EXPIRE NX become a plain change of the expiry, or nothing.
+//! * ZREMRANGEBYSCORE and its siblings become a ZREM of the members that the origin saw.
+//! * An expiry in the past becomes a DEL.
+//! * A transaction becomes one tentative write, without its reads and without the writes that
+//!   failed.
+
+use crate::state_machine::arbitration::is_there;
+use crate::state_machine::types::work;
+use crate::state_machine::{apply, query};
+use bytes::Bytes;
+use proto::lifetime::{Details, Found, Lifetime};
+use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
+use proto::ops::{
+    HashWrite, KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, WeakSemantics, Write,
+};
+use proto::reply::Reply;
+use storage::state::{Item, ShardState};
+
+/// The writes of one key, as the origin will log them.
+#[derive(Debug)]
+pub(super) struct Draft {
+    pub(super) write: Write,
+    pub(super) details: Details,
+}
+
+/// A trial in progress.
+pub(super) struct Trial<'a> {
+    key: &'a Bytes,
+    state: ShardState,
+    found: Option<Found>,
+    writes: Vec<Write>,
+    until_ms: Option<u64>,
+    removes: bool,
+    /// Whether the logged writes produce another reply than the command.
+    is_rewritten: bool,
+}
+
+impl<'a> Trial<'a> {
+    /// Begins on a state that has the key's visible value.
+    pub(super) fn new(key: &'a Bytes, state: ShardState) -> Trial<'a> {
+        let found = state
+            .get(key)
+            .map(|item| Found { born_ms: item.past.born_ms(), expires_at_ms: item.expires_at_ms() });
+        let until_ms = found.and_then(|found| found.expires_at_ms);
+        Trial { key, state, found, writes: Vec::new(), until_ms, removes: false, is_rewritten: false }
+    }
+
+    /// Tries the commands of a transaction, and returns its reply.
+    pub(super) fn transaction(&mut self, steps: Vec<Step>) -> Reply {
+        let mut bytes = 0;
+        self.is_rewritten = true;
+        let reply_to = |step| {
+            let reply = match step {
+                Step::Write(write) => self.write(write),
+                Step::Read(_) if bytes >= MAX_COLLECTION_REPLY_BYTES => Reply::error(format!(
+                    "ERR the replies of this transaction already exceed {MAX_COLLECTION_REPLY_BYTES} bytes; send this read separately"
+                )),
+                Step::Read(read) => self.read(&read),
+                Step::Publish(_) => Reply::Int(0),
+            };
+            bytes += reply.weight_bytes();
+            reply
+        };
+        Reply::Array(steps.into_iter().map(reply_to).collect())
+    }
+
+    fn read(&self, read: &Read) -> Reply {
+        let serve = || query::read(&self.state, self.state.last().wall_ms(), read).reply;
+        work::rejection(work::of_read(&self.state, read)).unwrap_or_else(serve)
+    }
+
+    /// Tries a write that has absolute times, and returns its reply.
+    pub(super) fn write(&mut self, write: Write) -> Reply {
+        let write = match self.with_named_members(write) {
+            Ok(write) => write,
+            Err(reply) => return reply,
+        };
+        let expiry = |state: &ShardState| state.get(self.key).map(Item::expires_at_ms);
+        let (before, at) = (expiry(&self.state), self.state.last());
+        let replaces_element = match write.weak_semantics() {
+            Some(WeakSemantics::AssignsElements(names) | WeakSemantics::ImprovesElements(names)) => {
+                names.iter().any(|name| is_there(&self.state, self.key, name))
+            }
+            _ => false,
+        };
+        let reply = apply::apply(&mut self.state, at, &write).reply;
+        let after = expiry(&self.state);
+        if reply.is_error() || write.is_decided_by_origin() && before == after {
+            return reply;
+        }
+        let sets_expiry = write.changes_only_expiry() || write.is_decided_by_origin();
+        let own_expiry = match &write {
+            Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => Some(u64::try_from(*at_ms).unwrap_or(0)),
+            _ => None,
+        };
+        let is_in_past = own_expiry.is_some_and(|at_ms| at_ms <= at.wall_ms());
+        self.is_rewritten |= sets_expiry;
+        let logged = match after {
+            None if is_in_past || sets_expiry && before.is_some() || is_set(&write) => {
+                self.is_rewritten = true;
+                Write::Key(KeyWrite::Del { keys: vec![self.key.clone()] })
+            }
+            Some(expires_at_ms) if sets_expiry => Write::expiry(self.key.clone(), expires_at_ms),
+            _ => write,
+        };
+        let shortens = before
+            .zip(after)
+            .is_some_and(|(before, after)| after.unwrap_or(u64::MAX) < before.unwrap_or(u64::MAX));
+        self.removes |= replaces_element || shortens || logged.replaces_value() || removes_elements(&logged);
+        // The log sets every expiry of a transaction to its final lifetime. An expiry of a value
+        // that has ended must not apply to the next one.
+        if before.is_none() || after.is_none() {
+            self.writes.retain(|earlier| !earlier.changes_only_expiry());
+        }
+        self.until_ms = match after {
+            Some(expires_at_ms) => expires_at_ms,
+            None if logged.replaces_value() => None,
+            None if sets_expiry => own_expiry,
+            None => self.until_ms,
+        };
+        self.writes.push(logged);
+        reply
+    }
+
+    /// Replaces the removal of a range by that of its members. `Err` has the reply if there is
+    /// nothing to log.
+    fn with_named_members(&self, write: Write) -> Result<Write, Reply> {
+        let Write::SortedSet(SortedSetWrite::RemoveRange { key, range }) = write else { return Ok(write) };
+        let query = RangeQuery { range, reverse: false, offset: 0, count: -1 };
+        let members = match self.read(&Read::SortedSet(SortedSetRead::Range {
+            key: key.clone(),
+            query,
+            with_scores: false,
+        })) {
+            Reply::Array(members) if members.is_empty() => return Err(Reply::Int(0)),
+            Reply::Array(members) => members,
+            error => return Err(error),
+        };
+        let members =
+            members.into_iter().filter_map(|it| if let Reply::Bulk(name) = it { Some(name) } else { None });
+        let write = Write::SortedSet(SortedSetWrite::Remove { key, members: members.collect() });
+        if write.weight_bytes() > MAX_COMMAND_BYTES {
+            return Err(Reply::error(format!(
+                "ERR at a weak level, the removed members may not exceed {MAX_COMMAND_BYTES} bytes; nothing was applied: remove a smaller range, or use linearizable or sequential"
+            )));
+        }
+        Ok(write)
+    }
+
+    /// What the origin must log, if anything. With a request ID, pass the reply, which a retry
+    /// receives.
+    pub(super) fn finish(mut self, reply: Option<&Reply>) -> Option<Draft> {
+        let found = self.found.filter(|_| !self.writes.iter().any(Write::replaces_value));
+        let write = self.writes.drain(..self.writes.len().min(1)).next()?;
+        let details = Details {
+            lifetime: Lifetime { until_ms: self.until_ms, renewed_by: None },
+            found,
+            removes: self.removes,
+            later_writes: if self.writes.is_empty() { Vec::new() } else { self.writes },
+            reply: reply.filter(|_| self.is_rewritten).cloned(),
+            ..Details::default()
+        };
+        Some(Draft { write, details })
+    }
+}
+
+impl Draft {
+    /// The draft of a SET without options, which needs no trial.
+    pub(super) fn of_plain_set(write: Write) -> Draft {
+        Draft { write, details: Details { removes: true, ..Details::default() } }
+    }
+
+    /// A write without effect, for a retry whose copies must be counted.
+    pub(super) fn of_repeat(key: &Bytes) -> Draft {
+        Draft {
+            write: Write::expiry(key.clone(), None),
+            details: Details { is_repeat: true, ..Details::default() },
+        }
+    }
+}
+
+fn is_set(write: &Write) -> bool {
+    write.replaces_value() && matches!(write, Write::String(_))
+}
+
+fn removes_elements(write: &Write) -> bool {
+    matches!(write, Write::Hash(HashWrite::Delete { .. }))
+        || matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_) | WeakSemantics::Caps))
+}

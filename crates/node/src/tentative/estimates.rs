@@ -1,0 +1,81 @@
+//! Estimates the reply to a causal or eventual write of one key, and drafts what is logged for it.
+
+use super::drafts::{Draft, Trial};
+use super::overlays::{Overlays, Source, Viewer};
+use super::weak_action::WeakAction;
+use super::weak_requests::MissingDependency;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::log_entry::ClientRequestId;
+use proto::reply::Reply;
+use proto::tentative::Dots;
+use storage::state::ShardState;
+
+/// The result of a write on the visible value of its key.
+pub(super) struct Estimate {
+    pub(super) reply: Reply,
+    /// `None` if there is nothing to log.
+    pub(super) draft: Option<Draft>,
+    /// The version of the underlying committed value.
+    pub(super) version: Timestamp,
+    /// The newest commit timestamp that the write observed, and the unresolved writes that it saw.
+    pub(super) seen: Timestamp,
+    pub(super) dots: Dots,
+    /// Whether the visible value lacks a part that only another node has.
+    pub(super) lacks_copy: bool,
+}
+
+impl Overlays {
+    /// Tries an action from `WeakAction::split`. It counts as the newest write of its key.
+    pub(super) fn estimate(
+        &mut self,
+        source: Source<'_>,
+        key: &Bytes,
+        action: WeakAction,
+        client: Option<&ClientRequestId>,
+    ) -> Result<Estimate, MissingDependency> {
+        let version = source.machine.state.version_of(key);
+        let (mut seen, mut dots, mut lacks_copy) = (version, Dots::NONE, false);
+        let state = match action {
+            WeakAction::Command(write) if write.as_plain_set().is_some() => {
+                let draft = Some(Draft::of_plain_set(write));
+                return Ok(Estimate { reply: Reply::OK, draft, version, seen, dots, lacks_copy });
+            }
+            _ if !action.reply_depends_on_state() => {
+                ShardState::sparse(Timestamp::from_wall_ms(source.now_ms))
+            }
+            _ => {
+                let view = self.take(source, key, Viewer::Writer)?;
+                // Only one attempt of a write takes effect, so the reply must not count earlier
+                // ones.
+                let repeated = client.filter(|id| view.has_id(id));
+                let without =
+                    repeated.map(|id| self.build(source, key, Viewer::Writer, Some(id))).transpose();
+                let state = without.map(|without| {
+                    let view = without.as_ref().unwrap_or(&view);
+                    view.join_dependencies(source.machine, &mut dots, &mut seen);
+                    lacks_copy = view.lacks_copy();
+                    view.scratch()
+                });
+                self.put_back(key, Viewer::Writer, view);
+                state?
+            }
+        };
+        let mut trial = Trial::new(key, state);
+        let reply = match action {
+            WeakAction::Command(write) => trial.write(write),
+            WeakAction::Transaction(steps) => trial.transaction(steps),
+        };
+        let draft = trial.finish(client.map(|_| &reply));
+        Ok(Estimate { reply, draft, version, seen, dots, lacks_copy })
+    }
+}
+
+/// Combines the replies of a command that was split into several writes: OK, or their sum.
+pub(super) fn combine_replies(mut replies: Vec<Reply>) -> Reply {
+    if replies.len() == 1 {
+        return replies.remove(0);
+    }
+    let sum: i64 = replies.iter().map(|reply| if let Reply::Int(number) = reply { *number } else { 0 }).sum();
+    if replies.contains(&Reply::OK) { Reply::OK } else { Reply::Int(sum) }
+}

@@ -1,0 +1,123 @@
+//! Keeps what a holder derives from its unresolved writes in step with the replica's state, and
+//! counts their memory as data.
+
+use super::kept_values::{Keeper, KeptValues};
+use super::overlays::{Overlays, Source};
+use super::{Shard, Tentative, TentativeContext};
+use crate::planted::Planted;
+use crate::resources::memory::Memory;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::arbitration::Supply;
+use crate::state_machine::followed::{Followed, Interest};
+use proto::ids::GroupId;
+use proto::tentative::{Dots, Operation, Origin};
+
+impl Shard {
+    fn memory_bytes(&self) -> u64 {
+        (self.holdings.memory_bytes() + self.kept.bytes() + self.copies.bytes()) as u64
+            + self.overlays.bytes()
+    }
+
+    /// Updates the node's count of memory after a change here.
+    pub(super) fn count(&mut self, memory: &mut Memory, planted: Planted) {
+        let bytes = if planted.is(Planted::HeldWritesNotCounted) { 0 } else { self.memory_bytes() };
+        memory.count_held(std::mem::replace(&mut self.counted_bytes, bytes), bytes);
+    }
+
+    /// This node's copy of the value that a write needs.
+    pub(crate) fn own_copy(&self, machine: &ShardMachine, operation: &Operation) -> Supply {
+        self.kept.copy_for(Some(machine), &self.holdings, operation).map_or(Supply::Nothing, Supply::Value)
+    }
+
+    /// The cache of views, and what they are made of.
+    pub(super) fn views<'a>(
+        &'a mut self,
+        ctx: &TentativeContext<'_>,
+        machine: &'a ShardMachine,
+        own: Origin,
+    ) -> (&'a mut Overlays, Source<'a>) {
+        let Shard { holdings, kept, overlays, .. } = self;
+        (overlays, Source { machine, holdings, kept, own, now: ctx.now.mono, now_ms: ctx.now_ms(machine) })
+    }
+}
+
+impl Tentative {
+    /// What this node must learn about the next entries of a shard.
+    #[inline]
+    pub(crate) fn interest_in(&self, id: GroupId) -> Interest {
+        self.shards.get(&id).map_or(Interest::default(), |shard| Interest {
+            expiries: shard.holdings.has_expiring(),
+            writes: shard.overlays.wants_writes(),
+        })
+    }
+
+    /// Runs `body` on a shard's kept values, with the state of its replica if there is one.
+    fn with_keeper(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        id: GroupId,
+        body: impl FnOnce(&mut KeptValues, &mut Keeper<'_>, Option<&ShardMachine>),
+    ) {
+        let Some(Shard { holdings, kept, .. }) =
+            self.shards.get_mut(&id).filter(|it| !it.holdings.is_empty())
+        else {
+            return;
+        };
+        let (log, records) = (ctx.takes_entries.then_some(&mut *ctx.log), &mut *ctx.conflict_records);
+        let journal = &mut self.journal;
+        let mut keeper =
+            Keeper { group: id, own: self.origin, now: ctx.now, holdings, journal, log, records };
+        body(kept, &mut keeper, ctx.groups.shard(id));
+    }
+
+    /// Handles the entries that a shard has applied. Call it before their writes are dropped.
+    pub(super) fn follow_log(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        let followed = ctx.groups.take_followed(id);
+        if let (Some(shard), Some(machine)) = (self.shards.get_mut(&id), ctx.groups.shard(id)) {
+            shard.overlays.follow(machine, &followed);
+        }
+        let Followed { expired, .. } = followed;
+        self.with_keeper(ctx, id, |kept, keeper, machine| {
+            if let Some(machine) = machine {
+                kept.follow(keeper, Some(machine), expired, machine.arbitration.marks());
+            }
+        });
+    }
+
+    /// The same for writes that were left behind, and that the shard's leader reports as resolved.
+    pub(super) fn follow_report(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, resolved: &Dots) {
+        self.with_keeper(ctx, id, |kept, keeper, _| kept.follow(keeper, None, Vec::new(), resolved));
+    }
+
+    /// Call this before a replica's state is replaced or removed.
+    pub(crate) fn keep_values(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        self.tentative_applied(ctx, id);
+        self.with_keeper(ctx, id, |kept, keeper, machine| {
+            machine.into_iter().for_each(|it| kept.keep_all(keeper, it))
+        });
+    }
+
+    /// Keeps the values that are about to expire, and recounts the memory. Called once per tick.
+    pub(super) fn tick_holdings(&mut self, ctx: &mut TentativeContext<'_>, ids: &[GroupId]) {
+        for &id in ids {
+            self.with_keeper(ctx, id, |kept, keeper, machine| {
+                machine.into_iter().for_each(|it| kept.tick(keeper, it))
+            });
+        }
+        ctx.memory.forget_held(ctx.now.mono);
+        self.hints.recount(ctx.memory);
+        for (id, shard) in self.shards.iter_mut() {
+            if shard.holdings.is_empty() || ctx.groups.shard(*id).is_none() {
+                shard.overlays.clear();
+            }
+            if shard.holdings.is_empty() {
+                shard.kept = Default::default();
+            }
+            if !ctx.groups.view(*id).is_some_and(|view| view.leads) {
+                shard.copies = Default::default();
+            }
+            shard.counted_bytes = 0;
+            shard.count(ctx.memory, ctx.config.planted);
+        }
+    }
+}

@@ -1,0 +1,356 @@
+//! The values that a shard's unresolved writes continue, but that its log may expire.
+//!
+//! A holder keeps a value when its replica expires it, when a snapshot replaces it, and shortly
+//! before its committed expiry if this origin has renewed it. The values that this origin has
+//! renewed are also in the journal. From a kept or a committed value, the holder makes the copy
+//! that a write needs.
+//!
+//! If the log does not restore a value that this origin has renewed, the origin records it as a
+//! conflict.
+//!
+//! Invariants: a key with a kept value has unresolved writes, and the value has every write of the
+//! key that this node held and has dropped since.
+
+use super::journal::{Journal, JournalEntry};
+use super::unresolved::Unresolved;
+use crate::marks::{Mark, reached};
+use crate::shared_log::SharedLog;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::arbitration::KeptValue;
+use crate::state_machine::arbitration::overlay::Held;
+use crate::state_machine::origin_filters::OriginFilters;
+use bytes::Bytes;
+use proto::conflict_record::{ConflictRecord, Loss};
+use proto::ids::GroupId;
+use proto::lifetime::ValueCopy;
+use proto::limits::MAX_COPY_BYTES;
+use proto::ops::single_key;
+use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::time::Now;
+use proto::wire::SharedOperation;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use storage::state::{Item, encode_item};
+
+/// A renewed value is journaled this long before its committed expiry. This covers the skew of
+/// clocks.
+const MARGIN_MS: u64 = 2_000;
+/// A renewal is examined once it has been unresolved for this long. Most are resolved sooner.
+const SLOW_RENEWAL: Duration = Duration::from_millis(100);
+/// The writes that one tick examines, and the bytes that it journals beyond one value.
+const WRITES_PER_TICK: usize = 65_536;
+const BYTES_PER_TICK: usize = 16 * 1024 * 1024;
+
+#[derive(Debug)]
+struct Kept {
+    value: KeptValue,
+    /// If it began with a write instead of a committed value: that write's origin. Earlier writes
+    /// of the other origins may be missing.
+    only: Option<Origin>,
+    /// Whether the log may have expired it.
+    may_be_lost: bool,
+    /// Whether its loss has been recorded.
+    is_recorded: bool,
+}
+
+impl Kept {
+    fn new(value: KeptValue, may_be_lost: bool) -> Kept {
+        Kept { value, only: None, may_be_lost, is_recorded: false }
+    }
+
+    /// The state before the last of these writes that began a value.
+    fn before_any(writes: &[Held<'_>]) -> Option<Kept> {
+        writes.iter().rev().find_map(|Held { operation, .. }| {
+            Some(Kept { only: Some(operation.dot.origin), ..Kept::new(KeptValue::before(operation)?, true) })
+        })
+    }
+
+    /// Adds the held writes of its key that `up_to` covers.
+    fn add(&mut self, key: &Bytes, machine: Option<&ShardMachine>, holdings: &Unresolved, up_to: &Dots) {
+        let mut complete = holdings.unbroken(self.value.includes(), up_to);
+        complete.retain(|dot| self.only.is_none_or(|only| only == dot.origin));
+        let (writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
+        self.value.add(key, machine.map_or(&none, |machine| &machine.filters), &writes, &complete);
+    }
+
+    fn born_ms(&self) -> Option<u64> {
+        self.value.item().map(|item| item.past.born_ms())
+    }
+}
+
+/// The parts of the node that keeping a value can access.
+pub(super) struct Keeper<'a> {
+    pub(super) group: GroupId,
+    pub(super) own: Origin,
+    pub(super) now: Now,
+    pub(super) holdings: &'a Unresolved,
+    pub(super) journal: &'a mut Journal,
+    /// `None` while the disk is full.
+    pub(super) log: Option<&'a mut SharedLog>,
+    pub(super) records: &'a mut Vec<ConflictRecord>,
+}
+
+impl Keeper<'_> {
+    /// This origin's oldest renewal of a key, if the value that it renews still lives.
+    fn renewal_of(&self, key: &Bytes, up_to: u64) -> Option<&SharedOperation> {
+        let is_live =
+            |it: &Operation| self.holdings.lifetime_of(it).is_some_and(|it| !it.is_over_at(self.now.wall_ms));
+        let mut own = self.holdings.of_origin(key, self.own, 0, up_to).map(|held| &held.operation);
+        own.find(|operation| operation.is_renewal() && is_live(operation))
+    }
+}
+
+/// The kept values of one shard.
+#[derive(Debug, Default)]
+pub(super) struct KeptValues {
+    by_key: BTreeMap<Bytes, Kept>,
+    /// The keys that this origin has renewed, by their committed expiries.
+    renewed: BTreeSet<(u64, Bytes)>,
+    /// This origin's writes up to this number were examined for `renewed`.
+    examined: u64,
+    bytes: usize,
+}
+
+impl KeptValues {
+    /// Restores a value from the journal at startup.
+    pub(super) fn recover(&mut self, key: Bytes, value: KeptValue) {
+        self.remove(&key);
+        self.insert(&key, Kept::new(value, true));
+    }
+
+    /// Drops the recovered values that no write needs.
+    pub(super) fn finish_recovery(&mut self, group: GroupId, holdings: &Unresolved, journal: &mut Journal) {
+        let unused = self.by_key.keys().filter(|key| !holdings.has_more_of_key(key, 0));
+        for key in unused.cloned().collect::<Vec<_>>() {
+            self.remove(&key);
+            journal.release_value(group, &key);
+        }
+    }
+
+    fn insert(&mut self, key: &[u8], kept: Kept) {
+        self.bytes += kept.value.bytes(key);
+        self.by_key.insert(Bytes::copy_from_slice(key), kept);
+    }
+
+    fn remove(&mut self, key: &[u8]) -> Option<Kept> {
+        let kept = self.by_key.remove(key)?;
+        self.bytes -= kept.value.bytes(key);
+        Some(kept)
+    }
+
+    /// The journal's entry for a key's value.
+    pub(super) fn journal_entry(&self, group: GroupId, key: &Bytes) -> Option<JournalEntry> {
+        Some(JournalEntry::Value(group, key.clone(), self.by_key.get(key)?.value.encode(key)))
+    }
+
+    /// Keeps a committed value in place of an earlier one.
+    fn keep(&mut self, keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kept: Kept) {
+        reached(Mark::ValueKept);
+        if let Some(mut old) = self.remove(key).filter(|old| old.born_ms() != kept.born_ms()) {
+            record_loss(keeper, machine, key, &mut old, u64::MAX);
+        }
+        self.insert(key, kept);
+    }
+
+    /// Journals a key's value if this origin has renewed it. Returns the bytes written.
+    fn persist(&self, keeper: &mut Keeper<'_>, key: &Bytes) -> usize {
+        let bytes = self.by_key.get(key).map_or(usize::MAX, |kept| kept.value.bytes(key));
+        if bytes <= 2 * MAX_COPY_BYTES
+            && keeper.renewal_of(key, u64::MAX).is_some()
+            && let (Some(log), Some(entry)) = (&mut keeper.log, self.journal_entry(keeper.group, key))
+        {
+            keeper.journal.push(log, &entry);
+            return bytes;
+        }
+        0
+    }
+
+    /// Keeps the values that this origin has renewed and that the log is about to expire. Called
+    /// once per tick.
+    pub(super) fn tick(&mut self, keeper: &mut Keeper<'_>, machine: &ShardMachine) {
+        let (holdings, now) = (keeper.holdings, keeper.now);
+        if !holdings.has_expiring() {
+            self.renewed.clear();
+            return;
+        }
+        for _ in 0..WRITES_PER_TICK {
+            let is_slow = |since| now.mono - since >= SLOW_RENEWAL;
+            let Some(held) = holdings.next(keeper.own, self.examined).filter(|it| is_slow(it.since)) else {
+                break;
+            };
+            self.examined = held.operation.dot.number;
+            if let Some(key) = single_key(&held.operation.write).filter(|_| held.operation.is_renewal()) {
+                self.await_expiry(machine, key);
+            }
+        }
+        let mut bytes = 0;
+        while bytes < BYTES_PER_TICK
+            && self.renewed.first().is_some_and(|(at_ms, _)| *at_ms <= now.wall_ms + MARGIN_MS)
+        {
+            let (at_ms, key) = self.renewed.pop_first().expect("it was just seen");
+            let Some(value) = KeptValue::of(machine, &key).filter(|_| !self.by_key.contains_key(&key)) else {
+                continue;
+            };
+            if value.item().and_then(Item::expires_at_ms) != Some(at_ms) {
+                self.await_expiry(machine, &key);
+            } else if keeper.renewal_of(&key, u64::MAX).is_some() {
+                self.keep(keeper, machine, &key, Kept::new(value, false));
+                bytes += self.persist(keeper, &key);
+            }
+        }
+    }
+
+    fn await_expiry(&mut self, machine: &ShardMachine, key: &Bytes) {
+        if let Some(at_ms) = machine.state.get(key).and_then(Item::expires_at_ms) {
+            self.renewed.insert((at_ms, Bytes::copy_from_slice(key)));
+        }
+    }
+
+    /// Keeps every value that a write continues, because the replica's state is about to be
+    /// replaced.
+    pub(super) fn keep_all(&mut self, keeper: &mut Keeper<'_>, machine: &ShardMachine) {
+        let (holdings, now_ms) = (keeper.holdings, keeper.now.wall_ms);
+        for key in holdings.expiring_keys() {
+            let Some(value) = KeptValue::of(machine, key) else { continue };
+            let is_known = self.by_key.get(key).is_some_and(|kept| kept.value.item() == value.item());
+            let expires =
+                value.item().and_then(Item::expires_at_ms).is_some_and(|at| at <= now_ms + MARGIN_MS);
+            if holdings.continues(key, value.includes(), now_ms) {
+                self.keep(keeper, machine, key, Kept::new(value, expires));
+                if expires && !is_known {
+                    self.persist(keeper, key);
+                }
+            }
+        }
+    }
+
+    /// Handles applied entries: the values that they have expired, and the writes that a state with
+    /// these `marks` has resolved. Call it before those writes are dropped.
+    pub(super) fn follow(
+        &mut self,
+        keeper: &mut Keeper<'_>,
+        machine: Option<&ShardMachine>,
+        expired: Vec<(Bytes, KeptValue)>,
+        marks: &Dots,
+    ) {
+        let holdings = keeper.holdings;
+        if self.by_key.is_empty() && !holdings.has_expiring() {
+            return;
+        }
+        let mut new = Vec::new();
+        for (key, value) in expired {
+            let is_known = self.by_key.get(&key).is_some_and(|kept| kept.value.item() == value.item());
+            if let Some(machine) =
+                machine.filter(|_| holdings.continues(&key, value.includes(), keeper.now.wall_ms))
+            {
+                self.keep(keeper, machine, &key, Kept::new(value, true));
+                new.extend((!is_known).then_some(key));
+            }
+        }
+        let resolved: BTreeSet<&Bytes> =
+            holdings.resolved_by(marks).filter_map(|it| single_key(&it.write)).collect();
+        for key in resolved {
+            if !self.resolve(keeper, machine, key, marks) {
+                keeper.journal.release_value(keeper.group, key);
+            }
+        }
+        new.iter().for_each(|key| _ = self.persist(keeper, key));
+    }
+
+    /// Adds a key's resolved writes to its value. Returns whether the value is still needed.
+    fn resolve(
+        &mut self,
+        keeper: &mut Keeper<'_>,
+        machine: Option<&ShardMachine>,
+        key: &Bytes,
+        marks: &Dots,
+    ) -> bool {
+        let holdings = keeper.holdings;
+        let committed = machine.and_then(|machine| machine.state.stored(key));
+        // The resolved writes may have expired before a renewal reached the log.
+        let unapplied = || {
+            let is_needed = committed.is_none() && holdings.continues(key, marks, keeper.now.wall_ms);
+            is_needed.then(|| Kept::before_any(&holdings.covered_by(key, marks))).flatten()
+        };
+        let Some(mut kept) = self.remove(key).or_else(unapplied) else { return false };
+        kept.add(key, machine, holdings, marks);
+        let is_back = committed.is_some_and(|item| Some(item.past.born_ms()) == kept.born_ms());
+        if let Some(machine) = machine.filter(|_| kept.may_be_lost || !is_back) {
+            record_loss(
+                keeper,
+                machine,
+                key,
+                &mut kept,
+                if is_back { u64::MAX } else { marks.of(keeper.own) },
+            );
+        }
+        let is_needed = !is_back && holdings.has_key_after(key, marks);
+        match machine {
+            _ if is_needed => self.insert(key, kept),
+            Some(machine) if holdings.has_key_after(key, marks) => self.await_expiry(machine, key),
+            _ => {}
+        }
+        is_needed
+    }
+
+    /// The copy for a held write: the value that it found, with the writes that it held.
+    pub(super) fn copy_for(
+        &self,
+        machine: Option<&ShardMachine>,
+        holdings: &Unresolved,
+        operation: &Operation,
+    ) -> Option<ValueCopy<Item>> {
+        let key = single_key(&operation.write)?;
+        let mut held = operation.held.clone();
+        held.add(Dot { origin: operation.dot.origin, number: operation.predecessor });
+        let born_ms = operation.found().map(|found| found.born_ms);
+        let committed =
+            machine.and_then(|machine| KeptValue::of(machine, key)).map(|it| Kept::new(it, false));
+        let kept = self.by_key.get(key).map(|kept| Kept { value: kept.value.clone(), ..*kept });
+        let mut base = match (committed, kept) {
+            (Some(other), Some(kept)) if other.born_ms() != born_ms && kept.born_ms() == born_ms => kept,
+            (committed, kept) => {
+                committed.or(kept).or_else(|| Kept::before_any(&holdings.covered_by(key, &held)))?
+            }
+        };
+        base.add(key, machine, holdings, &held);
+        base.value.into_copy(operation)
+    }
+
+    /// Whether a copy has everything that a write's origin saw.
+    pub(super) fn is_complete(copy: &ValueCopy<Item>, operation: &Operation) -> bool {
+        copy.as_of >= operation.seen
+            && copy.includes.of(operation.dot.origin) >= operation.predecessor
+            && operation.held.iter().all(|dot| dot.number <= copy.includes.of(dot.origin))
+    }
+
+    /// About how much memory they occupy.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes + 96 * self.renewed.len()
+    }
+}
+
+/// Records a value if this origin has renewed it, with a number of at most `up_to`, and the
+/// committed value lacks a part of it.
+fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kept: &mut Kept, up_to: u64) {
+    let Some(item) = kept.value.item().filter(|_| !kept.is_recorded) else { return };
+    let Some(renewal) = keeper.renewal_of(key, up_to).cloned() else { return };
+    kept.is_recorded = true;
+    if !machine.state.get(key).is_some_and(|committed| kept.value.is_contained_in(committed)) {
+        reached(Mark::ValueNotRestored);
+        let loss = Loss::NotRestored(encode_item(key, item));
+        keeper.records.push(ConflictRecord::new(key, &renewal, machine.state.last(), loss));
+    }
+}
+
+#[cfg(debug_assertions)]
+impl KeptValues {
+    pub(super) fn check_invariants(&self, holdings: &Unresolved) {
+        assert!(
+            self.by_key.keys().all(|key| holdings.has_more_of_key(key, 0)),
+            "a kept value would never be dropped"
+        );
+        let bytes: usize = self.by_key.iter().map(|(key, kept)| kept.value.bytes(key)).sum();
+        assert_eq!(self.bytes, bytes, "the kept values have miscounted their bytes");
+    }
+}

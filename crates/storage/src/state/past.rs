@@ -1,0 +1,55 @@
+//! What an item tells arbitration about its past: when its value was created, and two flags.
+//!
+//! The flags describe the item's current version, so every write clears them. Items of a shard that
+//! does not record births have none of this.
+
+/// The bits that hold a time in milliseconds, as in a timestamp.
+const BORN_BITS: u64 = (1 << 48) - 1;
+const OPEN: u64 = 1 << 62;
+const COMPACTED: u64 = 1 << 63;
+
+/// The past of an item.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Past(u64);
+
+impl Past {
+    /// Nothing is known.
+    pub const NONE: Past = Past(0);
+
+    /// The past of a value that was created at this time, in milliseconds since the Unix epoch.
+    pub fn born_at(ms: u64) -> Past {
+        Past(ms.min(BORN_BITS))
+    }
+
+    /// When the value was created; 0 if that is not known.
+    pub fn born_ms(self) -> u64 {
+        self.0 & BORN_BITS
+    }
+
+    /// Whether a tentative write created the key, and it has had no SET, expiry or strong write
+    /// since.
+    pub fn is_open(self) -> bool {
+        self.0 & OPEN != 0
+    }
+
+    /// Whether the key's history was replaced by hashes. Its version then does not count as a
+    /// strong write.
+    pub fn is_compacted(self) -> bool {
+        self.0 & COMPACTED != 0
+    }
+
+    /// The same with this value of [`Past::is_open`].
+    pub fn with_open(self, is_open: bool) -> Past {
+        Past(self.0 & !OPEN | if is_open { OPEN } else { 0 })
+    }
+
+    /// The same with this value of [`Past::is_compacted`].
+    pub fn with_compacted(self, is_compacted: bool) -> Past {
+        Past(self.0 & !COMPACTED | if is_compacted { COMPACTED } else { 0 })
+    }
+
+    /// The past of the value's next version.
+    pub(super) fn after_write(self) -> Past {
+        Past(self.born_ms())
+    }
+}
