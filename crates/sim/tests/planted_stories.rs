@@ -64,6 +64,7 @@ macro_rules! caught {
                 // Scenarios in `crates/node/tests` catch the rest. `arbitration.rs`:
                 Planted::PredecessorNotChecked,
                 Planted::FloorNotEnforced,
+                Planted::LossNotRecorded,
                 // `listed_origins.rs` and `quarantine.rs`:
                 Planted::TakesUnlisted,
                 Planted::ListingUnseen,
@@ -87,6 +88,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/blocked_clients.rs"),
                 include_str!("../../node/tests/rules/stored_transactions.rs"),
                 include_str!("../../node/tests/rules/locks.rs"),
+                include_str!("../../node/tests/rules/offline.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
                 assert!([&caught[..], &known, &WATCH_BUGS].concat().contains(planted), "no story catches {planted:?}");

@@ -166,7 +166,7 @@ impl Memory {
         used >= limit && !self.is_stalled && (self.can_evict() || used - self.held_bytes < limit)
     }
 
-    /// Whether this node stores more unresolved writes of other origins. They must leave room for
+    /// Whether this node stores more of the backlog of other origins. They must leave room for
     /// its own clients, and their origins send them again.
     pub(crate) fn has_room_for_peers(&self) -> bool {
         match self.limit_bytes {

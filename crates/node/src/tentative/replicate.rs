@@ -27,6 +27,10 @@ use std::collections::BTreeSet;
 /// The largest number of a tentative write. A token has six bytes for it.
 pub const LAST_NUMBER: u64 = (1 << 48) - 1;
 
+/// A peer's older writes are stored only while there is room. For a newer one, its origin has just
+/// checked the memory limit, with all the writes that it held.
+const BACKLOG_AGE_MS: u64 = 2_000;
+
 /// Consecutive writes of one origin, as carried by a message.
 pub(crate) struct WriteBatch {
     /// The origin.
@@ -268,7 +272,8 @@ impl Tentative {
             if dot.origin != origin || dot.number <= here || shard.holdings.get(dot).is_some() {
                 continue;
             }
-            if shard.holdings.holds(origin) && !ctx.memory.has_room_for_peers() {
+            let is_backlog = operation.time.wall_ms() + BACKLOG_AGE_MS < ctx.now.wall_ms;
+            if is_backlog && shard.holdings.holds(origin) && !ctx.memory.has_room_for_peers() {
                 // This is back-pressure: the sender repeats the write.
                 shard.turned_away.insert(origin, from);
                 return false;

@@ -1,5 +1,5 @@
-//! One story for each rule of cross-shard requests and blocking commands. Each must pass, and with
-//! the feature `planted` it must fail with the bug that breaks the rule.
+//! One story for each rule of cross-shard requests, blocking commands and weak writes. Each must
+//! pass, and with the feature `planted` it must fail with the bug that breaks the rule.
 //!
 //! Three nodes lead the shards of `b`, `c` and `a`. The shard of `b` is the home shard.
 
@@ -7,6 +7,7 @@ mod batches;
 mod blocked_clients;
 mod large_values;
 mod locks;
+mod offline;
 mod stored_transactions;
 
 use crate::cluster::Cluster;

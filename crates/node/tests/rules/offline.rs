@@ -1,0 +1,339 @@
+//! One story for each rule of weak writes in a partition that outlasts expiries and quotas.
+
+use super::only_without;
+use crate::cluster::lines::transaction;
+use crate::cluster::{Cluster, text};
+use node::planted::Planted;
+use proto::error::ErrorKind;
+use proto::level::Level;
+use proto::outcome::Outcome;
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::superseded::Superseded;
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+
+/// A node of the majority, and the node that is cut off.
+const HOME: usize = 0;
+const AWAY: usize = 2;
+/// It leaves room for about 50 histories, and for 500 unresolved writes.
+const LIMIT_BYTES: u64 = 600_000;
+
+/// A broken invariant also ends a story badly.
+#[track_caller]
+fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
+    only_without(bug, |planted| {
+        let mut cluster = Cluster::with(3, 1, Some(LIMIT_BYTES), planted).upgraded();
+        catch_unwind(AssertUnwindSafe(|| ends_well(&mut cluster))).unwrap_or(false)
+    });
+}
+
+/// Cuts a node off once it has seen and promised everything.
+fn cut_off(cluster: &mut Cluster) {
+    cluster.pass(1_200);
+    cluster.part(&[AWAY]);
+    cluster.pass(1_500);
+}
+
+fn heal(cluster: &mut Cluster) {
+    cluster.part(&[]);
+    cluster.until("all writes are resolved", |it| {
+        it.cores.iter().flatten().all(|core| core.held_operations() == 0)
+    });
+}
+
+/// Sends these lines in pipelines, and returns their outcomes.
+fn pipeline(cluster: &mut Cluster, at: usize, lines: impl Iterator<Item = String>) -> Vec<Outcome> {
+    let mut outcomes = Vec::new();
+    for lines in lines.collect::<Vec<_>>().chunks(100) {
+        let sent: Vec<u64> = lines.iter().map(|line| cluster.send(at, line)).collect();
+        outcomes.extend(sent.into_iter().map(|request| cluster.outcome_of(at, request, "a reply")));
+    }
+    outcomes
+}
+
+/// Deletes far more keys than the quota has histories for. Returns whether no request failed.
+fn delete_many(cluster: &mut Cluster) -> bool {
+    let lines = (0..2_000).flat_map(|key| [format!("SET job:{key} 1"), format!("DEL job:{key}")]);
+    pipeline(cluster, HOME, lines).iter().all(|outcome| matches!(outcome, Outcome::Done { .. }))
+}
+
+fn weak_transaction(cluster: &mut Cluster, at: usize, lines: &[&str]) -> Reply {
+    let mut request = transaction(Vec::new(), lines);
+    request.ladder = Level::Eventual.into();
+    let request = cluster.send_request(at, request);
+    cluster.reply_to(at, request)
+}
+
+fn conflicts(cluster: &mut Cluster, key: &str) -> Vec<String> {
+    let all = Superseded::read(&cluster.call(HOME, &format!("CONFLICTS {key}"))).expect("conflicts");
+    all.iter().map(|lost| format!("{}: {}", lost.write, lost.by.word())).collect()
+}
+
+/// Commits a cart, and renews it at the node that is cut off until long after its committed expiry.
+fn renew_cart_offline(cluster: &mut Cluster) {
+    cluster.call(HOME, "HSET cart old 1");
+    cluster.call(HOME, "PEXPIRE cart 3500");
+    cut_off(cluster);
+    for field in 0..5 {
+        cluster.call(AWAY, &format!("HSET@eventual cart {field} 1"));
+        cluster.call(AWAY, "PEXPIRE@eventual cart 900");
+        cluster.pass(400);
+    }
+    cluster.call(AWAY, "PEXPIRE@eventual cart 60000");
+    assert_eq!(
+        (cluster.call(AWAY, "HLEN@eventual cart"), cluster.call(HOME, "HLEN cart")),
+        (Reply::Int(6), Reply::Int(0))
+    );
+}
+
+#[test]
+fn keys_expire_on_a_node_that_is_cut_off() {
+    story(Planted::WeakReadBySafeTime, |cluster| {
+        cluster.call(HOME, "SET hits 7 PX 3000");
+        cut_off(cluster);
+        cluster.pass(500);
+        let reads = ["GET@eventual hits", "GET@causal hits"].map(|line| cluster.call(AWAY, line));
+        reads == [Reply::Nil, Reply::Nil] && cluster.call(AWAY, "INCR@causal hits") == Reply::Int(1)
+    });
+}
+
+#[test]
+fn a_renewal_extends_the_writes_before_it() {
+    story(Planted::LifetimeNotMoved, |cluster| {
+        renew_cart_offline(cluster);
+        cluster.call(HOME, "HSET@eventual cart new 1");
+        heal(cluster);
+        cluster.call(HOME, "HLEN cart") == Reply::Int(6)
+            && cluster.call(HOME, "HEXISTS cart old") == Reply::Int(0)
+    });
+}
+
+#[test]
+fn hits_of_a_closed_window_do_not_count_in_a_later_one() {
+    story(Planted::ClosedWindowCounts, |cluster| {
+        cut_off(cluster);
+        for _ in 0..3 {
+            weak_transaction(cluster, AWAY, &["INCR hits", "PEXPIRE hits 300 NX"]);
+        }
+        cluster.pass(400);
+        weak_transaction(cluster, HOME, &["INCR hits", "PEXPIRE hits 60000 NX"]);
+        heal(cluster);
+        cluster.call(HOME, "GET hits") == text("1") && conflicts(cluster, "hits").is_empty()
+    });
+}
+
+#[test]
+fn a_renewed_value_returns_although_the_log_has_expired_it() {
+    for restarts in [false, true] {
+        story(Planted::CopyNotRestored, |cluster| {
+            renew_cart_offline(cluster);
+            if restarts {
+                cluster.kill(AWAY);
+                cluster.start(AWAY);
+                cluster.part(&[AWAY]);
+                cluster.pass(100);
+            }
+            heal(cluster);
+            cluster.call(HOME, "HLEN cart") == Reply::Int(6)
+                && matches!(cluster.call(HOME, "TTL cart"), Reply::Int(40..=60))
+        });
+    }
+}
+
+#[test]
+fn no_value_returns_over_a_strong_removal_of_the_expired_key() {
+    for removal in ["DEL cart", "GETDEL cart", "PEXPIRE cart -1", "FLUSHDB"] {
+        story(Planted::CopyOverStrongWrite, |cluster| {
+            cluster.call(HOME, "SADD cart old");
+            cluster.call(HOME, "PEXPIRE cart 3000");
+            cut_off(cluster);
+            cluster.call(AWAY, "SADD@eventual cart new");
+            cluster.call(AWAY, "PEXPIRE@eventual cart 60000");
+            cluster.pass(500);
+            cluster.call(HOME, removal);
+            heal(cluster);
+            cluster.call(HOME, "SISMEMBER cart old") == Reply::Int(0)
+        });
+    }
+}
+
+#[test]
+fn a_new_expiry_supersedes_no_field() {
+    story(Planted::ExpirySupersedesFields, |cluster| {
+        cluster.call(HOME, "HSET cart old 1");
+        cut_off(cluster);
+        cluster.call(AWAY, "HSET@eventual cart new 1");
+        cluster.call(HOME, "EXPIRE@eventual cart 60");
+        heal(cluster);
+        cluster.call(HOME, "HLEN cart") == Reply::Int(2)
+    });
+}
+
+#[test]
+fn a_write_that_missed_the_expiry_creates_no_permanent_key() {
+    for is_compacted in [false, true] {
+        story(Planted::MissedExpiryIgnored, |cluster| {
+            cluster.call(HOME, "INCR hits");
+            cut_off(cluster);
+            cluster.call(AWAY, "INCR@eventual hits");
+            cluster.call(HOME, "PEXPIRE hits 100");
+            cluster.pass(200);
+            assert!(!is_compacted || delete_many(cluster));
+            heal(cluster);
+            cluster.call(HOME, "GET hits") == Reply::Nil && conflicts(cluster, "hits") == ["INCRBY 1: expiry"]
+        });
+    }
+}
+
+#[test]
+fn deletions_stay_within_the_budget_while_a_node_is_down() {
+    story(Planted::QuotaNotEnforced, |cluster| {
+        cluster.kill(AWAY);
+        cluster.part(&[AWAY]);
+        cluster.pass(1_500);
+        let used = |cluster: &Cluster| cluster.cores[HOME].as_ref().expect("it runs").data_bytes();
+        let was_bounded = delete_many(cluster) && used(cluster) <= LIMIT_BYTES / 8;
+        cluster.start(AWAY);
+        cluster.part(&[]);
+        cluster.until("the filters are dropped", |cluster| used(cluster) == 0);
+        was_bounded
+    });
+}
+
+#[test]
+fn after_compaction_only_the_keys_that_others_wrote_are_superseded() {
+    story(Planted::FilterNotRead, |cluster| {
+        cut_off(cluster);
+        pipeline(cluster, AWAY, (0..200).map(|key| format!("SET@eventual own:{key} 1")));
+        cluster.call(HOME, "DEL own:7");
+        assert!(delete_many(cluster));
+        heal(cluster);
+        cluster.call(HOME, "DBSIZE") == Reply::Int(199) && conflicts(cluster, "own:7") == ["SET \"1\": floor"]
+    });
+}
+
+#[test]
+fn a_late_attempt_is_not_applied_after_its_id_has_left_the_window() {
+    story(Planted::IdForgotten, |cluster| {
+        let with_id = |level, number, key| format!("WITH {key} {level} ID c:{number} DO INCR {key}");
+        cut_off(cluster);
+        cluster.call(AWAY, &with_id("eventual", 1, "retried"));
+        cluster.call(AWAY, &with_id("eventual", 2, "late"));
+        cluster.call(HOME, &with_id("eventual", 1, "retried"));
+        pipeline(cluster, HOME, (3..100).map(|number| with_id("linearizable", number, "other")));
+        heal(cluster);
+        [cluster.call(HOME, "GET retried"), cluster.call(HOME, "GET late")] == [text("1"), text("1")]
+    });
+}
+
+#[test]
+fn unresolved_writes_count_toward_the_memory_limit() {
+    story(Planted::HeldWritesNotCounted, |cluster| {
+        cut_off(cluster);
+        cluster.call(AWAY, "INCR@eventual sales");
+        cluster.pass(1_100);
+        let outcomes = pipeline(cluster, AWAY, (0..1_000).map(|_| "INCR@eventual sales".to_owned()));
+        let is_full =
+            |outcome: &&Outcome| matches!(outcome, Outcome::Failed(it) if it.kind == ErrorKind::OutOfMemory);
+        let accepted = 1_001 - outcomes.iter().filter(is_full).count();
+        heal(cluster);
+        (400..800).contains(&accepted) && cluster.call(HOME, "GET sales") == text(&accepted.to_string())
+    });
+}
+
+#[test]
+fn a_transaction_is_superseded_whole_except_for_a_final_expiry() {
+    story(Planted::TransactionInParts, |cluster| {
+        cluster.call(HOME, "HSET cart book 1");
+        cut_off(cluster);
+        let replies =
+            weak_transaction(cluster, AWAY, &["HINCRBY cart total 5", "HSET cart book 2", "HLEN cart"]);
+        assert_eq!(replies, Reply::Array([5, 0, 2].map(Reply::Int).to_vec()));
+        weak_transaction(cluster, AWAY, &["HINCRBY cart visits 1", "EXPIRE cart 60"]);
+        cluster.call(HOME, "HSET cart book 3");
+        heal(cluster);
+        cluster.call(HOME, "HMGET cart book total visits")
+            == Reply::Array(vec![text("3"), Reply::Nil, text("1")])
+            && cluster.call(HOME, "TTL cart") == Reply::Int(-1)
+    });
+}
+
+#[test]
+fn scores_bits_and_caps_of_two_sides_merge() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "ZADD board 1 low 2 spared");
+    cut_off(cluster);
+    for (at, score, bit) in [(AWAY, 9, 1), (HOME, 5, 2)] {
+        cluster.call(at, &format!("ZADD@causal board GT {score} best"));
+        cluster.call(at, &format!("SETBIT@causal days {bit} 1"));
+        cluster.call(at, &format!("PFADD@causal visitors {bit}"));
+        cluster.call(at, &format!("LPUSH@causal feed {bit} {score}"));
+        cluster.call(at, "LTRIM@causal feed 0 2");
+    }
+    cluster.call(HOME, "ZADD@causal board 0 unseen");
+    assert_eq!(cluster.call(AWAY, "ZREMRANGEBYSCORE@causal board -inf 1"), Reply::Int(1));
+    heal(cluster);
+    let lines = ["ZCARD board", "BITCOUNT days", "PFCOUNT visitors", "LLEN feed", "ZCOUNT board 9 9"];
+    assert_eq!(lines.map(|line| cluster.call(HOME, line)), [3, 2, 2, 3, 1].map(Reply::Int));
+}
+
+#[test]
+fn a_key_with_very_many_unresolved_writes_stays_correct_while_both_sides_write() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    let increments = |count| (0..count).map(|_| "INCR@eventual sales".to_owned());
+    cut_off(cluster);
+    let last = pipeline(cluster, AWAY, increments(5_000)).pop();
+    assert!(matches!(last, Some(Outcome::Done { reply: Reply::Int(5_000), .. })), "{last:?}");
+    pipeline(cluster, HOME, increments(300));
+    cluster.part(&[]);
+    let mut shown = 5_000;
+    for written in 1..=100 {
+        cluster.call(HOME, "INCR sales");
+        let Reply::Int(now) = cluster.call(AWAY, "INCR@eventual sales") else { panic!("a number") };
+        assert!(shown < now && now <= 5_300 + 2 * written, "{now} follows {shown}");
+        shown = now;
+    }
+    heal(cluster);
+    assert_eq!(cluster.call(AWAY, "GET sales"), text("5500"));
+}
+
+#[test]
+fn a_healthy_cluster_sends_no_copy_and_keeps_no_permanent_rate_limit() {
+    let (cluster, requests) = (&mut Cluster::new(3, 1).upgraded(), Rc::new(Cell::new(0)));
+    let counted = requests.clone();
+    cluster.lost = Some(Box::new(move |message| {
+        counted.set(counted.get() + u32::from(matches!(message, Message::CopiesWanted { .. })));
+        false
+    }));
+    cluster.call(HOME, "SET session v EX 60");
+    for at in [0, 1, 2, 0, 1, 2] {
+        cluster.pass(300);
+        assert_eq!(cluster.call(at, "GETEX@causal session EX 60"), text("v"));
+        assert_eq!(cluster.call(at, "INCR@causal hits"), Reply::Int(1));
+        cluster.call(at, "PEXPIRE@causal hits 200");
+    }
+    cluster.pass(300);
+    assert_eq!((cluster.call(HOME, "EXISTS hits"), requests.get()), (Reply::Int(0), 0));
+}
+
+#[test]
+fn writes_go_ahead_without_a_copy_if_their_origin_has_died() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    renew_cart_offline(cluster);
+    let asked = Rc::new(Cell::new(false));
+    let is_asked = asked.clone();
+    cluster.lost = Some(Box::new(move |message| {
+        is_asked.set(is_asked.get() || matches!(message, Message::CopiesWanted { .. }));
+        matches!(message, Message::CopiesWanted { .. })
+    }));
+    cluster.part(&[]);
+    cluster.until("the leader asks for a copy", |_| asked.get());
+    cluster.kill(AWAY);
+    cluster.part(&[AWAY]);
+    cluster.until("all writes are resolved", |it| {
+        it.cores.iter().flatten().all(|core| core.held_operations() == 0)
+    });
+    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(5));
+}
