@@ -22,14 +22,21 @@
 //! 7. A node may have several workers, each with its own core (`siblings`). All inputs for one
 //!    connection go to the same worker. Only the first worker handles links, disks and
 //!    `Input::Stop`: the others emit only worker messages and outputs for their clients.
+//! 8. An `Output::Conflicts` precedes every disk job that could remove the source of its records.
+//!    The driver makes them durable before it starts a later job of `Lane::Bulk`, which writes
+//!    snapshots and removes log segments. Until then, replay after a crash produces them again. A
+//!    `Loss::NotRestored` must also precede later jobs of `Lane::Log`, in which the tentative
+//!    journal releases the value.
 
 use bytes::Bytes;
 use metadata::state;
 use proto::admin::AdminMessage;
 use proto::changed_keys::Change;
 use proto::command::Request;
+use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoreId, GroupId, NodeId, RequestId};
+use proto::ops::Write;
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::subscribers::Subscription;
@@ -236,6 +243,12 @@ pub enum Output {
     },
     /// Run a job and return its result as `Input::DiskDone`.
     Disk(DiskJob),
+    /// Append records to the node's conflict file (rule 8 of the contract). Replay after a restart
+    /// repeats records.
+    Conflicts {
+        /// The records, in log order within each shard.
+        records: Vec<ConflictRecord>,
+    },
     /// A member has sent an administrative message. The driver handles it.
     Admin {
         /// The member.
@@ -265,6 +278,17 @@ pub enum Output {
         /// What happened.
         message: String,
     },
+}
+
+/// About how much memory a record of `Output::Conflicts` holds.
+pub fn record_weight_bytes(record: &ConflictRecord) -> usize {
+    let content_bytes = match &record.loss {
+        Loss::Superseded(writes, _) | Loss::Expired(writes) | Loss::Duplicate(writes) => {
+            writes.iter().map(Write::weight_bytes).sum()
+        }
+        Loss::LateExpiry(item) | Loss::NotRestored(item) => item.len(),
+    };
+    size_of::<ConflictRecord>() + record.key.len() + content_bytes
 }
 
 // Every request moves these several times. Box a new variant that would make one of them larger.

@@ -310,6 +310,7 @@ impl Core {
             self.outbox.flush(now, &mut self.out);
             self.free_some();
         }
+        self.emit_conflict_records();
         self.out.extend(self.events.drain(..).map(Output::Event));
         if !self.layout.is_alone() {
             self.send_worker_batches();

@@ -82,7 +82,6 @@ impl Core {
         let budget_bytes = budget_bytes(&self.config, self.memory.limit_bytes());
         let (groups, routing, outbox) = (&self.groups, &self.routing, &mut self.outbox);
         self.quotas.tick(&mut QuotaContext { now, budget_bytes, groups, routing, outbox });
-        self.conflict_records.clear();
         self.check_disk();
         self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
         self.quarantine_diverged();

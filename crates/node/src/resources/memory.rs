@@ -123,6 +123,11 @@ impl Memory {
         self.limit_bytes.is_some_and(|limit| self.used_bytes + self.elsewhere_bytes >= limit)
     }
 
+    /// Bytes of this worker's unresolved writes.
+    pub(crate) fn held_bytes(&self) -> u64 {
+        self.held_bytes
+    }
+
     /// Changes the count of some unresolved writes.
     pub(crate) fn count_held(&mut self, before: u64, after: u64) {
         self.is_new |= after < before;

@@ -1,6 +1,7 @@
 //! The data that `quartet status` shows, built for each request.
 
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, Term};
+use proto::quota::Quota;
 use serde::Serialize;
 
 /// The cluster as one node sees it.
@@ -41,8 +42,15 @@ pub struct Status {
     pub taking_over: usize,
     /// In how many groups this node has yet to catch up since its start.
     pub catching_up: usize,
-    /// Bytes of data, as the node counts them.
+    /// Bytes of data, as the node counts them for its memory limit.
     pub data_bytes: u64,
+    /// The part of unresolved tentative writes, hints, and the values that they renew.
+    pub unresolved_bytes: u64,
+    /// The memory that this node allows for the bookkeeping of all shards. The smallest budget of
+    /// all members applies.
+    pub bookkeeping_budget_bytes: u64,
+    /// The bookkeeping of all local replicas, which is also part of `data_bytes`.
+    pub bookkeeping: BookkeepingStatus,
     /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
     /// Whether the node expects to stay below that limit by evicting keys.
@@ -199,6 +207,57 @@ pub struct GroupStatus {
     /// The shard's request IDs, if it has any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_ids: Option<RequestIdStatus>,
+    /// The shard's bookkeeping, once its log has a quota.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bookkeeping: Option<BookkeepingStatus>,
+}
+
+/// The histories, request IDs and filters of one shard or of several.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct BookkeepingStatus {
+    /// Their limits.
+    pub quota: Quota,
+    /// Their memory.
+    pub used: Quota,
+    /// How likely their filters are to match by mistake.
+    pub false_match_rates: FalseMatchRates,
+}
+
+impl BookkeepingStatus {
+    /// Adds the bytes of other shards, and keeps the highest rates.
+    pub(crate) fn join(self, other: BookkeepingStatus) -> BookkeepingStatus {
+        let sum = |one: Quota, other: Quota| {
+            Quota::of_parts([0, 1, 2].map(|part| one.parts()[part].saturating_add(other.parts()[part])))
+        };
+        let (own, others) = (self.false_match_rates, other.false_match_rates);
+        BookkeepingStatus {
+            quota: sum(self.quota, other.quota),
+            used: sum(self.used, other.used),
+            false_match_rates: FalseMatchRates {
+                origins: own.origins.max(others.origins),
+                hints: own.hints.max(others.hints),
+                clients: own.clients.max(others.clients),
+            },
+        }
+    }
+}
+
+/// The highest probability of a false match, by the writes that it affects.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct FalseMatchRates {
+    /// It supersedes a tentative write of an origin that was out of contact.
+    pub origins: f64,
+    /// It supersedes a hint that has a request ID.
+    pub hints: f64,
+    /// It rejects a write with a new request ID.
+    pub clients: f64,
+}
+
+impl FalseMatchRates {
+    /// Each rate with the name of its field.
+    pub fn by_name(self) -> [(&'static str, f64); 3] {
+        [("origins", self.origins), ("hints", self.hints), ("clients", self.clients)]
+    }
 }
 
 /// A shard's table of request IDs.
@@ -210,6 +269,8 @@ pub struct RequestIdStatus {
     pub is_full: bool,
     /// If it has recently dropped a reply whose client may still retry: that reply's age.
     pub early_drop_age_ms: Option<u64>,
+    /// Whether a strong retry has recently found its reply dropped.
+    pub has_missed_retry: bool,
 }
 
 /// The write-ahead log.

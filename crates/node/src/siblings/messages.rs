@@ -3,7 +3,7 @@
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
-use crate::io::{Input, Output};
+use crate::io::{Input, Output, record_weight_bytes};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::EvictionState;
 use crate::resources::outbox::{Routes, weight_bytes};
@@ -52,6 +52,9 @@ impl WorkerBatch {
                 .iter()
                 .map(|(_, change)| size_of::<Change>() + change.key.as_ref().map_or(0, |key| key.len()))
                 .sum(),
+            WorkerMessage::Output(Output::Conflicts { records }) => {
+                records.iter().map(record_weight_bytes).sum()
+            }
             _ => 0,
         };
         self.worker_messages

@@ -13,6 +13,7 @@
 use super::ShardMachine;
 use super::origin_filters::OriginFilters;
 use crate::planted::Planted;
+use crate::resources::status::FalseMatchRates;
 use proto::hlc::Timestamp;
 use proto::quota::Quota;
 use proto::tentative::{Origin, Watermark};
@@ -41,7 +42,16 @@ impl ShardMachine {
 
     /// The highest probability with which a filter matches a key or request ID by mistake.
     pub fn false_match_rate(&self) -> f64 {
-        self.filters.false_match_rate().max(self.dedup.ids.filter().false_match_rate())
+        self.false_match_rates().by_name().into_iter().map(|(_, rate)| rate).fold(0.0, f64::max)
+    }
+
+    /// The same for each kind of filter.
+    pub fn false_match_rates(&self) -> FalseMatchRates {
+        FalseMatchRates {
+            origins: self.filters.false_match_rate_of_origins(),
+            hints: self.filters.false_match_rate_of_hints(),
+            clients: self.dedup.ids.filter().false_match_rate(),
+        }
     }
 
     #[inline]

@@ -44,6 +44,9 @@ impl ShardMachine {
             return Applied::Read { position, read: read.clone() };
         }
         let repeated = client.and_then(|client| self.dedup.ids.repeated(client));
+        if let (Some(client), Some(_)) = (client, &repeated) {
+            self.dedup.ids.note_retry(client, at);
+        }
         // A duplicate forward rarely reaches the log, because leaders reject it.
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
         let changes = matches!(

@@ -182,9 +182,18 @@ impl OriginFilters {
         self.recount();
     }
 
-    /// The highest probability with which a filter matches a name that it was not given.
-    pub(crate) fn false_match_rate(&self) -> f64 {
-        self.filters().map(Filter::false_match_rate).fold(0.0, f64::max)
+    /// The highest probability with which an origin's filter matches a name that it was not given.
+    pub(super) fn false_match_rate_of_origins(&self) -> f64 {
+        self.origins
+            .iter()
+            .flat_map(|(_, row)| row.filters())
+            .map(Filter::false_match_rate)
+            .fold(0.0, f64::max)
+    }
+
+    /// The same for the request IDs that are kept for hints.
+    pub(super) fn false_match_rate_of_hints(&self) -> f64 {
+        self.hints.ids.false_match_rate()
     }
 
     /// Adds the content to a state digest.

@@ -368,6 +368,7 @@ impl Cluster {
                         self.changed.extend(changes.into_iter().map(|change| (at, change)));
                     }
                     Output::Event(_)
+                    | Output::Conflicts { .. }
                     | Output::MembersChanged
                     | Output::WorkerBatch { .. }
                     | Output::Stopped => {}

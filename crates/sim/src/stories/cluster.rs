@@ -377,6 +377,7 @@ impl Cluster {
                 Output::MembersChanged
                 | Output::Admin { .. }
                 | Output::WorkerBatch { .. }
+                | Output::Conflicts { .. }
                 | Output::Push { .. }
                 | Output::Changed { .. } => {}
                 Output::Stopped => {

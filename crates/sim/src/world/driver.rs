@@ -267,6 +267,7 @@ impl World {
                 Output::MembersChanged
                 | Output::Admin { .. }
                 | Output::WorkerBatch { .. }
+                | Output::Conflicts { .. }
                 | Output::Push { .. }
                 | Output::Changed { .. } => {}
                 Output::Stopped => {

@@ -29,7 +29,17 @@ impl Core {
         self.last_job = self.layout.number_after(self.last_job);
         let id = JobId(self.last_job);
         self.jobs.insert(id, purpose);
+        self.emit_conflict_records();
         self.out.push(Output::Disk(DiskJob { id, lane, ops }));
+    }
+
+    /// Hands the new conflict records to the driver. They precede every later job (rule 8 of the
+    /// contract, `io`).
+    #[inline]
+    pub(in crate::core) fn emit_conflict_records(&mut self) {
+        if !self.conflict_records.is_empty() {
+            self.out.push(Output::Conflicts { records: std::mem::take(&mut self.conflict_records) });
+        }
     }
 
     /// Begins a job that nothing waits for, if there are operations.

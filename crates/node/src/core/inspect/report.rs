@@ -9,10 +9,11 @@ use crate::consensus::View;
 use crate::core::Core;
 use crate::group::Group;
 use crate::group::applied_entry::AppliedEntry;
+use crate::quotas::budget_bytes;
 use crate::resources::status::RoundTripStatus;
 use crate::resources::status::{
-    GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus, RequestIdStatus,
-    ShardStatus, Status,
+    BookkeepingStatus, GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus,
+    RequestIdStatus, ShardStatus, Status,
 };
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;
@@ -159,7 +160,20 @@ impl Core {
         self.groups.values().map(|group| group.machine.bytes()).sum()
     }
 
-    /// Bytes of the log entries that they keep in memory.
+    /// Bytes of the unresolved tentative writes, the hints, and the values that they renew.
+    pub fn unresolved_bytes(&self) -> u64 {
+        self.memory.held_bytes()
+    }
+
+    /// The bookkeeping of all local replicas.
+    pub(super) fn bookkeeping(&self) -> BookkeepingStatus {
+        self.groups
+            .values()
+            .filter_map(group_bookkeeping)
+            .fold(BookkeepingStatus::default(), BookkeepingStatus::join)
+    }
+
+    /// Bytes of the log entries that the local replicas keep in memory.
     pub fn tail_bytes(&self) -> usize {
         self.groups.values().map(|group| group.replica_ref().tail_bytes()).sum()
     }
@@ -225,7 +239,10 @@ impl Core {
             rebuilding: self.rebuilding.len(),
             taking_over: self.taking_over(),
             catching_up: self.catching_up(),
-            data_bytes: self.data_bytes(),
+            data_bytes: self.data_bytes() + self.unresolved_bytes(),
+            unresolved_bytes: self.unresolved_bytes(),
+            bookkeeping_budget_bytes: budget_bytes(&self.config, self.memory.limit_bytes()),
+            bookkeeping: self.bookkeeping(),
             memory_limit_bytes: self.memory.limit_bytes(),
             can_evict: self.memory.can_evict(),
             keys: self.keys(),
@@ -390,7 +407,9 @@ impl Core {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),
                 early_drop_age_ms: ids.early_drop_age_ms(self.now.wall_ms),
+                has_missed_retry: ids.has_missed_retry(self.now.wall_ms),
             }),
+            bookkeeping: group_bookkeeping(group),
         }
     }
 
@@ -425,6 +444,15 @@ impl Core {
             local,
         }
     }
+}
+
+fn group_bookkeeping(group: &Group) -> Option<BookkeepingStatus> {
+    let shard = group.machine.as_shard()?;
+    Some(BookkeepingStatus {
+        quota: shard.quota()?.quota,
+        used: shard.bookkeeping(),
+        false_match_rates: shard.false_match_rates(),
+    })
 }
 
 fn group_keys(group: &Group) -> u64 {

@@ -43,8 +43,6 @@ const FILTER_BYTES_PER_WRITE: u64 = 4_096;
 const HAS_FLOOR: u8 = 1;
 /// A reply that is dropped at a lower age is reported, because its client may still retry.
 const EARLY_DROP_MS: u64 = 10_000;
-/// From this rate of false matches on, the table is reported as full.
-const REPORTED_FALSE_MATCH_RATE: f64 = 1e-6;
 
 /// What the table knows about a request ID.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -91,6 +89,9 @@ pub struct RequestIds {
     /// Not replicated: when the latest reply was dropped early, and its age in milliseconds.
     #[serde(skip)]
     early_drop: Option<(Timestamp, u64)>,
+    /// Not replicated: when the log last had a retry whose reply was dropped.
+    #[serde(skip)]
+    missed_retry: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -467,7 +468,7 @@ impl RequestIds {
 
     /// Whether writes with new IDs are being rejected.
     pub fn is_full(&self) -> bool {
-        self.lacks_room(true) || self.filter.false_match_rate() >= REPORTED_FALSE_MATCH_RATE
+        self.lacks_room(true)
     }
 
     /// The age of the latest reply that was dropped early, if that was within the retention time
@@ -475,6 +476,18 @@ impl RequestIds {
     pub fn early_drop_age_ms(&self, now_ms: u64) -> Option<u64> {
         let (at, age_ms) = self.early_drop?;
         (now_ms < at.wall_ms() + IDEMPOTENT_REPLY_RETENTION_MS).then_some(age_ms)
+    }
+
+    /// Records that the log has a retry of this ID at commit timestamp `at`.
+    pub(crate) fn note_retry(&mut self, id: &ClientRequestId, at: Timestamp) {
+        if matches!(self.state_of(id), IdState::Applied | IdState::ProbablyApplied) {
+            self.missed_retry = Some(at);
+        }
+    }
+
+    /// Whether a retry has found its reply dropped, within the retention time before `now_ms`.
+    pub fn has_missed_retry(&self, now_ms: u64) -> bool {
+        self.missed_retry.is_some_and(|at| now_ms < at.wall_ms() + IDEMPOTENT_REPLY_RETENTION_MS)
     }
 
     /// The number of replies that the quota has displaced since the last call.
@@ -562,7 +575,12 @@ mod tests {
             postcard::to_stdvec(&(table, table.stored_quota_state().zip(Some(&table.filter)))).unwrap();
         let (mut restored, stored): (RequestIds, _) = postcard::from_bytes(&bytes).unwrap();
         assert!(restored.restore(stored));
-        RequestIds { dropped_replies: table.dropped_replies, early_drop: table.early_drop, ..restored }
+        RequestIds {
+            dropped_replies: table.dropped_replies,
+            early_drop: table.early_drop,
+            missed_retry: table.missed_retry,
+            ..restored
+        }
     }
 
     #[test]
@@ -588,6 +606,10 @@ mod tests {
         assert_eq!(table.state_of(&id("busy", 2)), IdState::New);
         assert_eq!((table.take_dropped_replies(), table.early_drop_age_ms(5)), (1, Some(3)));
         assert_eq!(table.early_drop_age_ms(4 + IDEMPOTENT_REPLY_RETENTION_MS), None);
+        table.note_retry(&id("idle", 1), ms(5));
+        assert!(!table.has_missed_retry(5));
+        table.note_retry(&id("busy", 1), ms(5));
+        assert!(table.has_missed_retry(5) && !table.has_missed_retry(5 + IDEMPOTENT_REPLY_RETENTION_MS));
         assert!(write(&mut table, &id("large", 1), 9_000, 5) && has_reply(&table, &id("large", 1)));
     }
 
@@ -629,12 +651,12 @@ mod tests {
         for name in 0..5 * whole_hashes {
             applied.extend(write(&mut table, &id(name, 1), 1, name + 1).then_some(name));
             if name == whole_hashes {
-                assert!(!table.is_full());
+                assert!(table.filter.false_match_rate() < 1e-6);
             } else if name == whole_hashes * 3 / 2 {
                 assert_eq!(applied.len() as u64, name + 1, "slightly shorter hashes reject no ID");
             }
         }
-        assert!(table.is_full());
+        assert!(table.filter.false_match_rate() >= 1e-6);
         assert!(table.bytes() <= SMALL.bytes());
         assert!(applied.iter().all(|name| table.repeated(&id(name, 1)).is_some()));
         assert_eq!(table.state_of(&id(0, 1)), IdState::ProbablyApplied);
