@@ -114,7 +114,7 @@ def test_a_failed_transaction_neither_subscribes_nor_changes_the_node(cluster: C
             wire.do(*line.split())
         changes = [("UNSUBSCRIBE",), ("SUBSCRIBE", "undone", "undone too")]
         for last in (("PING",), ("CLIENT", "KILL", "ID", other.do("CLIENT", "ID"))):
-            is_error(transaction(wire, *changes, last, ("SET", "undone", 1)), "LEVEL")
+            is_error(transaction(wire, *changes, last, ("SETNX", "undone", 1)), "LEVEL")
             same([other.do("PUBLISH", channel, "m") for channel in ("undone", "kept")], [0, 1])
             same(wire.reply(), [b"message", b"kept", b"m"])
 

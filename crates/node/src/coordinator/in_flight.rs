@@ -254,10 +254,16 @@ pub(crate) fn behind() -> Failure {
 /// The error when the command supports no level of the ladder.
 pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
     let why = match command {
+        Command::Transaction { watches, .. } if !watches.is_empty() => {
+            "a causal or eventual transaction cannot use WATCH"
+        }
+        Command::Transaction { commands, .. } if commands.iter().all(|it| it.has(Level::Causal)) => {
+            "all commands of a causal or eventual transaction must have the same single key"
+        }
+        Command::Transaction { .. } => "one of the transaction's commands needs a strong level",
         Command::Write { .. }
         | Command::FlushAll
         | Command::FlushMain
-        | Command::Transaction { .. }
         | Command::Blocking(_)
         | Command::Across(_)
         | Command::Script(_) => "its result must be determined by the shard's Raft log",

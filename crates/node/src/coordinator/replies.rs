@@ -23,6 +23,7 @@ use crate::coordinator::{ClientReply, Coordinator};
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::tentative::NOTHING_LOGGED;
 use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -235,12 +236,16 @@ impl Coordinator {
             return;
         }
         let Some(part) = self.tentative.answered(id) else { return };
+        let (is_tentative, dot) = (dot.is_some(), dot.filter(|dot| dot.number != NOTHING_LOGGED));
         let Some(outcome) = self.finish_short_eventual(part.flight, outcome, dot) else { return };
         if let Some(flight) = self.in_flight.get_mut(&part.flight) {
             let observed = &mut flight.observed;
             observed.session.join(session);
+            if is_tentative {
+                observed.state = State::Tentative;
+            }
             if let Some(own) = dot {
-                (observed.state, observed.dot) = (State::Tentative, dot);
+                observed.dot = dot;
                 if let Some(connection) = self.connections.get_mut(&flight.connection) {
                     connection.written.tentative(flight.parts[part.part].group, own);
                 }

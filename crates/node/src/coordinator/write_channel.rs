@@ -456,7 +456,9 @@ impl WriteChannel {
     pub fn can_withdraw(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| {
             let pending = &self.pending[at];
-            pending.waiter.is_some() && is_command(&pending.action) && pending.sent_to.is_empty()
+            let may_be_weak =
+                is_command(&pending.action) || matches!(pending.action, EntryAction::Together(_));
+            pending.waiter.is_some() && may_be_weak && pending.sent_to.is_empty()
         })
     }
 

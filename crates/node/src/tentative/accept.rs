@@ -9,15 +9,15 @@
 //! listed the origin, so the next replica lists it too (`state_machine::origins`).
 //!
 //! An origin does not accept a write if the shard does not list the origin, if that would break its
-//! promise (`gc_floor`), if there is no room, or if the command returns an error. Such a write
-//! consumes no number.
+//! promise (`gc_floor`), or if there is no room. Such a write consumes no number, nor does a
+//! command that returns an error or has nothing to log.
 //!
 //! A retry of an applied request gets the stored reply. If it asks for more copies than a commit
 //! guarantees, it is also accepted as a further attempt. That has no effect, but its copies are
 //! counted.
 
 use super::drafts::Draft;
-use super::estimates::combine_replies;
+use super::estimates::{Estimate, combine_replies};
 use super::weak_action::WeakAction;
 use super::weak_requests::{MissingDependency, Weak, WeakRequest, not_taken};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
@@ -40,6 +40,10 @@ use proto::slots::slot_of;
 use proto::tentative::{Dot, Operation};
 use proto::versions::Versions;
 use proto::wire::SharedOperation;
+
+/// The number in the dot of a reply that reflects unresolved writes, if the command itself logged
+/// nothing. No write has this number.
+pub(crate) const NOTHING_LOGGED: u64 = 0;
 
 /// Why the origin does not accept a write.
 enum NotAccepted {
@@ -72,6 +76,8 @@ struct Accepted {
     reply: Reply,
     /// The version of the underlying committed value.
     version: Timestamp,
+    /// Whether the reply reflects earlier unresolved writes.
+    is_tentative: bool,
 }
 
 impl Tentative {
@@ -81,7 +87,7 @@ impl Tentative {
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
-        request: &mut WeakRequest,
+        request: &WeakRequest,
     ) -> Result<(), MissingDependency> {
         let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
             Some(stored) => Ok(stored),
@@ -135,7 +141,7 @@ impl Tentative {
                     }
                     _ => action.key().map(Draft::of_repeat).into_iter().collect(),
                 };
-                Some(Accepted { drafts, session, reply, version: certificate.version })
+                Some(Accepted { drafts, session, reply, version: certificate.version, is_tentative: false })
             }
             Some(known) => return Err(NotAccepted::Rejected(known)),
             None => None,
@@ -167,7 +173,7 @@ impl Tentative {
         &mut self,
         ctx: &TentativeContext<'_>,
         id: GroupId,
-        request: &mut WeakRequest,
+        request: &WeakRequest,
         parts: Vec<WeakAction>,
     ) -> Result<Accepted, NotAccepted> {
         let (Some(machine), Weak::Write { client, .. }) = (ctx.groups.shard(id), &request.what) else {
@@ -176,6 +182,7 @@ impl Tentative {
         let mut session = request.session.clone();
         let (mut replies, mut drafts, mut version) =
             (Vec::with_capacity(parts.len()), Vec::new(), Timestamp::ZERO);
+        let mut is_tentative = false;
         for part in parts {
             let (Some(key), Some(shard)) = (part.key().cloned(), self.shards.get_mut(&id)) else {
                 return Err(NotAccepted::Over);
@@ -196,10 +203,10 @@ impl Tentative {
                 session.dots.join(&estimate.dots);
             }
             if estimate.reply.is_error() {
-                request.session = session;
-                let certificate = certificate(ctx, machine, estimate.version);
-                return Err(NotAccepted::Rejected(Outcome::Done { reply: estimate.reply, certificate }));
+                let Estimate { reply, version, is_tentative, .. } = estimate;
+                return Ok(Accepted { drafts: Vec::new(), session, reply, version, is_tentative });
             }
+            is_tentative |= estimate.is_tentative;
             if let (Some(session), Some(draft)) = (&mut session, &estimate.draft) {
                 session.see(hidden_strong_time(machine, draft));
             }
@@ -207,7 +214,7 @@ impl Tentative {
             replies.push(estimate.reply);
             drafts.extend(estimate.draft);
         }
-        Ok(Accepted { drafts, session, reply: combine_replies(replies), version })
+        Ok(Accepted { drafts, session, reply: combine_replies(replies), version, is_tentative })
     }
 
     /// Numbers the writes and appends them to the journal. The reply waits until they are durable.
@@ -218,7 +225,7 @@ impl Tentative {
         request: &WeakRequest,
         accepted: Accepted,
     ) {
-        let Accepted { drafts, mut session, reply, version } = accepted;
+        let Accepted { drafts, mut session, reply, version, is_tentative } = accepted;
         if !drafts.is_empty() {
             ctx.log_applied(id);
         }
@@ -265,7 +272,9 @@ impl Tentative {
         }
         shard.count(ctx.memory, ctx.config.planted);
         let outcome = Outcome::Done { reply, certificate: certificate(ctx, machine, version) };
-        let answer = answer(request.incarnation, request.id, outcome, session.unwrap_or_default(), last);
+        let has_marker = is_tentative && ctx.routing.protocol() >= Versions::LIFETIMES;
+        let dot = last.or(has_marker.then_some(Dot { origin, number: NOTHING_LOGGED }));
+        let answer = answer(request.incarnation, request.id, outcome, session.unwrap_or_default(), dot);
         let coordinator = request.coordinator;
         if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {
             return ctx.outbox.answer(coordinator, answer);

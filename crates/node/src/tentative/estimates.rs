@@ -23,6 +23,8 @@ pub(super) struct Estimate {
     pub(super) dots: Dots,
     /// Whether the visible value lacks a part that only another node has.
     pub(super) lacks_copy: bool,
+    /// Whether the reply reflects unresolved writes of the key.
+    pub(super) is_tentative: bool,
 }
 
 impl Overlays {
@@ -36,10 +38,20 @@ impl Overlays {
     ) -> Result<Estimate, MissingDependency> {
         let version = source.machine.state.version_of(key);
         let (mut seen, mut dots, mut lacks_copy) = (version, Dots::NONE, false);
+        let is_tentative = action.reply_depends_on_state()
+            && source.holdings.has_key_after(key, source.machine.arbitration.marks());
         let state = match action {
             WeakAction::Command(write) if write.as_plain_set().is_some() => {
                 let draft = Some(Draft::of_plain_set(write));
-                return Ok(Estimate { reply: Reply::OK, draft, version, seen, dots, lacks_copy });
+                return Ok(Estimate {
+                    reply: Reply::OK,
+                    draft,
+                    version,
+                    seen,
+                    dots,
+                    lacks_copy,
+                    is_tentative,
+                });
             }
             _ if !action.reply_depends_on_state() => {
                 ShardState::sparse(Timestamp::from_wall_ms(source.now_ms))
@@ -67,7 +79,7 @@ impl Overlays {
             WeakAction::Transaction(steps) => trial.transaction(steps),
         };
         let draft = trial.finish(client.map(|_| &reply));
-        Ok(Estimate { reply, draft, version, seen, dots, lacks_copy })
+        Ok(Estimate { reply, draft, version, seen, dots, lacks_copy, is_tentative })
     }
 }
 

@@ -59,6 +59,7 @@ pub(crate) mod watermarks;
 mod weak_action;
 mod weak_requests;
 
+pub(crate) use accept::NOTHING_LOGGED;
 pub use journal::{JOURNAL, Journal, JournalEntry};
 pub use replicate::LAST_NUMBER;
 pub use unresolved::Unresolved;
