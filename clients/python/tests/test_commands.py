@@ -37,6 +37,32 @@ def test_weak_writes_of_several_keys(db, key):
     assert causal.pipeline(False).incr(keys[0]).mget(keys).execute() == [2, [b"2", b"1"]]
 
 
+def test_weak_forms_for_sessions_limits_and_leaderboards(db, key):
+    causal, (best, feed, seen, days) = db.at("causal"), (key + suffix for suffix in "zlhb")
+    assert causal.set(key, "session") and causal.getex(key, ex=1000) == b"session"
+    assert not causal.expire(key, 5, nx=True)
+    assert [causal.zadd(best, {"a": score, "b": 1}, gt=True, ch=True) for score in (7, 3)] == [2, 0]
+    assert (causal.zremrangebyscore(best, 0, 1), causal.zremrangebyrank(best, 1, -1)) == (1, 0)
+    assert causal.rpush(feed, 1, 2, 3) and causal.ltrim(feed, -2, -1)
+    assert (causal.pfadd(seen, "a"), causal.setbit(days, 3, 1)) == (1, 0)
+    assert (db.zscore(best, "a"), db.lrange(feed, 0, -1)) == (7, [b"2", b"3"])
+    assert (db.ttl(key) > 5, db.pfcount(seen), db.getbit(days, 3)) == (True, 1, 1)
+
+
+def test_a_weak_transaction_has_the_results_and_errors_of_a_strong_one(db, key):
+    def results(level, seconds):
+        name = f"{key}{level}{seconds}"
+        pipe = db.at(level).pipeline().hset(name, "a", 1).incr(name).expire(name, seconds, nx=True)
+        return repr(pipe.hgetall(name).execute(raise_on_error=False))
+
+    for seconds in (1000, "soon"):
+        assert results("causal", seconds) == results("linearizable", seconds)
+    with db.at("causal").pipeline() as pipe, pytest.raises(LevelError, match="WATCH"):
+        pipe.watch(key)
+        pipe.multi()
+        pipe.incr(key).execute()
+
+
 def test_a_script_can_use_undeclared_keys_of_other_shards(db, key):
     script = "for i = 1, 20 do redis.call('incr', KEYS[1] .. i) end return redis.call('incr', KEYS[1])"
     assert [db.eval(script, 1, key) for _ in range(2)] == [1, 2]

@@ -90,6 +90,13 @@ def test_a_write_whose_reply_is_lost_counts_once(connect, proxy, key):
         assert (db.get(key + level), proxy.lose_reply_to) == (b"1", None)
 
 
+def test_a_weak_transaction_whose_reply_is_lost_counts_once(connect, proxy, key):
+    db = connect(proxy.port)
+    proxy.lose_reply_to = b"INCR"
+    assert db.at("causal").pipeline().incr(key).expire(key, 1000, nx=True).execute() == [1, True]
+    assert (db.get(key), proxy.lose_reply_to) == (b"1", None)
+
+
 def test_a_weak_write_counts_once_if_an_attempt_is_resolved_much_later(connect_as, proxy, key):
     db, remote = connect_as("sync", proxy.port), plain(PORTS[2])
     remote.execute_command("INCRBY@eventual", key, 0)

@@ -16,8 +16,8 @@ import {
 import { RawCommand } from './ioredis';
 import { type Achieved, checked, fields, parseAchieved } from './replies';
 import type { Request } from './request';
-import { retireName, withRequestId } from './request-ids';
-import { mayBeWeak, termWords } from './terms';
+import { withRequestId } from './request-ids';
+import { termWords } from './terms';
 
 interface Answer {
   readonly reply: unknown;
@@ -77,7 +77,6 @@ class Call {
     // A command that timed out in the queue of ioredis can still be sent later.
     const isUnanswered = reply instanceof ConnectionError || command.transmissions > 1;
     this.#maybeApplied ||= mayWrite && (isUnanswered || reply instanceof UnknownOutcomeError);
-    if (this.id && this.#maybeApplied && mayBeWeak(terms)) retireName(this.id);
     return reply;
   }
 

@@ -16,6 +16,7 @@ import { checked } from './replies';
 import { concat, type Request, request, requestOf } from './request';
 import { Session } from './session';
 import { type Ladder, type LevelOptions, LINEARIZABLE } from './terms';
+import { runTransaction } from './transaction';
 import { Transport } from './transport';
 import { Follower, type WatchOptions } from './watch';
 
@@ -68,9 +69,9 @@ export class Quartet<Mapping extends ReplyMapping = 'legacy'> extends Commands<M
     return this.#chain((requests) => runBatch(this.#context(), requests), false, commands);
   }
 
-  /** As in ioredis, with keys in any slots. A transaction needs a strong level. */
+  /** As in ioredis, with keys in any slots. At `causal` and `eventual`, it must have one key. */
   multi(commands?: CommandList): Chain<Mapping> {
-    return this.#chain((requests) => runBatch(this.#context(), requests), true, commands);
+    return this.#chain((requests) => runTransaction(this.#context(), requests), true, commands);
   }
 
   /**

@@ -19,7 +19,7 @@ class Lane {
   }
 }
 
-let lanes: Lane[] = [];
+const lanes: Lane[] = [];
 
 /** Reserves an ID for all attempts of one write. */
 export async function withRequestId<T>(write: (id: string) => Promise<T>): Promise<T> {
@@ -32,12 +32,4 @@ export async function withRequestId<T>(write: (id: string) => Promise<T>): Promi
   } finally {
     lane.open.splice(lane.open.indexOf(number), 1);
   }
-}
-
-/**
- * Issues no more IDs under this ID's name, so that the shards keep its reply. A node that has
- * accepted a lost attempt of a weak write may submit it much later.
- */
-export function retireName(id: string): void {
-  lanes = lanes.filter(({ name }) => !id.startsWith(name));
 }

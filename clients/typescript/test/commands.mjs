@@ -32,6 +32,41 @@ for (const [name, form] of Object.entries(FORMS)) {
   });
 }
 
+testBoth('weak forms for sessions, limits and leaderboards', async (key, cluster) => {
+  const db = connect({ cluster });
+  const [best, feed, seen, days] = [...'zlhb'].map((suffix) => key + suffix);
+  const steps = [
+    [['set', key, 'session'], 'OK'],
+    [['getex', key, 'EX', 1000], 'session'],
+    [['expire', key, 5, 'NX'], 0],
+    [['zadd', best, 'GT', 'CH', 7, 'a', 1, 'b'], 2],
+    [['zadd', best, 'GT', 'CH', 3, 'a'], 0],
+    [['zremrangebyscore', best, 0, 1], 1],
+    [['rpush', feed, 1, 2, 3], 3],
+    [['ltrim', feed, -2, -1], 'OK'],
+    [['pfadd', seen, 'a'], 1],
+    [['setbit', days, 3, 1], 0],
+  ];
+  for (const [[name, ...args], reply] of steps) assert.equal(await db.at('causal')[name](...args), reply);
+  assert.deepEqual([await db.zscore(best, 'a'), await db.lrange(feed, 0, -1)], ['7', ['2', '3']]);
+});
+
+testBoth('a weak transaction has the results and errors of a strong one', async (key, cluster) => {
+  const db = connect({ cluster, keyPrefix: 'app:' });
+  const results = async (level, seconds) => {
+    const name = key + level + seconds;
+    const multi = db.at(level).multi().hset(name, 'a', 1).incr(name).expire(name, seconds, 'NX');
+    return (await multi.hgetall(name).exec()).map(([error, result]) => error?.message ?? result);
+  };
+  for (const seconds of [1000, 'soon']) {
+    assert.deepEqual(await results('causal', seconds), await results('linearizable', seconds));
+  }
+  await assert.rejects(
+    db.at('causal').transaction([key], (multi) => multi.incr(key)),
+    LevelError,
+  );
+});
+
 testBoth('a script can use undeclared keys of other shards', async (key, cluster) => {
   const db = connect({ cluster });
   const script = "for i = 1, 20 do redis.call('incr', KEYS[1] .. i) end return redis.call('incr', KEYS[1])";

@@ -83,6 +83,15 @@ testBoth('a write whose reply is lost counts once', async (key, cluster) => {
   }
 });
 
+testBoth('a weak transaction whose reply is lost counts once', async (key, cluster) => {
+  const proxy = await startProxy();
+  const db = connect({ cluster, port: proxy.port });
+  proxy.loseReplyTo = 'incr';
+  const results = await db.at('causal').multi().incr(key).expire(key, 1000, 'NX').exec();
+  assert.deepEqual(results.flat(), [null, 1, null, 1]);
+  assert.deepEqual([await db.get(key), proxy.loseReplyTo], ['1', undefined]);
+});
+
 test('a weak write counts once if an attempt is resolved much later', async (key) => {
   const proxy = await startProxy();
   const [db, remote] = [connect({ port: proxy.port }), connect({ port: PORTS[2] }).client];

@@ -39,7 +39,7 @@
 //! Both clients are drivers of [`core`], which implements these rules without sockets or clocks.
 //! Tests and the simulator run it in virtual time.
 //!
-//! The client does not support transactions, pipelining, or levels for commands without a key.
+//! The client does not support `WATCH`, pipelining, or levels for commands without a key.
 
 pub mod answer;
 pub mod blocking;

@@ -67,6 +67,16 @@ pub fn cas(key: &[u8], expected: Option<&[u8]>, new: &[u8]) -> Result<Command, E
     set(key, new, &options)
 }
 
+/// A transaction of data commands, each given as its name and arguments. Its reply is an array with
+/// the reply or the error of each command.
+///
+/// # Errors
+/// `Invalid` if there is no command, or if one is invalid, has no key or exceeds a limit.
+pub fn transaction<W: AsRef<[u8]>>(commands: &[&[W]]) -> Result<Command, Error> {
+    let words = |command: &&[W]| command.iter().map(|word| copied(word.as_ref())).collect();
+    Command::transaction(commands.iter().map(words).collect())
+}
+
 /// `DEL` of one key. [`Answer::truth`](crate::Answer::truth) reads the reply.
 ///
 /// # Errors

@@ -12,6 +12,7 @@ from ._core.batch import Batch
 from ._core.command import Command
 from ._core.context import Context
 from ._core.replies import checked
+from ._core.transaction import run_with_id
 from ._transport import run
 
 
@@ -52,8 +53,10 @@ class _Batched:
 
     async def _run(self, commands: list[Command], *, atomic: bool) -> list[Any]:
         context = self._context()
-        self._batch = self._batch or Batch(context)
-        replies = await self._batch.run(commands, atomic=atomic)
+        replies = await run_with_id(context, commands) if atomic and self._batch is None else None
+        if replies is None:
+            self._batch = self._batch or Batch(context)
+            replies = await self._batch.run(commands, atomic=atomic)
         callbacks = context.transport.callbacks()
         return [command.decode(reply, callbacks) for command, reply in zip(commands, replies, strict=True)]
 

@@ -72,4 +72,5 @@ mod user_text;
 mod users;
 mod watch_faults;
 mod watches;
+mod weak_transactions;
 mod workers;

@@ -38,6 +38,7 @@ fn call_of(row: &Row) -> String {
 fn assert_denied(user: &mut Socket, row: &Row, why: &str) {
     let call = call_of(row);
     let mut paths = vec![call.clone(), format!("WITH allowed linearizable DO {call}")];
+    paths.push(format!("WITH allowed linearizable DO MULTI {} {call}", call.split(' ').count()));
     paths.extend(row.takes_level().then(|| match call.split_once(' ') {
         Some((name, rest)) => format!("{name}@eventual {rest}"),
         None => format!("{call}@eventual"),

@@ -370,6 +370,17 @@ impl Client {
         self.run(Command::from_words(words)?)
     }
 
+    /// Runs data commands as one transaction, and returns an array with the reply or the error of
+    /// each. At `causal` and `eventual`, they must all have the same single key.
+    ///
+    /// A transaction within one shard gets a request ID, so it is retried safely.
+    ///
+    /// # Errors
+    /// See [`Client::execute`].
+    pub fn transaction<W: AsRef<[u8]>>(&self, commands: &[&[W]]) -> Result<Reply, Error> {
+        self.run(operations::transaction(commands)?).map(|answer| answer.reply)
+    }
+
     /// Runs a command built with [`operations`], and returns the reply with its
     /// metadata.
     ///

@@ -6,17 +6,15 @@ use super::Connection;
 use crate::answer;
 use crate::connector::Connector;
 use crate::core::{Access, AttemptError, Command, PinnedAnswer, PinnedCall};
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 use crate::options::Options;
 use crate::session::Session;
 use crate::terms::Terms;
 use bytes::Bytes;
 use proto::level::Level;
-use proto::limits::MAX_CLIENT_NAME_BYTES;
 use proto::printable::redact_url;
 use proto::reply::Reply;
 use std::fmt;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::{Duration, Instant};
 
 /// The delay between attempts.
@@ -60,9 +58,6 @@ pub struct PinnedSession {
     connection: Option<Connection>,
     session: Session,
     name: String,
-    /// The number of the last weak write with an attempt of unknown outcome. Later writes use
-    /// another name, so that they do not displace its reply.
-    renamed_after: Option<u64>,
     number: u64,
 }
 
@@ -84,7 +79,6 @@ impl PinnedSession {
             connection: None,
             session: Session::new(),
             name,
-            renamed_after: None,
             number: 0,
         }
     }
@@ -137,8 +131,7 @@ impl PinnedSession {
 
     /// Returns the request ID of the next operation.
     pub fn next_id(&self) -> String {
-        let renamed = self.renamed_after.map(|number| name_after(&self.name, number));
-        format!("{}:{}", renamed.as_ref().unwrap_or(&self.name), self.number + 1)
+        format!("{}:{}", self.name, self.number + 1)
     }
 
     /// Runs a read command at this level. `words[1]` must be its key.
@@ -187,9 +180,6 @@ impl PinnedSession {
                     call.failed(self.place().node, error)
                 }
             };
-            if level.is_weak() && access == Access::Numbered && rejection.error.kind == ErrorKind::Unknown {
-                self.renamed_after = Some(self.number);
-            }
             if rejection.is_final || Instant::now() + RETRY_DELAY >= end {
                 return Err(rejection.error);
             }
@@ -211,49 +201,5 @@ impl PinnedSession {
         };
         let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
         connection.call(&words, limit)
-    }
-}
-
-/// The client name for the writes after this number. A hash replaces a name that leaves no room for
-/// the suffix.
-fn name_after(name: &str, number: u64) -> String {
-    let suffixed = format!("{name}~{number}");
-    if suffixed.len() <= MAX_CLIENT_NAME_BYTES {
-        return suffixed;
-    }
-    format!("{:016x}~{number}", BuildHasherDefault::<DefaultHasher>::default().hash_one(name))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::io::{Read, Write};
-    use std::net::TcpListener;
-
-    #[test]
-    fn the_name_changes_after_a_weak_write_of_unknown_outcome() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let places = vec![Place { node: 1, address: listener.local_addr().unwrap().to_string() }];
-        std::thread::spawn(move || {
-            let (mut client, _) = listener.accept().unwrap();
-            // The first reply is for HELLO.
-            for reply in ["%0\r\n", "-UNKNOWN no reply\r\n", "-UNKNOWN no reply\r\n"] {
-                assert!(client.read(&mut [0; 1024]).unwrap() > 0);
-                client.write_all(reply.as_bytes()).unwrap();
-            }
-        });
-        let mut session = PinnedSession::new(places, 0, "me".to_owned(), Options::default());
-        for (level, next) in [(Level::Linearizable, "me:2"), (Level::Causal, "me~2:3")] {
-            assert_eq!(session.write(level, &[b"INCR", b"k"]).unwrap_err().kind, ErrorKind::Unknown);
-            assert_eq!(session.next_id(), next);
-        }
-    }
-
-    #[test]
-    fn the_longest_names_change_too_and_stay_distinct() {
-        let [a, b] = ["a", "b"].map(|end| "n".repeat(MAX_CLIENT_NAME_BYTES - 1) + end);
-        let names = [name_after(&a, 1), name_after(&a, u64::MAX), name_after(&b, 1), a, b];
-        assert!(names.iter().all(|name| name.len() <= MAX_CLIENT_NAME_BYTES));
-        assert_eq!(std::collections::BTreeSet::from(names).len(), 5);
     }
 }

@@ -224,9 +224,9 @@ impl Call {
         self.token.as_deref()
     }
 
-    /// The request ID, if its lane may be used again.
+    /// Takes the request ID, to free its lane.
     pub(crate) fn take_request_id(&mut self) -> Option<RequestId> {
-        self.number.take().filter(|_| !(self.maybe_applied && self.command.may_be_weak(&self.terms)))
+        self.number.take()
     }
 
     /// Handles an attempt that was sent and whose outcome is unknown.
@@ -371,18 +371,16 @@ mod tests {
     }
 
     #[test]
-    fn lane_is_retired_after_a_lost_attempt_of_a_weak_write() {
-        for (text, is_lost, next) in
-            [("INCR@causal k", true, ".2:1 "), ("INCR@causal k", false, ".1:2 "), ("INCR k", true, ".1:2 ")]
-        {
+    fn lane_is_used_again_after_a_lost_attempt() {
+        for text in ["INCR@causal k", "INCR k"] {
             let (mut core, mut now) = (core(), Mono(0));
             let mut call = begin(&mut core, text);
             attempt(&mut core, &mut call, &mut now);
-            call.failed(now, core.routing(), if is_lost { Failed::Broken } else { Failed::NotSent }, "reset");
+            call.failed(now, core.routing(), Failed::Broken, "reset");
             core.finish(&mut call);
             let mut call = begin(&mut core, text);
             let line = command_line(&attempt(&mut core, &mut call, &mut now));
-            assert!(line.contains(next), "{line}");
+            assert!(line.contains(".1:2 "), "{line}");
         }
     }
 

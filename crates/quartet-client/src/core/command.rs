@@ -167,6 +167,30 @@ impl Command {
         Ok(Command { ladder, ..command })
     }
 
+    /// Creates a transaction of data commands with keys, which is sent as one `DO MULTI`.
+    pub(crate) fn transaction(commands: Vec<Vec<Bytes>>) -> Result<Command, Error> {
+        let (mut words, mut key, mut access) = (vec![Bytes::from_static(b"MULTI")], None, Access::Read);
+        for command in commands {
+            let Command { words: own, key: Some(own_key), ladder: None, access: own_access, .. } =
+                Command::from_words(command)?
+            else {
+                return Err(Error::invalid(
+                    "a command of the transaction is invalid, has no key or has a level suffix; use data commands, and choose the level with Client::at",
+                ));
+            };
+            if own_access != Access::Read {
+                access = Access::Numbered;
+            }
+            key.get_or_insert(own_key);
+            words.push(Bytes::from(own.len().to_string()));
+            words.extend(own);
+        }
+        if key.is_none() {
+            return Err(Error::invalid("the transaction is empty; specify at least one command"));
+        }
+        Command { words, key, ladder: None, access, wait: None }.within_limits()
+    }
+
     /// Marks a watch's read, which the node may hold for this long in addition to the timeouts.
     pub(crate) fn of_watch(self, wait: Duration) -> Command {
         Command { access: Access::Read, wait: Some(wait), ..self }
@@ -196,11 +220,6 @@ impl Command {
     /// Whether any replica can serve the command under these terms.
     pub(crate) fn is_for_any_node(&self, terms: &Terms) -> bool {
         self.access == Access::Read && self.ladder(terms).strongest() < Level::Linearizable
-    }
-
-    /// Whether a node may serve it at `causal` or `eventual`.
-    pub(crate) fn may_be_weak(&self, terms: &Terms) -> bool {
-        self.ladder(terms).steps().iter().any(|step| step.level.is_weak())
     }
 
     fn ladder(&self, terms: &Terms) -> Ladder {

@@ -5,9 +5,6 @@
 //! all writes shared one name, 64 later writes could evict one that is still being retried. One
 //! lane per write in flight prevents that. Free lanes are reused, so a client needs about as many
 //! names as it has concurrent writes.
-//!
-//! A lane is not reused after a weak write with an attempt of unknown outcome. A node may submit
-//! that attempt much later, and the shard recognises it only while it has the reply.
 
 /// The request ID of a write: client name, lane and sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -90,7 +90,7 @@ pub(crate) fn rejects_request_id(message: &str) -> bool {
 
 /// Whether an `ERR` message describes an invalid request rather than the state of the data.
 fn is_invalid_request(rest: &str) -> bool {
-    const PREFIXES: [&str; 17] = [
+    const PREFIXES: [&str; 18] = [
         "unknown command",
         "unknown subcommand",
         "wrong number of arguments",
@@ -107,6 +107,7 @@ fn is_invalid_request(rest: &str) -> bool {
         "this is no session token",
         "this session token",
         "ACKS ",
+        "DO MULTI ",
         "the answer would be larger than",
     ];
     PREFIXES.iter().any(|prefix| rest.starts_with(prefix))

@@ -14,7 +14,7 @@ from .command import Command
 from .context import Context
 from .errors import NETWORK_ERRORS, UnknownOutcomeError, rejects_request_id, unknown_outcome
 from .replies import Achieved, checked, fields, text
-from .request_ids import request_id, retire_name
+from .request_ids import request_id
 
 
 class Answer(NamedTuple):
@@ -43,9 +43,6 @@ class _Call:
             if self._maybe_applied and not isinstance(error, UnknownOutcomeError):
                 raise unknown_outcome(error) from error
             raise
-        finally:
-            if self._id and self._maybe_applied and self._context.terms.may_be_weak:
-                retire_name(self._id)
         checked(answer.reply)
         return answer
 

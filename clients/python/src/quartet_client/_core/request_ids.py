@@ -46,12 +46,3 @@ def request_id() -> Iterator[str]:
     finally:
         with MUTEX:
             lane.open.remove(number)
-
-
-def retire_name(identifier: str) -> None:
-    """Issues no more IDs under this ID's name, so that the shards keep its reply.
-
-    A node that has accepted a lost attempt of a weak write may submit it much later.
-    """
-    with MUTEX:
-        _lanes[:] = [lane for lane in _lanes if not identifier.startswith(lane.name)]

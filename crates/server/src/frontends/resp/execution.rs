@@ -7,6 +7,7 @@ use super::access::exec_aborted;
 use super::commands::transactions::Queued;
 use super::commands::{
     acl, cluster, cluster_settings, connection_commands, debug, pubsub, server_commands, standalone,
+    with_multi,
 };
 use super::connection::dispatch::{CommandMeta, Dispatch};
 use super::connection::pipeline::{Pending, ReplyTransform};
@@ -230,6 +231,11 @@ impl RespFrontend {
             return Dispatch::Reply(rejection);
         }
         match row.family {
+            Family::Wrapper if let Some(words) = with_multi::queued_words(argv) => {
+                let dispatch = self.with_multi(connection, (argv, words), meta, core, now);
+                connection.keep_arguments(head.argv, &dispatch);
+                dispatch
+            }
             Family::Data(_) | Family::Wrapper => {
                 let dispatch = self.data_command(connection, argv, meta, core, now);
                 connection.keep_arguments(head.argv, &dispatch);

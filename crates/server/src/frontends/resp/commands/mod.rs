@@ -3,8 +3,8 @@
 //!
 //! * Connections: `connection_commands`, `client_kill`, `pause`, `tracking`, `monitor`.
 //! * The server: `server_commands`, `info`, `cluster`, `standalone`, `cluster_settings`, `debug`.
-//! * Data: `transactions` with `deferred` and `rollback`, `scripts`, `functions`, `pubsub`,
-//!   `dump_restore`.
+//! * Data: `transactions` with `deferred` and `rollback`, `with_multi`, `scripts`, `functions`,
+//!   `pubsub`, `dump_restore`.
 //! * Users: `acl`, `user_changes`.
 //! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
 
@@ -35,3 +35,4 @@ pub(super) mod standalone;
 pub(super) mod tracking;
 pub(super) mod transactions;
 pub(super) mod user_changes;
+pub(super) mod with_multi;

@@ -67,6 +67,10 @@ impl Pause {
             || row.name == "client|unpause"
             || matches!(row.container(), Some("quartet" | "sentinel"));
         let writes = || match row.family {
+            Family::Wrapper if let Some(words) = super::with_multi::queued_words(argv) => {
+                let commands = super::with_multi::split(words).unwrap_or_default();
+                commands.into_iter().any(|command| resolve(command).is_ok_and(may_write))
+            }
             Family::Wrapper => inner_command(argv).is_some_and(|inner| resolve(inner).is_ok_and(may_write)),
             _ if row.name == "exec" => {
                 connection.session.transaction.lines().iter().any(|line| may_write(line.row))
