@@ -5,6 +5,7 @@ The files `packages.*` do the main job of each package, in database 0, which is 
 `programs.py` does the same for proxies, a shell, a scheduler and further libraries.
 Those named `restarted_worker.*` restart the idle worker of each queue, and then enqueue jobs, in both databases too.
 Those named `killed_leader.*` fill queues, and the leader of their database is killed while they work. `redis-py` are that library's own tests.
+`sessions.py` keeps web sessions active through a partition, on a cluster of its own.
 
 Needs QUARTET_BIN, and the packages that .ci/run installs below target/gate/applications. `run.py WORD` runs the tests whose name contains WORD.
 """
@@ -112,6 +113,7 @@ def main():
         results += on_a_cluster(redis_py)
     for command in commands("killed_leader"):
         results += on_a_cluster(lambda cluster, command=command: [under_kills(cluster, command)])
+    results += [report(start(command, [])) for command in commands("sessions")]
     passed, failed = (sum(column) for column in zip(*results, strict=True))
     print(f"{passed} passed, {failed} failed, 0 skipped")
     return 1 if failed else 0

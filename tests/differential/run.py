@@ -13,7 +13,6 @@ import signal
 import sys
 import textwrap
 import time
-from pathlib import Path
 
 import command_list
 import known
@@ -23,7 +22,6 @@ from resp import Connection
 from scenarios import SCENARIOS, run_seed
 from templates import FAMILIES
 
-INSTALLED_REDIS = Path(__file__).resolve().parents[2] / "target/gate/redis-server/bin/redis-server"
 MAX_LINE = 1500
 MAX_OVERLOADED_SHARE = 0.01
 
@@ -45,13 +43,12 @@ def port_range(text: str) -> range:
 def parse_with_server_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
     """Adds the options that `servers.start` needs, and parses the command line."""
     parser.add_argument(
-        "--redis", default=os.environ.get("REDIS_SERVER"), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)"
+        "--redis", default=servers.default_redis(), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)"
     )
     # The default lies below the ports that the system uses for outgoing connections.
     ports = os.environ.get("TEST_PORTS", "12000-29999")
     parser.add_argument("--ports", type=port_range, default=ports, metavar="FIRST-LAST", help="where to look for free ports")
     options = parser.parse_args()
-    options.redis = options.redis or (str(INSTALLED_REDIS) if INSTALLED_REDIS.exists() else "redis-server")
     options.quartet = os.environ.get("QUARTET_BIN", "")
     if not shutil.which(options.quartet):
         parser.error("set QUARTET_BIN to the quartet binary")

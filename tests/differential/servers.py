@@ -18,6 +18,7 @@ STOP_TIMEOUT_S = 60
 START_ATTEMPTS = 5
 # `quartet dev` also listens up to this far above its first port.
 PORT_SPAN = 388
+INSTALLED_REDIS = Path(__file__).resolve().parents[2] / "target/gate/redis-server/bin/redis-server"
 
 
 class SetupError(Exception):
@@ -60,11 +61,9 @@ def serve(
     has_all_ports: Callable[[str], bool] = lambda _: True,
 ) -> Iterator[tuple[int, str]]:
     """Runs a server on a free port, and yields the port and what the server has printed on stdout."""
-    # Quartet calls fsync for every write, which costs nothing on a memory file system.
-    parent = "/dev/shm" if os.access("/dev/shm", os.W_OK) and free_bytes("/dev/shm") > 2 << 30 else None
     for _ in range(START_ATTEMPTS):
         port = random.randrange(ports.start, ports.stop - PORT_SPAN)
-        with tempfile.TemporaryDirectory(prefix="quartet-differential-", dir=parent) as directory:
+        with tempfile.TemporaryDirectory(prefix="quartet-differential-", dir=memory_directory()) as directory:
             out, err, argv = Path(directory, "stdout"), Path(directory, "stderr"), command(port, directory)
             with out.open("wb") as stdout, err.open("wb") as stderr:
                 # Redis collates `SORT ... ALPHA` by its locale.
@@ -87,6 +86,11 @@ def has_started(process: subprocess.Popen[bytes], out: Path, is_ready: Callable[
     return wait_until(lambda: process.poll() is not None or is_ready(out.read_text()), START_TIMEOUT_S) and process.poll() is None
 
 
+def memory_directory() -> str | None:
+    """Quartet calls fsync for every write, which costs nothing on a memory file system."""
+    return "/dev/shm" if os.access("/dev/shm", os.W_OK) and free_bytes("/dev/shm") > 2 << 30 else None
+
+
 def free_bytes(path: str) -> int:
     stats = os.statvfs(path)
     return stats.f_bavail * stats.f_frsize
@@ -106,13 +110,23 @@ def addresses(description: str, field: str) -> list[Address]:
     return [(host, int(port)) for host, port in pairs]
 
 
+def default_redis() -> str:
+    return os.environ.get("REDIS_SERVER") or (str(INSTALLED_REDIS) if INSTALLED_REDIS.exists() else "redis-server")
+
+
 @contextmanager
-def start(redis_server: str, quartet: str, node_count: int, ports: range, redis_options: Sequence[str] = ()) -> Iterator[Servers]:
+def start_redis(redis_server: str, ports: range, redis_options: Sequence[str] = ()) -> Iterator[Address]:
     def redis_command(port: int, directory: str) -> list[str]:
         # A high `hz` makes Redis notice the short timeouts of blocking commands at once.
         options = ["--save", "", "--hz", "500", *redis_options]
         return [redis_server, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, *options]
 
+    with serve(redis_command, lambda out: "Ready to accept connections" in out, ports) as (port, _):
+        yield "127.0.0.1", port
+
+
+@contextmanager
+def start(redis_server: str, quartet: str, node_count: int, ports: range, redis_options: Sequence[str] = ()) -> Iterator[Servers]:
     def quartet_command(port: int, directory: str) -> list[str]:
         return [quartet, "dev", "--json", "--nodes", str(node_count), "--data", f"{directory}/data", "--port", str(port)]
 
@@ -120,9 +134,8 @@ def start(redis_server: str, quartet: str, node_count: int, ports: range, redis_
         return len(addresses(description, "standalone")) == node_count
 
     with ExitStack() as stack:
-        redis_port, _ = stack.enter_context(serve(redis_command, lambda out: "Ready to accept connections" in out, ports))
+        redis = stack.enter_context(start_redis(redis_server, ports, redis_options))
         _, ready = stack.enter_context(serve(quartet_command, lambda out: out.endswith("\n"), ports, has_all_ports))
-        redis = ("127.0.0.1", redis_port)
         nodes = addresses(ready, "resp")
         found, needed = version_at(redis), version_at(nodes[0])
         if [*map(int, found.split("."))] < [*map(int, needed.split("."))]:

@@ -95,9 +95,8 @@ class HotCounter(Burst):
         self.counters = Counters()
 
     def step(self, client: Client, number: int) -> None:
-        # Each takes longer than the last, so a pipeline would be rejected as overload before the key's limit.
-        for _ in range(WRITES_PER_STEP):
-            self.counters.record(client, self.name, None, client.call("INCR", self.name))
+        for reply in client.pipeline([words("INCR", self.name)] * WRITES_PER_STEP):
+            self.counters.record(client, self.name, None, reply)
 
     def verify(self, reader: Connection) -> Iterable[Defect]:
         return self.counters.verify(reader)

@@ -40,7 +40,7 @@ CASES = [
     Case("killed-five-far", Fault.KILLED, nodes=5, workers=2, is_far=True),
     Case("frozen-far", Fault.FROZEN, nodes=3, workers=2, is_far=True),
     Case("frozen-five", Fault.FROZEN, nodes=5, workers=1),
-    Case("cut-off", Fault.CUT_OFF, nodes=3, workers=2, hot_increments=1_200, late_attempts=200, renewals=200),
+    Case("cut-off", Fault.CUT_OFF, nodes=3, workers=2, hot_increments=5_000, late_attempts=200, renewals=200),
     Case("cut-off-five-far", Fault.CUT_OFF, nodes=5, workers=1, is_far=True),
     Case("backlog-far", Fault.CUT_OFF, nodes=3, workers=1, is_far=True, memory_limit_bytes=64 * MIB, backlog=20_000),
     Case("deletions", Fault.KILLED, nodes=3, workers=1, memory_limit_bytes=8 * MIB, deletions=40_000),

@@ -37,33 +37,6 @@ def is_cut_off(case: Case) -> bool:
 
 EXPECTED_FAILURES: list[ExpectedFailure] = [
     ExpectedFailure(
-        "deleted keys fill the memory of the other nodes while one node is down",
-        r"\S+ at the (majority|victim): OOM (during the outage|after the return)",
-        always=lambda case: case.deletions > 0,
-    ),
-    ExpectedFailure(
-        "evictions raise the gc floor, which supersedes the unrelated weak writes of an isolated node",
-        r"(sales|weak-sessions) at the victim: superseded",
-        always=lambda case: case.cache_entries > 0,
-    ),
-    ExpectedFailure(
-        "a key expires in the log although an isolated node keeps renewing it",
-        r"(renewals|weak-sessions) at the victim: lost",
-        always=lambda case: case.renewals > 0,
-        sometimes=is_cut_off,
-    ),
-    ExpectedFailure(
-        "an isolated node accepts only 1,024 writes of one key",
-        r"hot-counter at the victim: TRYAGAIN during the outage",
-        always=lambda case: case.hot_increments > 0,
-    ),
-    ExpectedFailure(
-        "a late attempt of a weak write is applied again after 64 later request IDs",
-        r"(late-attempts|weak-request-ids) at the victim: duplicated",
-        always=lambda case: case.late_attempts > 0,
-        sometimes=lambda _: True,
-    ),
-    ExpectedFailure(
         "the shards of an isolated node stop at different times, so causal sessions get ahead of some",
         r"carts at the victim: (BEHIND|UNKNOWN) (during the outage|after the return)",
         sometimes=is_cut_off,

@@ -2,6 +2,7 @@
 
 Transfers keep the sum of the accounts, LMOVE keeps the set of jobs, and RENAME keeps exactly one
 token. Each transfer also increments its client's counter, which shows lost and repeated commits.
+Weak writes with request IDs fill carts, and renew their expiry.
 """
 
 import random
@@ -20,11 +21,12 @@ TOKENS = [f"token:{number}" for number in range(3)]
 SHARED = [f"shared:{number}" for number in range(4)]
 JOBS = [b"job-%02d" % number for number in range(30)]
 BALANCE = 1000
+FAR_FUTURE_S = 4_102_444_800
 TRANSFER = """
 redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) - ARGV[1])
 redis.call('SET', KEYS[2], redis.call('GET', KEYS[2]) + ARGV[1])
 return redis.call('INCR', KEYS[3])"""
-OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit"]
+OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit", "weak"]
 
 Command = Sequence[object]
 
@@ -107,6 +109,8 @@ class Client(threading.Thread):
         # An interrupted MSET may be applied late, so each connection writes different keys.
         self.connections = 0
         self.written: dict[str, bytes] = {}
+        # The carts of which every write was acknowledged.
+        self.carts: list[str] = []
 
     def run(self) -> None:
         while not self.stopping.is_set():
@@ -149,6 +153,9 @@ class Client(threading.Thread):
         for key, value in self.written.items():
             found = call(wire, ["GET", key])
             expect(found == value, f"{key} is {found!r} instead of {value!r}")
+        for cart in self.carts:
+            found = transaction(wire, ["HMGET", cart, "bread", "milk"], ["EXPIRETIME", cart])
+            expect(found == [[b"1", b"1"], FAR_FUTURE_S], f"{cart} has the items and the expiry {found}")
 
     # Each operation returns whether it took effect.
 
@@ -201,6 +208,23 @@ class Client(threading.Thread):
         number = self.completed["retry"] + 1
         first, second = (call(wire, increment(name, number)) for _ in range(2))
         expect(first == second, f"{name}:{number} returned {first} and then {second}")
+        return True
+
+    def weak(self, wire: Wire) -> bool:
+        """Each write is sent twice, and one level is chosen for all."""
+        number, level = self.completed["weak"], random.choice(["causal", "eventual"])
+        cart = f"{self.name}:{self.connections}:cart:{number}"
+        writes: list[Command] = [
+            ["HINCRBY", cart, "bread", 1],
+            ["EXPIRE", cart, 3600],
+            ["HINCRBY", cart, "milk", 1],
+            ["EXPIREAT", cart, FAR_FUTURE_S],
+        ]
+        for at, write in enumerate(writes, 1 + len(writes) * number):
+            for _ in range(2):
+                reply = call(wire, ["WITH", cart, level, "ID", f"{self.name}-weak-{self.connections}:{at}", "DO", *write])
+                expect(reply == 1, f"{write} at {level} returned {reply}")
+        self.carts.append(cart)
         return True
 
     def audit(self, wire: Wire) -> bool:

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """A rolling upgrade from the previous release to QUARTET_BIN, under transactional load.
 
-The nodes are restarted in random order while clients at every node run cross-shard transactions.
-The load continues until after the cluster has switched to the new peer protocol. No operation may
+The nodes are restarted in random order while clients at every node run cross-shard transactions
+and weak writes. The load continues until after the cluster has switched to the new peer protocol. No operation may
 fail, except at a node that is stopping, and the invariants in load.py must hold throughout.
 
 The nodes share a cluster secret, and their links pass through recording proxies. Data must never
@@ -94,6 +94,7 @@ def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, b
     for client in clients:
         client.stopping.set()
     wait_until("the last replies", lambda: not any(client.is_alive() for client in clients))
+    wait_until("the weak writes to be resolved", lambda: all(it.status().get("undecided") == 0 for it in nodes))
     security.check_links_are_encrypted(nodes, recorder)
     load.expect(not recorder.has_seen(load.ACCOUNTS[0].encode()), "the links show the clients' keys")
     print(f"the proxies found no known data in {recorder.size()} bytes")

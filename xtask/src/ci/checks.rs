@@ -28,8 +28,8 @@ fn lints() -> Vec<Step> {
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/kubernetes",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls benches/compare/encryption.py benches/compare/cache.py benches/compare/watches.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/monitoring tests/differential/resp.py",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/endurance tests/differential/resp.py tests/monitoring/waiting.py",
-                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/clients/run_go.py tests/packages",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/endurance tests/differential/resp.py tests/differential/servers.py tests/differential/partitioned.py tests/monitoring/waiting.py",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/applications/sessions.py tests/differential/partitioned.py tests/clients/run_go.py tests/packages",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/below_13.py",
                 "python3 -m ruff check --no-cache clients/python examples",
                 "python3 -m mypy --config-file clients/python/pyproject.toml --cache-dir {tools}/mypy clients/python/src clients/python/tests/usage_types.py examples/shop/shop.py",
@@ -136,6 +136,7 @@ fn external_tests() -> Vec<Step> {
                 "python3 tests/differential/command_table.py",
                 // A busy machine can make a node miss a message from another node.
                 "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
+                "python3 tests/differential/offline.py --seed 1 --windows 3",
             ],
             ..Step::TEST
         },

@@ -91,6 +91,12 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step {
+            name: "weak-targets",
+            tools: &[PYTHON],
+            commands: &["python3 tests/endurance/targets.py", "python3 tests/endurance/idempotency_keys.py"],
+            ..RELEASE
+        },
+        Step {
             name: "kubernetes",
             tools: &[
                 PYTHON,
@@ -135,6 +141,8 @@ fn release_binary() -> Vec<Step> {
             commands: &[
                 "python3 tests/differential/run.py --commands 200000",
                 "python3 tests/differential/aof.py --seed 1 --seeds 200",
+                "python3 tests/differential/offline.py --seeds 20 --windows 10",
+                "python3 tests/differential/offline.py --seeds 20 --cores 2",
             ],
             ..RELEASE
         },

@@ -65,6 +65,30 @@ const KEPT_TWICE: &[(&str, &str)] = &[
     ("MGET {a}$:count {a}$:weak watched:$", "66 5 seen"),
 ];
 
+/// Release e636056, with two shards and no snapshot. The log has weak writes that were resolved
+/// after a partition. Node 3 was then isolated again, and killed with eight unresolved writes.
+const UNRESOLVED: Stored =
+    Stored { archive: "unresolved-e636056.tar.gz", subnet: "127.77.3", resp_port: 24001 };
+
+/// For each of its shards, the index and the digest in a backup that this release took at the end.
+const UNRESOLVED_DIGESTS: [(u64, &str); 2] =
+    [(21, "6b515de9dfa429610382372572b81f53"), (85, "06faafc51c3ddb57e0bbd77e6896fd4c")];
+
+/// Commands, and their replies once node 3 has returned.
+const AFTER_UNRESOLVED: &[(&str, &str)] = &[
+    // The results of that release, which lost two renewals and an expiry, and applied a retry
+    // again.
+    ("EXISTS renewed persisted", "0"),
+    ("TTL hits", "-1"),
+    ("MGET twice contested", "2 strong"),
+    ("SCARD merged", "2"),
+    // The unresolved writes. The majority has added 1 to `sales`, and removed `deleted`.
+    ("MGET offline sales", "kept 13"),
+    ("HMGET cart bread milk", "1 2"),
+    ("MULTI\nEXPIRETIME offline\nEXPIRETIME cart\nEXPIRETIME before\nEXEC", "4102444800 4102444800 -1"),
+    ("EXISTS deleted fleeting", "0"),
+];
+
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";
 
@@ -292,22 +316,24 @@ fn data_dirs_of_protocol_13_open_intact_and_accept_writes() {
     BATCHED.wait_for_reply(2, "WITH log:run linearizable ID later:1 DO INCR log:run", "21");
 }
 
-/// The state of each shard after the last entry in a node's log. A running node would drop the
+/// The state of each shard after these entries of a node's log. A running node would drop the
 /// request IDs and the history at once, because they are old.
-fn replayed(data: &Path) -> [StateMachine; 2] {
+fn replayed(data: &Path, last: [u64; 2]) -> [StateMachine; 2] {
     let mut disk = DataDirDisk::new(data);
     let identity = storage::identity::load(&mut disk).expect("it decodes").expect("it exists");
     let (cluster, node, incarnation) = (identity.cluster, identity.node, identity.incarnation);
     let (_, recovered) =
         Log::open(&mut disk, &LogOwner { cluster, node, incarnation, core: 0 }).expect("the log opens");
-    [(GroupId(1), Slot(0)), (GroupId(2), Slot(8192))].map(|(group, first)| {
+    [(GroupId(1), Slot(0), last[0]), (GroupId(2), Slot(8192), last[1])].map(|(group, first, last)| {
         let log = &recovered.groups[&group];
-        let (index, _) = log.mark.expect("the shard has a snapshot");
-        let snapshot = storage::snapshot::read(&mut disk, group, index).expect("the snapshot decodes");
         let mut shard = StateMachine::shard(first, 8192).with_initial_members([1, 2, 3].map(NodeId).to_vec());
-        let slots = snapshot.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state)));
-        assert!(shard.restore(slots.collect(), &snapshot.tables), "the tables decode");
-        for run in log.entries.iter().filter(|entry| entry.index > index) {
+        let marked = log.mark.map(|(index, _)| index);
+        if let Some(index) = marked {
+            let snapshot = storage::snapshot::read(&mut disk, group, index).expect("the snapshot decodes");
+            let slots = snapshot.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state)));
+            assert!(shard.restore(slots.collect(), &snapshot.tables), "the tables decode");
+        }
+        for run in log.entries.iter().filter(|entry| Some(entry.index) > marked && entry.index.0 <= last) {
             for entry in proto::entry_run::entries(&run.data) {
                 let mut bytes = Vec::new();
                 entry.iter().for_each(|entry| entry.put(&mut bytes));
@@ -322,8 +348,32 @@ fn replayed(data: &Path) -> [StateMachine; 2] {
 fn snapshots_and_entries_of_protocol_13_give_the_state_digests_of_their_release() {
     let dir = BATCHED.unpack();
     for node in 1..=3 {
-        let shards = replayed(&dir.path().join(format!("node-{node}")));
+        let shards = replayed(&dir.path().join(format!("node-{node}")), [u64::MAX; 2]);
         let digests = shards.map(|shard| format!("{:032x} {:032x}", shard.digest(), shard.freeze().digest()));
         assert_eq!(digests, BATCHED_DIGESTS, "node {node}");
+    }
+}
+
+#[test]
+fn weak_writes_in_a_log_of_protocol_13_give_the_state_digests_of_their_release() {
+    let dir = UNRESOLVED.unpack();
+    for node in 1..=2 {
+        let shards = replayed(&dir.path().join(format!("node-{node}")), UNRESOLVED_DIGESTS.map(|it| it.0));
+        let digests = shards.map(|shard| format!("{:032x}", shard.freeze().digest()));
+        assert_eq!(digests, UNRESOLVED_DIGESTS.map(|it| it.1), "node {node}");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn unresolved_writes_of_protocol_13_are_resolved() {
+    let dir = UNRESOLVED.unpack();
+    let _nodes = UNRESOLVED.start(dir.path(), [1, 1, 2]);
+    UNRESOLVED.wait_until_ready(3);
+    UNRESOLVED.wait_for(3, "QUARTET STATUS", |status| {
+        serde_json::from_str::<serde_json::Value>(status).is_ok_and(|status| status["undecided"] == 0)
+    });
+    for (lines, expected) in AFTER_UNRESOLVED {
+        assert_eq!(UNRESOLVED.wait_for(1, lines, |_| true), *expected, "{lines}");
     }
 }

@@ -1,0 +1,211 @@
+"""Sends the same random weak commands to Redis and to one node, which is cut off, restarted and reconnected.
+
+Every reply must be equal, and so must the keys at all nodes afterwards. Keys expire only at the
+boundaries of short windows. If a request comes too close to a boundary, the two servers may have run
+it on different sides, so the test deletes its key instead of comparing. A slow machine therefore
+tests less, but does not fail.
+"""
+
+import argparse
+import itertools
+import os
+import random
+import shutil
+import sys
+import time
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+
+import partitioned
+import servers
+import weak_commands
+from normalize import sort_items, sort_pairs
+from resp import Argv, Connection, Reply, show, words
+from weak_commands import KINDS, LONG_MS, Generator, Key, Schedule
+
+GUARD_MS = 40
+KEYS_PER_KIND = 4
+PIPELINES_PER_WINDOW, PIPELINE_DEPTH = 15, 8
+
+
+class Difference(Exception):
+    """Quartet and Redis disagree."""
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+class Run:
+    """One seed. Odd seeds use database 1, and every other pair of seeds uses RESP3."""
+
+    def __init__(self, stack: ExitStack, cluster: partitioned.Cluster, redis: Connection, seed: int, window_ms: int) -> None:
+        self.stack, self.cluster, self.redis, self.seed = stack, cluster, redis, seed
+        self.rng = random.Random(seed)
+        self.schedule = Schedule(now_ms() - window_ms // 2, window_ms)
+        self.generator = Generator(self.rng, self.schedule)
+        self.keys = [Key(f"{kind}:{seed}:{number}", kind) for kind in KINDS for number in range(KEYS_PER_KIND)]
+        self.history: dict[Key, list[str]] = defaultdict(list)
+        self.counts: Counter[str] = Counter()
+        self.numbers = itertools.count(1)
+        self.phase = "start"
+        self.prepare(redis)
+        self.origin = self.connect(cluster.victim, "linearizable")
+
+    def prepare(self, connection: Connection) -> Connection:
+        connection.require("HELLO", 2 + self.seed // 2 % 2)
+        connection.require("SELECT", self.seed % 2)
+        return connection
+
+    def connect(self, node: partitioned.Node, level: str) -> Connection:
+        return self.prepare(self.stack.enter_context(closing(node.connect(level))))
+
+    def window(self) -> int | None:
+        """`None` near a boundary."""
+        window, offset_ms = divmod(now_ms() - self.schedule.start_ms, self.schedule.window_ms)
+        return window if GUARD_MS <= offset_ms < self.schedule.window_ms - GUARD_MS else None
+
+    def wait_for_window(self, at_least: int = 0) -> int:
+        while (window := self.window()) is None or window < at_least:
+            time.sleep(0.005)
+        return window
+
+    def normalize(self, command: Argv, reply: Reply) -> Reply:
+        if command[0] == b"PEXPIRETIME" and reply.kind == ":" and int(reply.data) > self.schedule.start_ms + LONG_MS // 2:
+            return Reply(":", b"long %d" % round((int(reply.data) - self.schedule.start_ms) / LONG_MS))
+        return sort_pairs(reply) if command[0] == b"HGETALL" else sort_items(reply) if command[0] == b"SMEMBERS" else reply
+
+    def compare(self, key: Key, commands: Sequence[Argv], expected: Sequence[Reply], found: Sequence[Reply]) -> None:
+        pair = [[self.normalize(*it) for it in zip(commands, replies, strict=False)] for replies in (expected, found)]
+        if pair[0] != pair[1]:
+            lines = [f"{self.phase}: {'; '.join(map(show, commands))}"]
+            lines += [f"{name} {', '.join(map(str, it))}" for name, it in zip(("Redis:  ", "Quartet:"), pair, strict=True)]
+            lines += [f"window 0 begins at {self.schedule.start_ms}; the last requests for this key:", *self.history[key][-40:]]
+            raise Difference("\n  ".join(lines))
+
+    def attempts(self, key: Key, commands: list[Argv], is_weak: bool) -> list[list[Argv]]:
+        """How the commands are sent to Quartet. The last reply of each attempt counts."""
+        form = self.rng.choice(("connection", "connection", "causal", "request ID"))
+        if not is_weak or form == "connection":
+            return [transaction(commands)]
+        counted = [word for command in commands for word in (b"%d" % len(command), *command)]
+        inner = commands[0] if len(commands) == 1 else words("MULTI", *counted)
+        if form == "causal" or len(commands) == 1 and is_read(commands[0], key):
+            # The session of an isolated node could get ahead of its other shards.
+            return [[words("WITH", key.name, "causal", "AFTER", "new", "DO", *inner)]]
+        request_id = f"seed-{self.seed}:{next(self.numbers)}"
+        return [[words("WITH", key.name, "eventual", "ID", request_id, "DO", *inner)]] * self.rng.randint(1, 2)
+
+    def send_pipeline(self, is_weak: bool) -> None:
+        window = self.wait_for_window()
+        requests = [(key, self.generator.commands(key, window)) for key in self.rng.sample(self.keys, PIPELINE_DEPTH)]
+        attempts = [self.attempts(key, commands, is_weak) for key, commands in requests]
+        self.origin.send(line for own in attempts for attempt in own for line in attempt)
+        found = [[[self.origin.read() for _ in attempt][-1] for attempt in own] for own in attempts]
+        expected = [self.redis.pipeline(transaction(commands))[-1] for _, commands in requests]
+        is_in_time = self.window() == window
+        for (key, commands), own, replies, reply in zip(requests, attempts, found, expected, strict=True):
+            sent = "; ".join(show(line) for attempt in own for line in attempt)
+            self.history[key].append(f"{self.phase}, window {window}: {sent} -> {', '.join(map(str, replies))}")
+            if not is_in_time:
+                self.history[key].append("too close to a boundary: DEL")
+                for connection in (self.origin, self.redis):
+                    connection.require("DEL", key.name)
+                self.counts["too close to a boundary"] += 1
+                continue
+            for other in replies:
+                self.compare(key, commands, *(it.items if len(commands) > 1 and it.items else [it] for it in (reply, other)))
+            self.counts["requests compared"] += 1
+
+    def write(self, phase: str, windows: int, level: str = "eventual") -> None:
+        self.phase, window = phase, -1
+        self.origin.require("CONSISTENCY", level, "DEADLINE", partitioned.DEADLINE_MS)
+        for _ in range(windows):
+            window = self.wait_for_window(window + 1)
+            for _ in range(PIPELINES_PER_WINDOW):
+                self.send_pipeline(is_weak=level == "eventual")
+
+    def compare_keys(self, phase: str, quartet: Connection) -> None:
+        self.phase = phase
+        for key in self.keys:
+            for _ in range(1000):
+                window = self.wait_for_window()
+                expected, found = self.redis.pipeline(key.reads()), quartet.pipeline(key.reads())
+                if self.window() == window:
+                    break
+            else:
+                raise servers.SetupError("reads keep taking longer than a window; raise --window")
+            self.compare(key, key.reads(), expected, found)
+            self.counts["values compared"] += expected[0].data != b"none"
+
+    def run(self, windows: int) -> None:
+        cluster = self.cluster
+        self.write("strong", 1, "linearizable")
+        cluster.converge()
+        self.write("connected", 2)
+        cluster.isolate()
+        self.write("cut off", windows)
+        cluster.restart_victim()
+        self.origin = self.connect(cluster.victim, "eventual")
+        self.write("restarted", windows)
+        self.compare_keys("before the return", self.origin)
+        if not cluster.victim.status()["undecided"]:
+            raise servers.SetupError("the node was not cut off: it has no unresolved writes")
+        cluster.heal()
+        self.write("reconnecting", windows)
+        cluster.converge()
+        self.compare_keys("at the leaders", self.connect(cluster.majority[0], "linearizable"))
+        for node in cluster.nodes:
+            self.compare_keys("at each replica", self.connect(node, "eventual"))
+
+
+def transaction(commands: list[Argv]) -> list[Argv]:
+    return commands if len(commands) == 1 else [words("MULTI"), *commands, words("EXEC")]
+
+
+def is_read(command: Argv, key: Key) -> bool:
+    return command in key.reads() or command[0] == b"HGETEX" or command == words("GETEX", key.name)
+
+
+def check_coverage(quartet: Connection) -> None:
+    rows = [row.items for row in quartet.require("COMMAND").items]
+    weak = {row[0].data.decode().upper() for row in rows if row[0].data.endswith(b"@causal") and b"write" in row[2].leaves()}
+    if missing := {name.removesuffix("@CAUSAL") for name in weak} - weak_commands.names():
+        raise Difference(f"weak_commands.py does not generate {', '.join(sorted(missing))}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32), help="the first seed (default: random)")
+    parser.add_argument("--seeds", type=int, default=1, help="how many seeds (default: %(default)s)")
+    parser.add_argument("--windows", type=int, default=5, help="in each phase of the fault (default: %(default)s)")
+    parser.add_argument("--window", type=int, default=500, metavar="MS", help="raise it on a busy machine (default: %(default)s)")
+    parser.add_argument("--cores", type=int, default=1, help="workers of each node (default: %(default)s)")
+    parser.add_argument("--redis", default=servers.default_redis(), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)")
+    options = parser.parse_args()
+    quartet = os.environ.get("QUARTET_BIN", "")
+    if not shutil.which(quartet) or not shutil.which(options.redis):
+        parser.error(f"QUARTET_BIN must name the quartet binary, and {options.redis} must exist")
+    if min(options.seeds, options.windows, options.cores) < 1 or options.window < 5 * GUARD_MS:
+        parser.error(f"--seeds, --windows and --cores must be at least 1, and --window at least {5 * GUARD_MS}")
+    failed = 0
+    with ExitStack() as stack:
+        redis = stack.enter_context(closing(Connection(stack.enter_context(servers.start_redis(options.redis, range(12_000, 30_000))))))
+        for seed in range(options.seed, options.seed + options.seeds):
+            with ExitStack() as own:
+                cluster = own.enter_context(partitioned.start(quartet, ["--shards=4", f"--cores={options.cores}"]))
+                run = Run(own, cluster, redis, seed, options.window)
+                try:
+                    check_coverage(run.origin)
+                    run.run(options.windows)
+                    print(f"ok seed {seed}:", ", ".join(f"{count} {what}" for what, count in run.counts.items()))
+                except Difference as difference:
+                    print(f"not ok seed {seed}: {difference}")
+                    failed += 1
+    print(f"{options.seeds - failed} passed, {failed} failed, 0 skipped")
+    return int(failed > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
