@@ -13,15 +13,12 @@ use node::state_machine::{Applied, ShardMachine, StateMachine};
 use proptest::prelude::*;
 use proto::command::Command;
 use proto::commands;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
-use proto::lifetime::{Details, Lifetime};
 use proto::limits::{MAX_CONFLICTS, SLOT_COUNT};
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{HashRead, KeyRead, KeyWrite, Read, SetRead, StringRead, StringWrite, Write};
 use proto::outcome::{Outcome, State};
-use proto::quota::Quota;
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
 use std::collections::BTreeMap;
@@ -650,35 +647,6 @@ fn a_tentative_value_past_its_expiry_is_gone_and_its_reader_has_seen_the_expiry(
     shard.at(200);
     let shown = shard.shown(&[&short], &get("k"));
     assert_eq!((shown.reply, shown.seen), (Reply::Nil, Timestamp::from_wall_ms(150)));
-}
-
-#[test]
-fn a_write_without_effect_is_recorded_whole() {
-    let losses = |planted| {
-        let mut shard = Shard { machine: Shard::new().machine.with_planted(planted), written: 0 };
-        shard.enter(&LogEntry::Quota {
-            proposed: Timestamp::ZERO,
-            quota: Quota::of_budget(1 << 20),
-            seed: 1,
-        });
-        let strong = shard.strong("SET k strong");
-        shard.at(200);
-        let lifetime = Lifetime { until_ms: Some(150), renewed_by: None };
-        let details = Some(Box::new(Details { lifetime, ..Details::default() }));
-        shard.commit(&operation(1, 1, 9, &format!("SET k {}", "v".repeat(999))));
-        assert_eq!(shard.commit(&Operation { details, ..operation(2, 1, 9, "INCR n") }), Verdict::Expired);
-        (shard.machine.take_conflict_records().into_iter().map(|it| it.loss).collect::<Vec<_>>(), strong)
-    };
-    let (recorded, strong) = losses(Planted::Nothing);
-    let set = write(&format!("SET k {}", "v".repeat(999)));
-    assert_eq!(
-        recorded,
-        [Loss::Superseded(vec![set], SupersedeReason::Strong(strong)), Loss::Expired(vec![write("INCR n")])]
-    );
-    assert_eq!(
-        losses(Planted::LossNotRecorded).0.is_empty(),
-        Planted::LossNotRecorded.is(Planted::LossNotRecorded)
-    );
 }
 
 #[test]

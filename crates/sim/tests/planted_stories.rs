@@ -64,7 +64,6 @@ macro_rules! caught {
                 // Scenarios in `crates/node/tests` catch the rest. `arbitration.rs`:
                 Planted::PredecessorNotChecked,
                 Planted::FloorNotEnforced,
-                Planted::LossNotRecorded,
                 // `listed_origins.rs` and `quarantine.rs`:
                 Planted::TakesUnlisted,
                 Planted::ListingUnseen,

@@ -10,9 +10,11 @@ use crate::group::channel_order::{Acceptance, AcceptedWrites};
 use crate::group::leader_reads::Reads;
 use crate::group::membership::Leaving;
 use crate::group::proposal::{GrowthRejection, Proposal, push_entry, weight};
+use crate::group::tentative_window::TentativeWindow;
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
 use crate::small_map::SmallMap;
+use crate::state_machine::arbitration::Verdict;
 use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
 use proto::batch::{BatchId, BatchPart};
@@ -68,6 +70,7 @@ pub struct LeaderState {
     accepted: AcceptedWrites,
     /// For each origin the newest tentative write that waits, or was proposed in this leadership.
     submitted: Dots,
+    window: TentativeWindow,
     /// The newest timestamp that was proposed in this leadership.
     proposed: Timestamp,
     /// The newest `Expire`, until it is applied.
@@ -103,6 +106,7 @@ impl LeaderState {
     pub fn begin_leadership(&mut self) {
         self.accepted = AcceptedWrites::default();
         self.submitted = Dots::NONE;
+        self.window = TentativeWindow::default();
         self.proposed = Timestamp::ZERO;
         self.behind_since = None;
         self.expiring = Expiring::Not;
@@ -177,7 +181,7 @@ impl LeaderState {
         let newest = |origin: Origin| self.newest_tentative(origin, marks);
         let is_next = operation.predecessor == newest(dot.origin) && dot.number > operation.predecessor;
         let follows = operation.held.iter().all(|held| newest(held.origin) >= held.number);
-        is_next && follows && self.proposal_bytes < MAX_UNCOMMITTED_BYTES_PER_GROUP
+        is_next && follows && self.window.has_room() && self.proposal_bytes < MAX_UNCOMMITTED_BYTES_PER_GROUP
     }
 
     /// Queues a tentative write if it may be next. Otherwise a holder proposes it again.
@@ -186,6 +190,7 @@ impl LeaderState {
             return reached(Mark::SubmittedOutOfOrder);
         }
         self.submitted.add(operation.dot);
+        self.window.queued();
         self.has_seen_lifetime |= operation.details.is_some();
         self.push(Proposal::Tentative(operation));
     }
@@ -204,6 +209,23 @@ impl LeaderState {
     /// again.
     pub fn forget_submitted(&mut self) {
         self.submitted = Dots::NONE;
+    }
+
+    /// Handles the verdict on a tentative write.
+    pub(super) fn tentative_applied(&mut self, verdict: Verdict) {
+        let is_rejected = matches!(verdict, Verdict::TooEarly | Verdict::LacksCopy);
+        self.window.ended(!is_rejected);
+        if is_rejected {
+            self.forget_submitted();
+        }
+        if verdict == Verdict::LacksCopy {
+            self.window.rejected();
+        }
+    }
+
+    /// Whether tentative writes may be waiting until earlier ones are applied.
+    pub(crate) fn paces_tentative(&self) -> bool {
+        self.window.is_limited()
     }
 
     /// Proposes a gc floor that every origin has promised.
@@ -427,6 +449,7 @@ impl LeaderState {
                     reached(Mark::WriteRefusedForMemory);
                     *refused = Some(GrowthRejection::ForMemory);
                 }
+                (Admission::Discard, Proposal::Tentative(_)) => self.window.ended(false),
                 (_, Proposal::BatchPart(_)) => self.queued_part = None,
                 (_, Proposal::Evict(_)) => self.queued_evictions -= 1,
                 _ => {}

@@ -36,6 +36,7 @@ pub(crate) mod reading;
 mod script_costs;
 mod script_server_commands;
 pub(crate) mod scripts;
+mod tentative_window;
 mod transfer_backoff;
 pub(crate) mod two_phase;
 mod work_limit;

@@ -1,7 +1,6 @@
 //! Sends the results of applied entries to the coordinators that wait for them.
 
 use super::{Group, GroupContext, reading};
-use crate::state_machine::arbitration::Verdict;
 use crate::state_machine::{Applied, StateMachine};
 use proto::ids::NodeId;
 use proto::outcome::{Certificate, Lookups, Outcome};
@@ -53,9 +52,7 @@ impl Group {
                 ctx.outbox.answer(position.coordinator, message);
             }
             Applied::Batch(progress) => self.batch_progressed(progress, ctx),
-            Applied::Tentative { verdict: Verdict::TooEarly | Verdict::LacksCopy, .. } => {
-                self.leader_state.forget_submitted()
-            }
+            Applied::Tentative { verdict, .. } => self.leader_state.tentative_applied(verdict),
             _ => {}
         }
     }

@@ -62,10 +62,14 @@ impl ShardMachine {
 
     /// Applies a `LogEntry::Quota`.
     pub(super) fn set_quota(&mut self, quota: Quota, seed: u64, at: Timestamp) {
-        if self.quota.replace(AppliedQuota { quota, since: at }).is_none() {
-            self.state.record_births();
-            self.filters = OriginFilters::new(seed);
-            self.follow_origins();
+        match self.quota.replace(AppliedQuota { quota, since: at }) {
+            None => {
+                self.state.record_births();
+                self.filters = OriginFilters::new(seed);
+                self.follow_origins();
+            }
+            Some(old) if old.quota.filter_bytes < quota.filter_bytes => self.filters.start_over(),
+            Some(_) => {}
         }
         self.dedup.ids.set_quota(quota, seed, at);
     }
@@ -110,7 +114,7 @@ impl ShardMachine {
     pub(super) fn keep_departed_ids(&mut self) {
         while let Some((id, at)) = self.dedup.ids.take_departed() {
             if !self.arbitration.planted.is(Planted::IdForgotten) {
-                self.filters.forget_id(&id, at);
+                self.filters.forget_id(&id, at, self.state.last());
             }
         }
     }

@@ -3,7 +3,7 @@
 //! An origin promises that none of its unresolved or future writes has seen less than a certain
 //! time. Whatever happened up to then cannot conflict with its writes. Later histories and request
 //! IDs that no longer fit in the quota enter its filters. So an absent origin costs only hashes,
-//! and its writes lose only on keys that others wrote, apart from false matches.
+//! and its writes lose only on what others wrote, apart from false matches.
 //!
 //! All hints share one promise, which covers only request IDs.
 //!
@@ -17,11 +17,39 @@ use proto::limits::IDEMPOTENT_REPLY_RETENTION_MS;
 use proto::log_entry::ClientRequestId;
 use proto::tentative::{Operation, Origin};
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// What a hash says about a key.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Trace<'a> {
+    /// It had a write that counts for all its elements.
+    Whole,
+    /// It had some other write.
+    Part,
+    /// This element had a strong write.
+    StrongElement(&'a [u8]),
+    /// This element had a tentative write.
+    WeakElement(&'a [u8]),
+    /// It got an expiry.
+    Timed,
+}
+
+impl Trace<'_> {
+    fn name(self, key: &[u8], seed: u64) -> Name<'_> {
+        let (kind, number) = match self {
+            Trace::Whole | Trace::Timed => (0, 0),
+            Trace::Part => (1, 0),
+            Trace::StrongElement(name) => (2, xxh3_64_with_seed(name, seed)),
+            Trace::WeakElement(name) => (3, xxh3_64_with_seed(name, seed)),
+        };
+        Name { bytes: key, number, kind }
+    }
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Row {
     promise: Timestamp,
-    /// The keys that others wrote.
+    /// The keys and elements that others wrote.
     written: Filter,
     /// The keys that got an expiry.
     timed: Filter,
@@ -118,35 +146,43 @@ impl OriginFilters {
         self.hints.ids.shift(|time| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms)));
     }
 
-    /// Records a key whose history is dropped. `written` returns the time of the latest write by
-    /// others than an origin, and `timed` is when the key last got an expiry.
-    pub(super) fn forget_key(&mut self, key: &[u8], written: impl Fn(Origin) -> Timestamp, timed: Timestamp) {
+    /// Records a part of a history that is dropped. `at` returns its time, as far as it matters to
+    /// an origin.
+    pub(super) fn forget(&mut self, key: &[u8], trace: Trace<'_>, at: &dyn Fn(Origin) -> Timestamp) {
         for (origin, row) in &mut self.origins {
-            for (filter, at) in [(&mut row.written, written(*origin)), (&mut row.timed, timed)] {
-                if at > row.promise {
-                    let before = filter.bytes();
-                    filter.insert(self.seed, Name::new(key, 0), at);
-                    self.bytes = self.bytes + filter.bytes() - before;
-                }
+            let at = at(*origin);
+            if at > row.promise {
+                let filter = if matches!(trace, Trace::Timed) { &mut row.timed } else { &mut row.written };
+                let before = filter.bytes();
+                filter.insert(self.seed, trace.name(key, self.seed), at);
+                self.bytes = self.bytes + filter.bytes() - before;
             }
         }
     }
 
-    /// Records a request ID that has left the dedup table. It was used at or before `at`.
-    pub(super) fn forget_id(&mut self, id: &ClientRequestId, at: Timestamp) {
-        let (seed, mut bytes) = (self.seed, self.bytes);
-        for row in self.rows_mut().filter(|row| at > row.promise) {
+    /// Records a request ID that leaves the dedup table `now`. It was used at or before `used_by`.
+    pub(super) fn forget_id(&mut self, id: &ClientRequestId, used_by: Timestamp, now: Timestamp) {
+        // A replica's promise for hints does not reach back, although it may lose the replica.
+        let of_origins = self.origins.iter_mut().map(|(_, row)| (row, used_by));
+        for (row, at) in of_origins.chain([(&mut self.hints, now)]).filter(|(row, at)| *at > row.promise) {
             let before = row.ids.bytes();
-            row.ids.insert(seed, Name::new(&id.client, id.number), at);
-            bytes = bytes + row.ids.bytes() - before;
+            row.ids.insert(self.seed, Name::new(&id.client, id.number), at);
+            self.bytes = self.bytes + row.ids.bytes() - before;
         }
-        self.bytes = bytes;
     }
 
-    /// Whether a dropped history of this key may have had a write by another origin, or a strong
-    /// one, after `seen`.
-    pub(super) fn may_be_written(&self, origin: Origin, key: &[u8], seen: Timestamp) -> bool {
-        self.row(origin).is_none_or(|row| seen < row.promise || row.written.matches(Name::new(key, 0), seen))
+    /// Whether a dropped history of this key may have had such a write after `seen`, which this
+    /// origin did not make.
+    pub(super) fn may_be_written(
+        &self,
+        origin: Origin,
+        key: &[u8],
+        traces: &[Trace<'_>],
+        seen: Timestamp,
+    ) -> bool {
+        let has =
+            |row: &Row| traces.iter().any(|trace| row.written.matches(trace.name(key, self.seed), seen));
+        self.row(origin).is_none_or(|row| seen < row.promise || has(row))
     }
 
     /// Whether a dropped history of this key may say that it got an expiry after `seen`.
@@ -168,6 +204,11 @@ impl OriginFilters {
     /// About how much memory the filters occupy.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Call this when the quota has grown, so that new hashes keep all their bits.
+    pub(super) fn start_over(&mut self) {
+        self.rows_mut().flat_map(Row::filters_mut).for_each(Filter::start_over);
     }
 
     /// The size of what `shrink` would shrink, or 0.

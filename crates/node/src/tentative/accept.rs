@@ -137,7 +137,10 @@ impl Tentative {
                 let drafts = match action {
                     WeakAction::Command(write) if ctx.routing.protocol() < Versions::LIFETIMES => {
                         let writes = write.clone().into_tentative(ctx.now.wall_ms).unwrap_or_default();
-                        writes.into_iter().map(|write| Draft { write, details: Default::default() }).collect()
+                        writes
+                            .into_iter()
+                            .map(|write| Draft { write, details: Default::default(), extra_bytes: 0 })
+                            .collect()
                     }
                     _ => action.key().map(Draft::of_repeat).into_iter().collect(),
                 };
@@ -210,6 +213,11 @@ impl Tentative {
             if let (Some(session), Some(draft)) = (&mut session, &estimate.draft) {
                 session.see(hidden_strong_time(machine, draft));
             }
+            if let Some(draft) = estimate.draft.as_ref().filter(|draft| draft.extra_bytes > 0)
+                && ctx.memory.rejects_weak_write(Some(draft.extra_bytes as u64))
+            {
+                return Err(Failure::out_of_memory().into());
+            }
             version = version.max(estimate.version);
             replies.push(estimate.reply);
             drafts.extend(estimate.draft);
@@ -260,6 +268,7 @@ impl Tentative {
             });
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
+            shard.holdings.reserve(dot, draft.extra_bytes);
             self.own.took(dot.number);
             if !self.layout.is_alone() {
                 self.shared.unreleased.push_back((at, dot.number));

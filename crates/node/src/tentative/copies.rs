@@ -16,7 +16,7 @@ use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::arbitration::needs_copy;
+use crate::state_machine::arbitration::{Forecast, forecast};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::lifetime::{Supplied, ValueCopy};
@@ -71,18 +71,21 @@ pub(super) struct Proposer<'a> {
 }
 
 impl Proposer<'_> {
-    /// Whether the log will probably need a copy. It will not if an earlier write brings the value
+    /// Whether the log will probably need a copy. It will not if the write before brings the value
     /// back.
     fn foresees_need(&self, operation: &Operation) -> bool {
-        let Some(key) = single_key(&operation.write) else { return false };
+        let (Some(key), Some(lifetime)) = (single_key(&operation.write), operation.lifetime()) else {
+            return false;
+        };
         let Dot { origin, number } = operation.dot;
-        let earlier = self
-            .holdings
-            .of_origin(key, origin, self.machine.arbitration.mark(origin), number - 1)
-            .next_back();
-        let lifetime = earlier.and_then(|held| self.holdings.lifetime_of(&held.operation));
-        lifetime.is_none_or(|it| it.is_over_at(self.at.wall_ms()))
-            && needs_copy(self.machine, self.at, operation)
+        let has_effect = |earlier: &Operation| {
+            let forecast = |lifetime| forecast(self.machine, self.at, earlier, lifetime);
+            self.holdings.lifetime_of(earlier).is_some_and(|it| forecast(it) != Forecast::NoEffect)
+        };
+        let mut earlier =
+            self.holdings.of_origin(key, origin, self.machine.arbitration.mark(origin), number - 1);
+        forecast(self.machine, self.at, operation, lifetime) == Forecast::NeedsCopy
+            && !earlier.next_back().is_some_and(|held| has_effect(&held.operation))
     }
 }
 

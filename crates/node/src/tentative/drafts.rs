@@ -9,23 +9,29 @@
 //! * A transaction becomes one tentative write, without its reads and without the writes that
 //!   failed.
 
-use crate::state_machine::arbitration::is_there;
+use crate::state_machine::arbitration::{REPLY_IS_VALUE, is_there};
 use crate::state_machine::types::work;
 use crate::state_machine::{apply, query};
 use bytes::Bytes;
 use proto::lifetime::{Details, Found, Lifetime};
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
 use proto::ops::{
-    HashWrite, KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, WeakSemantics, Write,
+    HashWrite, KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, StringWrite, WeakSemantics,
+    Write,
 };
 use proto::reply::Reply;
 use storage::state::{Item, ShardState};
+
+/// With a request ID, the replies are logged too, and all must fit in a peer's frame.
+const MAX_TRANSACTION_BYTES: usize = MAX_COLLECTION_REPLY_BYTES;
 
 /// The writes of one key, as the origin will log them.
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) write: Write,
     pub(super) details: Details,
+    /// By how much the value grows beyond the size of the writes, as for SETBIT.
+    pub(super) extra_bytes: usize,
 }
 
 /// A trial in progress.
@@ -38,6 +44,9 @@ pub(super) struct Trial<'a> {
     removes: bool,
     /// Whether the logged writes produce another reply than the command.
     is_rewritten: bool,
+    /// Whether the reply is the key's string, which the writes leave as it is.
+    returns_value: bool,
+    bytes_before: u64,
 }
 
 impl<'a> Trial<'a> {
@@ -47,26 +56,44 @@ impl<'a> Trial<'a> {
             .get(key)
             .map(|item| Found { born_ms: item.past.born_ms(), expires_at_ms: item.expires_at_ms() });
         let until_ms = found.and_then(|found| found.expires_at_ms);
-        Trial { key, state, found, writes: Vec::new(), until_ms, removes: false, is_rewritten: false }
+        Trial {
+            key,
+            bytes_before: state.bytes(),
+            returns_value: false,
+            state,
+            found,
+            writes: Vec::new(),
+            until_ms,
+            removes: false,
+            is_rewritten: false,
+        }
     }
 
-    /// Tries the commands of a transaction, and returns its reply.
+    /// Tries the commands of a transaction, and returns its reply. That is an error if the whole
+    /// transaction exceeds a limit.
     pub(super) fn transaction(&mut self, steps: Vec<Step>) -> Reply {
-        let mut bytes = 0;
-        self.is_rewritten = true;
-        let reply_to = |step| {
+        if let Some(error) = work::rejection(work::of_steps(&self.state, &steps)) {
+            return error;
+        }
+        let (mut replies, mut reply_bytes, mut write_bytes) = (Vec::with_capacity(steps.len()), 0, 0);
+        for step in steps {
+            let logged = self.writes.len();
             let reply = match step {
                 Step::Write(write) => self.write(write),
-                Step::Read(_) if bytes >= MAX_COLLECTION_REPLY_BYTES => Reply::error(format!(
-                    "ERR the replies of this transaction already exceed {MAX_COLLECTION_REPLY_BYTES} bytes; send this read separately"
-                )),
                 Step::Read(read) => self.read(&read),
                 Step::Publish(_) => Reply::Int(0),
             };
-            bytes += reply.weight_bytes();
-            reply
-        };
-        Reply::Array(steps.into_iter().map(reply_to).collect())
+            reply_bytes += reply.weight_bytes();
+            write_bytes += self.writes.get(logged).map_or(0, Write::weight_bytes);
+            if reply_bytes + write_bytes > MAX_TRANSACTION_BYTES {
+                return Reply::error(format!(
+                    "ERR at a weak level, the writes and replies of a transaction may not exceed {MAX_TRANSACTION_BYTES} bytes; nothing was applied: split it, or use linearizable or sequential"
+                ));
+            }
+            replies.push(reply);
+        }
+        (self.is_rewritten, self.returns_value) = (true, false);
+        Reply::Array(replies)
     }
 
     fn read(&self, read: &Read) -> Reply {
@@ -100,6 +127,7 @@ impl<'a> Trial<'a> {
         };
         let is_in_past = own_expiry.is_some_and(|at_ms| at_ms <= at.wall_ms());
         self.is_rewritten |= sets_expiry;
+        self.returns_value = after.is_some() && matches!(write, Write::String(StringWrite::GetEx { .. }));
         let logged = match after {
             None if is_in_past || sets_expiry && before.is_some() || is_set(&write) => {
                 self.is_rewritten = true;
@@ -156,23 +184,28 @@ impl<'a> Trial<'a> {
     /// receives.
     pub(super) fn finish(mut self, reply: Option<&Reply>) -> Option<Draft> {
         let found = self.found.filter(|_| !self.writes.iter().any(Write::replaces_value));
+        let growth_bytes = self.state.bytes().saturating_sub(self.bytes_before) as usize;
+        let extra_bytes = growth_bytes.saturating_sub(self.writes.iter().map(Write::weight_bytes).sum());
+        let reply = reply
+            .filter(|_| self.is_rewritten)
+            .map(|it| if self.returns_value { REPLY_IS_VALUE } else { it.clone() });
         let write = self.writes.drain(..self.writes.len().min(1)).next()?;
         let details = Details {
             lifetime: Lifetime { until_ms: self.until_ms, renewed_by: None },
             found,
             removes: self.removes,
             later_writes: if self.writes.is_empty() { Vec::new() } else { self.writes },
-            reply: reply.filter(|_| self.is_rewritten).cloned(),
+            reply,
             ..Details::default()
         };
-        Some(Draft { write, details })
+        Some(Draft { write, details, extra_bytes })
     }
 }
 
 impl Draft {
     /// The draft of a SET without options, which needs no trial.
     pub(super) fn of_plain_set(write: Write) -> Draft {
-        Draft { write, details: Details { removes: true, ..Details::default() } }
+        Draft { write, details: Details { removes: true, ..Details::default() }, extra_bytes: 0 }
     }
 
     /// A write without effect, for a retry whose copies must be counted.
@@ -180,6 +213,7 @@ impl Draft {
         Draft {
             write: Write::expiry(key.clone(), None),
             details: Details { is_repeat: true, ..Details::default() },
+            extra_bytes: 0,
         }
     }
 }

@@ -265,6 +265,7 @@ impl Tentative {
             };
             at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));
             hinted.holdings.insert(operation.into(), at, ctx.now.mono, false);
+            hinted.holdings.reserve(dot, draft.extra_bytes);
             self.pending.push_back((at, Pending::Hint(id, dot)));
             last = Some(dot);
         }

@@ -353,6 +353,9 @@ impl Tentative {
             holdings.holds(*origin)
         });
         peers.into_iter().for_each(|peer| self.report_missing(ctx, peer, id));
+        if ctx.groups.led(id).is_some_and(|(_, leader_state)| leader_state.paces_tentative()) {
+            self.propose_held(ctx, id);
+        }
     }
 
     /// The planted bug: coverage is sent apart from the writes.

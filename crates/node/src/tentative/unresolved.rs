@@ -20,7 +20,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, NodeId};
 use proto::lifetime::Lifetime;
-use proto::ops::single_key;
+use proto::ops::{BitmapWrite, Write, single_key};
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
@@ -43,6 +43,9 @@ pub struct UnresolvedWrite {
     pub since: Mono,
     /// Whether it is durable here.
     pub is_durable: bool,
+    /// The memory that its value will need beyond the size of the write. Only its origin counts
+    /// that.
+    reserved_bytes: u32,
 }
 
 /// The writes of one origin.
@@ -75,6 +78,7 @@ pub struct Unresolved {
     count: usize,
     /// How many of them found a value that expires, or renew one.
     expiring: usize,
+    reserved_bytes: usize,
     bytes: usize,
     /// For each other replica the number up to which it holds this origin's writes durably.
     acknowledged: SmallMap<NodeId, u64>,
@@ -106,7 +110,7 @@ impl Unresolved {
 
     /// About how much memory they occupy.
     pub fn memory_bytes(&self) -> usize {
-        self.bytes + OVERHEAD_BYTES * self.count + self.renewals.bytes()
+        self.bytes + self.reserved_bytes + OVERHEAD_BYTES * self.count + self.renewals.bytes()
     }
 
     /// Adds a write.
@@ -125,7 +129,19 @@ impl Unresolved {
         *origin_writes.seen.entry(operation.seen).or_default() += 1;
         origin_writes
             .operations
-            .insert(dot.number, UnresolvedWrite { operation, at, since: now, is_durable });
+            .insert(dot.number, UnresolvedWrite { operation, at, since: now, is_durable, reserved_bytes: 0 });
+    }
+
+    /// Counts more memory for a write until it is resolved.
+    pub(super) fn reserve(&mut self, dot: Dot, bytes: usize) {
+        if bytes > 0
+            && let Some(held) =
+                self.by_origin.get_mut(&dot.origin).and_then(|it| it.operations.get_mut(&dot.number))
+        {
+            let more = u32::try_from(bytes).unwrap_or(u32::MAX).min(u32::MAX - held.reserved_bytes);
+            held.reserved_bytes += more;
+            self.reserved_bytes += more as usize;
+        }
     }
 
     /// Restores a write from the journal at startup, for a state with these `marks`.
@@ -144,15 +160,25 @@ impl Unresolved {
 
     /// Call this after the last `recover`. The journal does not have the writes in order.
     pub(super) fn finish_recovery(&mut self) {
-        let mut renewals = Vec::new();
+        let (mut renewals, mut bitmaps, mut growths) = (Vec::new(), BTreeMap::new(), Vec::new());
         for writes in self.by_origin.values_mut() {
             writes.unbroken = (0, 0);
             for (number, held) in &writes.operations {
                 let ((from, to), predecessor) = (writes.unbroken, held.operation.predecessor);
                 writes.unbroken = (if to == predecessor { from } else { predecessor }, *number);
+                for write in held.operation.writes() {
+                    if let Write::Bitmap(BitmapWrite::Set { key, offset, .. }) = write {
+                        let len: &mut u64 = bitmaps.entry(key.clone()).or_default();
+                        let before = std::mem::replace(len, (offset / 8).max(*len));
+                        growths.extend(
+                            (*len > before).then_some((held.operation.dot, (*len - before) as usize)),
+                        );
+                    }
+                }
                 renewals.extend(held.operation.is_renewal().then(|| held.operation.stamp()));
             }
         }
+        growths.into_iter().for_each(|(dot, bytes)| self.reserve(dot, bytes));
         renewals.sort_unstable();
         renewals.into_iter().for_each(|(_, dot)| self.renew(dot));
     }
@@ -512,6 +538,7 @@ impl Unresolved {
                 }
                 self.count -= 1;
                 self.bytes -= weight(&held.operation);
+                self.reserved_bytes -= held.reserved_bytes as usize;
                 self.expiring -= usize::from(is_expiring(&held.operation));
                 if let Some(key) = single_key(&held.operation.write) {
                     self.by_key.remove(&(xxh3_64(key), dot));
@@ -588,7 +615,7 @@ impl Unresolved {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::ops::{StringWrite, Write};
+    use proto::ops::StringWrite;
 
     fn origin(node: u64) -> Origin {
         Origin::first_of(NodeId(node))

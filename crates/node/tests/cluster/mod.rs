@@ -20,6 +20,7 @@ use node::io::{Input, Output};
 use node::planted::Planted;
 use proto::changed_keys::Change;
 use proto::command::Request;
+use proto::conflict_record::ConflictRecord;
 use proto::error::ErrorKind;
 use proto::frame::Frame;
 use proto::ids::{ClusterId, ConnectionId, Incarnation, NodeId, RequestId};
@@ -97,6 +98,8 @@ pub(crate) struct Cluster {
     pub(crate) inputs: VecDeque<(usize, Input)>,
     pub(crate) answers: BTreeMap<(usize, u64), Outcome>,
     pub(crate) next_request: u64,
+    /// What the nodes have recorded for their conflict files.
+    pub(crate) conflicts: Vec<(usize, ConflictRecord)>,
     /// Messages to subscribers: the node, the connection, and the message.
     pub(crate) pushed: Vec<(usize, u64, Reply)>,
     /// The key changes reported to nodes that follow them.
@@ -197,6 +200,7 @@ impl Cluster {
             answers: BTreeMap::new(),
             next_request: 1,
             pushed: Vec::new(),
+            conflicts: Vec::new(),
             changed: Vec::new(),
             achieved: Achieved::default(),
             achieved_by: BTreeMap::new(),
@@ -357,6 +361,9 @@ impl Cluster {
                         panic!("node {} failed: {message}", at + 1)
                     }
                     Output::Admin { .. } => {}
+                    Output::Conflicts { records } => {
+                        self.conflicts.extend(records.into_iter().map(|it| (at, it)))
+                    }
                     Output::StartAgain { .. } => again.push(at),
                     Output::Event(event @ (Event::ClockChecked { .. } | Event::ClocksDisputed { .. })) => {
                         self.clock_events.push((at, event));
@@ -368,7 +375,6 @@ impl Cluster {
                         self.changed.extend(changes.into_iter().map(|change| (at, change)));
                     }
                     Output::Event(_)
-                    | Output::Conflicts { .. }
                     | Output::MembersChanged
                     | Output::WorkerBatch { .. }
                     | Output::Stopped => {}

@@ -4,6 +4,7 @@ use super::only_without;
 use crate::cluster::lines::transaction;
 use crate::cluster::{Cluster, text};
 use node::planted::Planted;
+use proto::conflict_record::Loss;
 use proto::error::ErrorKind;
 use proto::level::Level;
 use proto::outcome::Outcome;
@@ -336,4 +337,86 @@ fn writes_go_ahead_without_a_copy_if_their_origin_has_died() {
         it.cores.iter().flatten().all(|core| core.held_operations() == 0)
     });
     assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(5));
+}
+
+#[test]
+fn whatever_has_no_effect_is_recorded() {
+    story(Planted::LossNotRecorded, |cluster| {
+        renew_cart_offline(cluster);
+        weak_transaction(cluster, AWAY, &["INCR hits", "PEXPIRE hits 10 NX"]);
+        cluster.pass(100);
+        weak_transaction(cluster, HOME, &["INCR hits", "PEXPIRE hits 60000 NX"]);
+        cluster.call(HOME, "DEL cart");
+        heal(cluster);
+        let count = |node, is_kind: fn(&Loss) -> bool| {
+            cluster.conflicts.iter().filter(|(at, record)| *at == node && is_kind(&record.loss)).count()
+        };
+        let of = |node| {
+            let superseded = count(node, |loss| matches!(loss, Loss::Superseded(..)));
+            (
+                superseded,
+                count(node, Loss::is_routine),
+                count(node, |loss| matches!(loss, Loss::NotRestored(_))),
+            )
+        };
+        [of(HOME), of(AWAY)] == [(11, 1, 0), (11, 1, 1)]
+    });
+}
+
+#[test]
+fn after_compaction_the_fields_and_scores_of_two_origins_still_merge() {
+    let cluster = &mut Cluster::with_memory(3, 1, Some(LIMIT_BYTES)).upgraded();
+    cut_off(cluster);
+    for (at, score) in [(AWAY, 9), (HOME, 5)] {
+        pipeline(cluster, at, (0..100).map(|field| format!("HSET@eventual cart {at}:{field} 1")));
+        cluster.call(at, &format!("HSET@eventual cart both {at}"));
+        cluster.call(at, &format!("ZADD@eventual board GT {score} best"));
+    }
+    assert!(delete_many(cluster));
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(201));
+    assert_eq!(conflicts(cluster, "cart"), [r#"HSET "both" "2": floor"#]);
+    assert_eq!(cluster.call(HOME, "ZCOUNT board 9 9"), Reply::Int(1));
+}
+
+#[test]
+fn a_bit_counts_toward_the_memory_limit_with_its_offset() {
+    let cluster = &mut Cluster::with_memory(3, 1, Some(LIMIT_BYTES)).upgraded();
+    cut_off(cluster);
+    let outcomes =
+        pipeline(cluster, AWAY, (0..20).map(|key| format!("SETBIT@eventual days:{key} 1200000 1")));
+    assert_eq!(outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Done { .. })).count(), 4);
+}
+
+#[test]
+fn a_retry_of_getex_gets_the_value() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "SET session v");
+    for at in [HOME, AWAY] {
+        assert_eq!(cluster.call(at, "WITH session eventual ID c:1 DO GETEX session EX 60"), text("v"));
+        cluster.pass(100);
+    }
+}
+
+#[test]
+fn superseded_writes_before_those_that_need_a_copy_cause_no_repeated_proposals() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    let each = |line: &'static str| (0..100).map(move |key| line.replace('#', &key.to_string()));
+    pipeline(cluster, HOME, each("HSET cart:# old 1").chain(each("EXPIRE cart:# 600")));
+    cut_off(cluster);
+    pipeline(cluster, AWAY, each("HSET@eventual cart:# lost 1"));
+    pipeline(cluster, HOME, each("DEL@eventual cart:#"));
+    pipeline(cluster, AWAY, each("HSET@eventual cart:# new 1"));
+    let (entries, sum) = (Rc::new(Cell::new(0)), |message: &Message| match message {
+        Message::Consensus { message, .. } => message.entries.iter().map(|entry| entry.data.len()).sum(),
+        _ => 0,
+    });
+    let counted = entries.clone();
+    cluster.lost = Some(Box::new(move |message| {
+        counted.set(counted.get() + sum(message));
+        false
+    }));
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "HLEN cart:99"), Reply::Int(1));
+    assert!(entries.get() < 300_000, "the log has sent {} bytes", entries.get());
 }

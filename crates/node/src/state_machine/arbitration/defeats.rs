@@ -12,7 +12,7 @@ use super::marks::{KeyHistory, Winner};
 use super::rules::Context;
 use crate::marks::Mark;
 use crate::planted::Planted;
-use crate::state_machine::origin_filters::OriginFilters;
+use crate::state_machine::origin_filters::{OriginFilters, Trace};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ops::{WeakSemantics, Write};
@@ -33,16 +33,12 @@ pub(super) struct Known {
     pub(super) is_partial: bool,
     /// No write of the key that was compacted is later than this.
     pub(super) forgotten: Timestamp,
-    /// Whether a compacted write that the origin had not seen may be among them.
-    pub(super) is_in_filter: bool,
+    /// Whether the filters must be read for this write.
+    pub(super) reads_filters: bool,
 }
 
 impl Known {
-    pub(super) fn of(
-        (state, arbitration, filters): (&ShardState, &Arbitration, &OriginFilters),
-        operation: &Operation,
-        key: &[u8],
-    ) -> Known {
+    pub(super) fn of(state: &ShardState, arbitration: &Arbitration, key: &[u8]) -> Known {
         let (implied, mut deleted);
         deleted = Timestamp::ZERO;
         let history = match arbitration.keys.get(key) {
@@ -56,8 +52,14 @@ impl Known {
             }
         };
         let (is_partial, forgotten) = (history.later.is_partial, history.later.forgotten);
-        let is_in_filter = is_partial && arbitration.is_in_filter(filters, operation, key, operation.seen);
-        Known { strong: history.strong, winner: history.winner, deleted, is_partial, forgotten, is_in_filter }
+        Known {
+            strong: history.strong,
+            winner: history.winner,
+            deleted,
+            is_partial,
+            forgotten,
+            reads_filters: is_partial,
+        }
     }
 }
 
@@ -88,7 +90,8 @@ impl Contest<'_> {
         self.operation.dot.origin.is_hints()
     }
 
-    /// Why an assignment loses to something that the shard no longer has a history of.
+    /// Why an assignment loses to a write of the whole key that the shard no longer has a history
+    /// of.
     pub(super) fn unrecorded(&self) -> Option<SupersedeReason> {
         let (gc_floor, known) = (self.arbitration.gc_floor, &self.known);
         let of_database = || self.unseen(self.arbitration.flush_of_database(self.key));
@@ -105,11 +108,23 @@ impl Contest<'_> {
         }
         let is_below =
             self.operation.seen < gc_floor && !self.arbitration.planted.is(Planted::FloorNotEnforced);
-        is_below.then_some(SupersedeReason::Floor(gc_floor)).or_else(|| self.compacted()).or_else(of_database)
+        is_below
+            .then_some(SupersedeReason::Floor(gc_floor))
+            .or_else(|| self.compacted(&[Trace::Whole]))
+            .or_else(of_database)
     }
 
-    fn compacted(&self) -> Option<SupersedeReason> {
-        self.known.is_in_filter.then(|| {
+    /// Whether a compacted history of the key may have had such a write of others after `seen`.
+    pub(super) fn is_in_filter(&self, traces: &[Trace<'_>], seen: Timestamp) -> bool {
+        self.known.reads_filters
+            && seen < self.arbitration.compacted
+            && !self.arbitration.planted.is(Planted::FilterNotRead)
+            && self.filters.may_be_written(self.operation.dot.origin, self.key, traces, seen)
+    }
+
+    /// Why a write loses to such a compacted write. Hints have no filters.
+    fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
+        (!self.is_hint() && self.is_in_filter(traces, self.operation.seen)).then(|| {
             self.place.reached(Mark::FilterSupersedes);
             SupersedeReason::Floor(self.arbitration.horizon())
         })
@@ -138,7 +153,9 @@ impl Contest<'_> {
 
     /// Why a write of the whole key loses to a strong write.
     pub(super) fn strong_wins(&self) -> Option<SupersedeReason> {
-        self.unrecorded().or_else(|| self.unseen(self.known.strong))
+        self.unrecorded()
+            .or_else(|| self.compacted(&[Trace::Part]))
+            .or_else(|| self.unseen(self.known.strong))
     }
 
     /// Why an assignment of the whole key loses.
@@ -148,6 +165,12 @@ impl Contest<'_> {
 
     /// Why a write of an element loses. Unless it `yields_to_newer`, only a strong write can win.
     pub(super) fn element_loses(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
+        let traces = [Trace::StrongElement(name), Trace::WeakElement(name)];
+        self.recorded_rival(name, yields_to_newer)
+            .or_else(|| self.compacted(&traces[..1 + usize::from(yields_to_newer)]))
+    }
+
+    fn recorded_rival(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
         let Some(history) = self.history() else { return self.unseen(self.known.strong) };
         let newer = |winner| self.newer(winner).filter(|_| yields_to_newer);
         if self.is_hint() {
@@ -167,18 +190,23 @@ impl Contest<'_> {
         if !is_there(self.state, self.key, name) || self.arbitration.planted.is(Planted::RemovalTakesUnseen) {
             return None;
         }
+        let compacted =
+            || self.compacted(&[Trace::Whole, Trace::StrongElement(name), Trace::WeakElement(name)]);
         let Some(element) = self.history().and_then(|history| history.elements.get(name)) else {
             // No record remains of the write that added the member.
             let horizon = self.arbitration.horizon();
             let forgotten = || match self.is_hint() {
                 true => (horizon > Timestamp::ZERO).then_some(SupersedeReason::Floor(horizon)),
-                false => self.unrecorded(),
+                false => self.unrecorded().or_else(compacted),
             };
             return self.unseen(self.history().map_or(self.known.strong, |it| it.whole)).or_else(forgotten);
         };
         let unobserved = element.adds.iter().find(|(dot, at)| !has_observed(self.operation, *dot, *at));
         let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
-        self.unseen(element.strong).or(newer).or_else(|| self.compacted())
+        let of_hint = || {
+            (self.is_hint() && self.known.forgotten > Timestamp::ZERO).then(|| self.unrecorded()).flatten()
+        };
+        self.unseen(element.strong).or(newer).or_else(compacted).or_else(of_hint)
     }
 
     /// Whether a write would lose now, in whole or in part.

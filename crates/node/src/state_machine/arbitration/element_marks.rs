@@ -54,6 +54,10 @@ impl ElementMarks {
         }
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Bytes, &ElementMark)> {
+        self.marks.iter()
+    }
+
     pub(super) fn clear(&mut self) {
         *self = ElementMarks::default();
     }

@@ -17,7 +17,7 @@ use super::{Arbitration, Verdict};
 use crate::marks::Mark;
 use crate::planted::Planted;
 use crate::state_machine::apply;
-use crate::state_machine::origin_filters::OriginFilters;
+use crate::state_machine::origin_filters::{OriginFilters, Trace};
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::{Lifetime, ValueCopy};
@@ -46,18 +46,29 @@ enum Plan {
     },
 }
 
-/// Whether the log would ask for a copy to resolve this write at this time.
-pub(super) fn wants_copy(
-    scene: (&ShardState, &Arbitration, &OriginFilters),
+/// What the log would do with a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Forecast {
+    NoEffect,
+    NeedsCopy,
+    Other,
+}
+
+/// What the log would do with this write at this time.
+pub(super) fn forecast(
+    (state, arbitration, filters): (&ShardState, &Arbitration, &OriginFilters),
     at: Timestamp,
     operation: &Operation,
-) -> bool {
-    let (Some(key), Some(lifetime)) = (apply::single_key(&operation.write), operation.lifetime()) else {
-        return false;
-    };
-    let ((state, arbitration, filters), known) = (scene, Known::of(scene, operation, key));
+    lifetime: Lifetime,
+) -> Forecast {
+    let Some(key) = apply::single_key(&operation.write) else { return Forecast::NoEffect };
+    let known = Known::of(state, arbitration, key);
     let contest = Contest { state, arbitration, filters, place: Context::Overlay(at), operation, key, known };
-    matches!(contest.plan(lifetime), Plan::Apply { wants_copy: true, .. })
+    match contest.plan(lifetime) {
+        Plan::Expired | Plan::Superseded(_) => Forecast::NoEffect,
+        Plan::Apply { wants_copy: true, .. } => Forecast::NeedsCopy,
+        Plan::Apply { .. } => Forecast::Other,
+    }
 }
 
 /// The writes before a final EXPIRE or PERSIST, and that write.
@@ -165,9 +176,7 @@ impl Contest<'_> {
         let unattributed = self.history().map_or(Timestamp::ZERO, |history| history.unattributed());
         let latest = known.strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(self.key));
         arbitration.planted.is(Planted::CopyOverStrongWrite)
-            || latest.max(unattributed) <= seen
-                && !(known.is_partial
-                    && arbitration.is_in_filter(self.filters, self.operation, self.key, seen))
+            || latest.max(unattributed) <= seen && !self.is_in_filter(&[Trace::Whole, Trace::Part], seen)
     }
 
     fn may_restore(&self, copy: &ValueCopy<Item>) -> bool {
@@ -236,7 +245,7 @@ impl Resolver<'_> {
                 return rejection;
             }
             // All parts were checked together.
-            self.known.is_in_filter = false;
+            self.known.reads_filters = false;
         }
         let mut is_open = copy.is_some() || self.state.get(key).is_some_and(|item| item.past.is_open());
         let (mut sets_expiry, mut is_new) = (copy.is_some(), false);

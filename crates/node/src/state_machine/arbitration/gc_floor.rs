@@ -100,7 +100,7 @@ impl Arbitration {
         let key = self.keys.oldest().expect("only histories use their quota");
         let history = self.keys.get(&key).expect("it was just listed");
         reached(Mark::HistoryCompacted);
-        filters.forget_key(&key, |origin| history.written_by_others(origin), history.later.timed);
+        history.leave_traces(&key, filters);
         self.compacted = self.compacted.max(history.resolved_at);
         state.change_past(&key, |past| past.with_compacted(true));
         self.forget(&key);

@@ -4,6 +4,7 @@
 //! Snapshots store it apart from the rest, whose encoding is that of the earlier releases.
 
 use super::marks::{KeyHistory, Winner};
+use crate::state_machine::origin_filters::{OriginFilters, Trace};
 use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use serde::{Deserialize, Serialize};
@@ -77,8 +78,31 @@ impl KeyHistory {
         }
     }
 
+    /// Records in each origin's filters the writes that it did not make.
+    pub(super) fn leave_traces(&self, key: &[u8], filters: &mut OriginFilters) {
+        let of_other =
+            |dot: Dot, at: Timestamp, origin: Origin| if dot.origin == origin { Timestamp::ZERO } else { at };
+        let won = |winner: Option<Winner>, origin| {
+            winner.map_or(Timestamp::ZERO, |it| of_other(it.dot, it.at, origin))
+        };
+        let whole = |origin| self.whole.max(self.unattributed()).max(won(self.whole_winner, origin));
+        let part = |origin| {
+            Some(self.written_by_others(origin)).filter(|at| *at > whole(origin)).unwrap_or_default()
+        };
+        filters.forget(key, Trace::Whole, &whole);
+        filters.forget(key, Trace::Part, &part);
+        filters.forget(key, Trace::Timed, &|_| self.later.timed);
+        for (name, element) in self.elements.iter() {
+            let added = |origin| element.adds.iter().map(move |(dot, at)| of_other(*dot, *at, origin));
+            filters.forget(key, Trace::StrongElement(name), &|_| element.strong);
+            filters.forget(key, Trace::WeakElement(name), &|origin| {
+                added(origin).fold(won(element.winner, origin), Timestamp::max)
+            });
+        }
+    }
+
     /// The latest write of the key that was strong, or of another origin than this.
-    pub(super) fn written_by_others(&self, origin: Origin) -> Timestamp {
+    fn written_by_others(&self, origin: Origin) -> Timestamp {
         let tentative = self.later.weak.as_ref().map_or(Timestamp::ZERO, |weak| match weak.latest {
             Some((of, at)) if of != origin => at,
             _ => weak.of_others,

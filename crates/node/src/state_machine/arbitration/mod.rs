@@ -27,7 +27,8 @@
 //! Conservative approximations:
 //! * A strong write to an element of a key without a history creates none. For origins that had not
 //!   seen it, it then counts as a write to all fields.
-//! * A compacted write of another origin counts as a strong write of the whole key.
+//! * A compacted write of another origin counts as newer than any other write of its key or
+//!   element.
 //! * A strong write that changed nothing counts if its reply asserted presence or absence
 //!   (`strong`). It does not count if its condition was not met.
 //!
@@ -55,16 +56,15 @@ mod watched;
 pub use conflicts::Conflict;
 pub(crate) use conflicts::format_writes;
 pub(crate) use elements::is_there;
-pub(crate) use expiry_rules::Supply;
+pub(crate) use expiry_rules::{Forecast, Supply};
 pub(crate) use kept_value::KeptValue;
 pub(crate) use key_view::KeyView;
-pub(crate) use resolving::{needs_copy, resolve};
+pub(crate) use resolving::{REPLY_IS_VALUE, forecast, resolve};
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
 
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::origin_filters::OriginFilters;
 use bytes::Bytes;
 use conflicts::Conflicts;
 use later_history::LaterHistory;
@@ -73,7 +73,7 @@ use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
+use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
 use serde::{Deserialize, Serialize};
 use slot_marks::SlotMarks;
 use std::ops::Range;
@@ -187,20 +187,6 @@ impl Arbitration {
     fn flush_of_database(&self, key: &[u8]) -> Timestamp {
         let flush = self.flushed_databases.iter().find(|(database, _)| *database == Database::of(key));
         flush.map_or(Timestamp::ZERO, |(_, at)| *at)
-    }
-
-    /// Whether a compacted history of this key may have a write after `seen` that this write's
-    /// origin did not make.
-    fn is_in_filter(
-        &self,
-        filters: &OriginFilters,
-        operation: &Operation,
-        key: &[u8],
-        seen: Timestamp,
-    ) -> bool {
-        seen < self.compacted
-            && !self.planted.is(Planted::FilterNotRead)
-            && filters.may_be_written(operation.dot.origin, key, seen)
     }
 
     /// What a snapshot needs beside the serialized fields.

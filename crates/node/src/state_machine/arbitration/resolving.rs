@@ -6,7 +6,7 @@
 
 use super::Verdict;
 use super::conflicts::Conflict;
-use super::expiry_rules::{Supply, wants_copy};
+use super::expiry_rules::{self, Forecast, Supply};
 use super::rules::{Context, Resolution, rule};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -15,11 +15,12 @@ use crate::state_machine::dedup::IdState;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::lifetime::Supplied;
+use proto::lifetime::{Lifetime, Supplied};
 use proto::ops::single_key;
 use proto::outcome::{Certificate, Outcome};
+use proto::reply::Reply;
 use proto::tentative::{Dot, Operation, SupersedeReason};
-use storage::state::decode_item;
+use storage::state::{Value, decode_item};
 
 /// What a write's request ID says about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,10 +53,38 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
     }
 }
 
-/// Whether the log would refuse this write at this time, unless its entry has a copy of the value.
-pub(crate) fn needs_copy(shard: &ShardMachine, at: Timestamp, operation: &Operation) -> bool {
-    wants_copy((&shard.state, &shard.arbitration, &shard.filters), at, operation)
-        && attempt_of(shard, operation) == Attempt::First
+/// What the log would do with a write that has this lifetime, if it came next, at this time.
+pub(crate) fn forecast(
+    shard: &ShardMachine,
+    at: Timestamp,
+    operation: &Operation,
+    lifetime: Lifetime,
+) -> Forecast {
+    match attempt_of(shard, operation) {
+        Attempt::Duplicate | Attempt::ProbablyDuplicate => Forecast::NoEffect,
+        _ => expiry_rules::forecast(
+            (&shard.state, &shard.arbitration, &shard.filters),
+            at,
+            operation,
+            lifetime,
+        ),
+    }
+}
+
+/// As the reply for a retry, this stands for the key's string. So the write that GETEX logs need
+/// not contain the value.
+pub(crate) const REPLY_IS_VALUE: Reply = Reply::NilArray;
+
+/// The reply that a write's origin has given for a retry, if it has given one.
+fn given_reply(shard: &ShardMachine, operation: &Operation) -> Option<Reply> {
+    let reply = operation.details.as_ref()?.reply.as_ref()?;
+    if *reply != REPLY_IS_VALUE {
+        return Some(reply.clone());
+    }
+    match &shard.state.get(single_key(&operation.write)?).map(|item| &item.value) {
+        Some(Value::String(content)) => Some(Reply::Bulk(content.to_bytes())),
+        _ => Some(Reply::Nil),
+    }
 }
 
 /// Resolves a tentative write that was committed at this timestamp.
@@ -99,7 +128,7 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
     losses.into_iter().for_each(|loss| record(shard, at, operation, loss));
     if let (Attempt::First, Some(id)) = (attempt, &operation.client) {
         let has_reply = matches!(verdict, Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected));
-        let given = operation.details.as_ref().and_then(|details| details.reply.clone());
+        let given = given_reply(shard, operation);
         let reply = given.filter(|_| verdict == Verdict::Applied).unwrap_or(reply);
         let certificate = Certificate { version, as_of: at, served_by: NodeId::default() };
         if has_reply {

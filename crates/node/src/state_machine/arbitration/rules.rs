@@ -104,7 +104,7 @@ pub(super) fn rule(
     copy: &mut dyn FnMut() -> Supply,
 ) -> Resolution {
     let Some(key) = apply::single_key(&operation.write) else { return Resolution::nothing() };
-    let known = Known::of((state, arbitration, filters), operation, key);
+    let known = Known::of(state, arbitration, key);
     let removes = match &operation.details {
         Some(details) => details.removes,
         None => !operation.write.is_effect(),

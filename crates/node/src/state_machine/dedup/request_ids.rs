@@ -359,8 +359,10 @@ impl RequestIds {
 
     /// Sets the quota at commit timestamp `at`. Only the first `seed` counts.
     pub fn set_quota(&mut self, quota: Quota, seed: u64, at: Timestamp) {
-        if self.quota.replace(quota).is_none() {
-            self.seed = seed;
+        match self.quota.replace(quota) {
+            None => self.seed = seed,
+            Some(old) if old.filter_bytes < quota.filter_bytes => self.filter.start_over(),
+            Some(_) => {}
         }
         self.enforce_quota(at);
     }

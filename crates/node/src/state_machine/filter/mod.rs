@@ -16,6 +16,9 @@ use proto::hlc::Timestamp;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+/// A filter with this many sealed generations does not start over, because a lookup reads them all.
+const MAX_RESTARTS: usize = 8;
+
 /// What a filter hashes: a key, or a client's name with a number. `kind` separates different uses
 /// of the number.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +50,7 @@ struct Generation {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Filter {
-    /// There are several only after the shards of a backup were merged.
+    /// There are several after `start_over` and `join`.
     sealed: Vec<Generation>,
     open: Option<Generation>,
 }
@@ -90,6 +93,12 @@ impl Filter {
         if self.sealed.is_empty() {
             self.sealed.extend(self.open.take());
         }
+    }
+
+    /// Seals the open generation if it has lost bits, so that new hashes keep all of theirs.
+    pub(crate) fn start_over(&mut self) {
+        let has_room = self.sealed.len() < MAX_RESTARTS;
+        self.sealed.extend(self.open.take_if(|open| has_room && open.hashes.is_shortened()));
     }
 
     /// Changes all times.
