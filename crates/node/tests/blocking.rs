@@ -248,6 +248,71 @@ fn a_blocked_client_is_woken_by_the_next_leader_and_no_element_is_duplicated() {
     }
 }
 
+/// Clients block at the four other nodes. Then `fault` hits the leader, and its successor gets the
+/// first element as soon as it is elected. Checks the order in which the clients are served, and
+/// returns how many milliseconds after the election the first one was.
+fn serve_after_failover(cluster: &mut Cluster, fault: impl FnOnce(&mut Cluster, usize)) -> u64 {
+    let old = leader_of(cluster, 0);
+    let others = [1, 2, 3, 4].map(|distance| (old + distance) % 5);
+    // The nodes without a replica are the last to learn of an election, so they go first.
+    let mut in_order = others;
+    in_order.sort_by_key(|at| std::cmp::Reverse(*at));
+    let waiters = in_order.map(|at| {
+        cluster.pass(2);
+        ask(cluster, at, "BLPOP q 0")
+    });
+    cluster.pass(20 + 8 * cluster.delay_ms);
+    fault(cluster, old);
+    let successor = |cluster: &Cluster| {
+        others.into_iter().find(|at| {
+            let status = cluster.cores[*at].as_ref().expect("the node runs").status(cluster.now);
+            status.shards[0].leader.is_some_and(|leader| leader.0 as usize == at + 1)
+        })
+    };
+    cluster.until("an election", |cluster| successor(cluster).is_some());
+    let (leader, elected_ms) = (successor(cluster).expect("it was elected"), cluster.now.wall_ms);
+    let served_ms = waiters.map(|waiter| {
+        cluster.call(leader, "RPUSH q x");
+        cluster.until("a waiter is served", |cluster| !cluster.answers.is_empty());
+        let served: Vec<_> = std::mem::take(&mut cluster.answers).into_keys().collect();
+        assert_eq!(served, [waiter], "of {waiters:?}, with {} ms between nodes", cluster.delay_ms);
+        cluster.now.wall_ms
+    });
+    served_ms[0] - elected_ms
+}
+
+fn five_nodes(delay_ms: u64) -> Cluster {
+    let mut cluster = Cluster::new(5, 1).upgraded();
+    cluster.delay_ms = delay_ms;
+    cluster.pass(1_000);
+    cluster
+}
+
+#[test]
+fn clients_keep_their_order_through_a_failover_and_the_lost_node_does_not_delay_them() {
+    for delay_ms in [0, 10] {
+        let killed = serve_after_failover(&mut five_nodes(delay_ms), Cluster::kill);
+        assert!(killed < 30 + 12 * delay_ms, "a killed leader: {killed} ms");
+        let silent = serve_after_failover(&mut five_nodes(delay_ms), |cluster, at| cluster.cut = Some(at));
+        assert!(silent < 250 + 12 * delay_ms, "a silent leader: {silent} ms");
+    }
+}
+
+#[test]
+fn a_new_leader_waits_for_registrations_that_were_lost() {
+    serve_after_failover(&mut five_nodes(0), |cluster, at| {
+        cluster.kill(at);
+        // Only the successor's own client reaches it, until it has asked the three others once.
+        let mut asked = 0;
+        cluster.lost = Some(Box::new(move |message| {
+            let Message::Waiting { step, .. } = message else { return false };
+            let is_lost = asked < 3;
+            asked += usize::from(matches!(step, WaitingStep::Ready { .. }));
+            is_lost
+        }));
+    });
+}
+
 #[test]
 fn a_timeout_returns_nil_and_a_closed_connection_pops_nothing() {
     let mut cluster = Cluster::new(3, 4);

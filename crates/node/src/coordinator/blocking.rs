@@ -107,8 +107,9 @@ pub(crate) struct BlockedClients {
     over: Vec<(GroupId, NodeId, u64)>,
     /// Connections whose next command was unblocked before it started, with the time.
     stopped: BTreeMap<ConnectionId, Timestamp>,
-    /// Leaders that still hold registrations from an earlier incarnation of this node.
-    outdated: BTreeSet<(GroupId, NodeId)>,
+    /// Leaders that wait for a registration without keys: new ones (`group::registration_round`),
+    /// and those that still hold registrations from an earlier incarnation of this node.
+    asking: BTreeSet<(GroupId, NodeId)>,
     /// Whether the leader of some group may have changed.
     leaders_moved: bool,
     next: u64,
@@ -418,7 +419,7 @@ impl Coordinator {
                 client.to_try.extend(new);
                 self.try_next(wait, now, routing);
             }
-            WaitingStep::Ready { .. } => drop(self.blocked.outdated.insert((group, from))),
+            WaitingStep::Ready { .. } => drop(self.blocked.asking.insert((group, from))),
             _ => {}
         }
     }
@@ -426,18 +427,10 @@ impl Coordinator {
     /// Sends pending registrations and cancellations to the leaders.
     pub(super) fn send_registrations(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
         let (incarnation, blocked) = (self.incarnation, &mut self.blocked);
-        // A leader drops all clients of earlier incarnations when one of this incarnation
-        // registers, so register a wait without keys and cancel it immediately.
-        while let Some((group, leader)) = blocked.outdated.pop_first() {
-            let wait = blocked.next;
-            blocked.next += 1;
-            let step = WaitingStep::Wanted { incarnation, wait, since_ms: 0, keys: Vec::new() };
-            outbox.send(leader, Message::Waiting { group, step });
-            blocked.over.push((group, leader, wait));
-        }
-        for (group, leader, wait) in blocked.over.drain(..) {
-            let step = WaitingStep::Over { incarnation, wait };
-            outbox.send(leader, Message::Waiting { group, step });
+        for (group, _) in &blocked.asking {
+            // These may have been lost, or sent to the previous leader.
+            let of_group = blocked.unconfirmed.range_mut((*group, 0)..=(*group, u64::MAX));
+            of_group.for_each(|(_, timer)| *timer = ResendTimer::default());
         }
         if std::mem::take(&mut blocked.leaders_moved) {
             for (id, client) in &mut blocked.clients {
@@ -457,6 +450,19 @@ impl Coordinator {
             client.sent.insert((*group, leader));
             let step = client.wanted(*group, *wait, incarnation, routing);
             outbox.send(leader, Message::Waiting { group: *group, step });
+        }
+        // A wait without keys tells a leader that it has all clients of this coordinator. Like any
+        // registration, it also drops those of earlier incarnations.
+        while let Some((group, leader)) = blocked.asking.pop_first() {
+            let wait = blocked.next;
+            blocked.next += 1;
+            let step = WaitingStep::Wanted { incarnation, wait, since_ms: 0, keys: Vec::new() };
+            outbox.send(leader, Message::Waiting { group, step });
+            blocked.over.push((group, leader, wait));
+        }
+        for (group, leader, wait) in blocked.over.drain(..) {
+            let step = WaitingStep::Over { incarnation, wait };
+            outbox.send(leader, Message::Waiting { group, step });
         }
     }
 }

@@ -20,6 +20,7 @@ pub(crate) mod membership;
 pub mod point_in_time;
 pub mod proposal;
 pub mod rebuild;
+pub(crate) mod registration_round;
 pub mod replica_reads;
 pub(crate) mod snapshot_pace;
 pub mod snapshot_transfer;
@@ -353,7 +354,7 @@ impl Group {
         if !self.waiting_pops.is_empty()
             && let StateMachine::Shard(shard) = &self.machine
         {
-            self.waiting_pops.wake(self.id, &shard.state, ctx.now.mono, ctx.outbox);
+            self.waiting_pops.wake(self.id, self.view().serves, &shard.state, ctx.now.mono, ctx.outbox);
         }
         self.notice_poison(ctx);
         logged
@@ -362,6 +363,13 @@ impl Group {
     /// Whether the replica was the leader when it was last pumped.
     pub(crate) fn has_noticed_leadership(&self) -> bool {
         self.led.is_some()
+    }
+
+    /// Whether the replica leads, even if it does not serve yet, and the next pump keeps its
+    /// volatile state.
+    pub(crate) fn still_leads(&self) -> bool {
+        let view = self.view();
+        view.leads && self.led == Some(view.term)
     }
 
     fn notice_leadership(&mut self, ctx: &mut GroupContext<'_>) {
@@ -379,7 +387,7 @@ impl Group {
         }
         self.leader_state.begin_leadership();
         self.batch_leader = BatchLeader::default();
-        self.waiting_pops.clear();
+        self.waiting_pops.reset(leads, ctx.now.mono, ctx.config.announce_interval);
         self.growing.applied(None, ctx.memory);
         self.led = leads;
     }

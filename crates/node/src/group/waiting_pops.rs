@@ -11,14 +11,16 @@
 //! nothing.
 //!
 //! The clients' own nodes track them (`coordinator::blocking`), so a leader can drop this state
-//! when it loses leadership.
+//! when it loses leadership. Its successor wakes no client until they have registered again
+//! (`registration_round`).
 
+use crate::group::registration_round::RegistrationRound;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
 use crate::state_machine::Touched;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
-use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation};
+use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, Term};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_CORES};
 use proto::peer::Message;
 use proto::time::Mono;
@@ -65,6 +67,8 @@ pub struct WaitingPops {
     registrations: u64,
     next_check: Mono,
     touched: BTreeSet<Bytes>,
+    /// Until the queues are known to have the clients of the previous leader.
+    round: Option<RegistrationRound>,
 }
 
 impl WaitingPops {
@@ -73,9 +77,10 @@ impl WaitingPops {
         self.waits.is_empty()
     }
 
-    /// Drops all clients, when leadership changes.
-    pub fn clear(&mut self) {
-        *self = WaitingPops::default();
+    /// Drops all clients, when leadership changes. `leads` is the term that this replica now leads.
+    pub fn reset(&mut self, leads: Option<Term>, now: Mono, announce_interval: Duration) {
+        let round = leads.map(|term| RegistrationRound::new(term, now + MAX_TURN, announce_interval));
+        *self = WaitingPops { round, ..WaitingPops::default() };
     }
 
     /// An entry has touched these keys. Removals count too, because they end consumer groups.
@@ -92,6 +97,9 @@ impl WaitingPops {
         match step {
             WaitingStep::Wanted { incarnation, wait, since_ms, keys } => {
                 let client = (coordinator, incarnation, wait);
+                if let Some(round) = self.round.as_mut().filter(|_| keys.is_empty()) {
+                    round.replied(coordinator);
+                }
                 self.registrations += 1;
                 let arrival = self.waits.get(&client).map_or(self.registrations, |wait| wait.arrival);
                 self.remove(client);
@@ -160,7 +168,11 @@ impl WaitingPops {
     }
 
     /// Wakes the clients for which an element is available.
-    pub fn wake(&mut self, group: GroupId, state: &ShardState, now: Mono, outbox: &mut Outbox) {
+    pub fn wake(&mut self, group: GroupId, serves: bool, state: &ShardState, now: Mono, outbox: &mut Outbox) {
+        self.round.take_if(|round| round.advance(group, serves, now, outbox));
+        if self.round.is_some() {
+            return;
+        }
         if now >= self.next_check {
             self.next_check = now + CHECK_INTERVAL;
             self.check_turns(group, state, now, outbox);
@@ -236,6 +248,7 @@ impl WaitingPops {
                 }
             }
         }
+        assert!(self.round.is_none() || self.turns.is_empty(), "a client may have overtaken another");
         for client in self.turns.keys() {
             assert!(self.waits.contains_key(client), "a client that has left reserves an element");
         }

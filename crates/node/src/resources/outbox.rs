@@ -162,6 +162,13 @@ impl Outbox {
         self.routes.hops.keys().copied()
     }
 
+    /// The coordinators of this node and of the peers that can be reached.
+    pub(crate) fn coordinators(&self) -> impl Iterator<Item = CoordinatorId> + '_ {
+        let last_of = |node| (node, self.routes.last_cores.get(&node).copied().unwrap_or_default());
+        let nodes = self.reachable().map(last_of).chain([(self.me, self.layout.last)]);
+        nodes.flat_map(|(node, last)| (0..=last.0).map(move |core| CoordinatorId::of(node, CoreId(core))))
+    }
+
     /// The measured round trips.
     pub(crate) fn round_trips(&self) -> &RoundTrips {
         &self.routes.round_trips

@@ -12,6 +12,7 @@ use crate::core::members::catch_up::FIRST_READ_ID;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::PendingRead;
+use crate::group::registration_round;
 use crate::impossible::impossible;
 use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
@@ -293,11 +294,14 @@ impl Core {
 
     /// Handles a message about a blocked client, at the leader or at the client's node.
     fn waiting_step(&mut self, from: CoordinatorId, id: GroupId, step: WaitingStep) {
+        if let Some(term) = registration_round::requested_in(&step) {
+            self.learn_leader(id, term, from.node());
+        }
         if matches!(step, WaitingStep::Noted { .. } | WaitingStep::Ready { .. }) {
             return self.coordinator.waiting_step(from.node(), id, &step, self.now.mono, &self.routing);
         }
         // The client's node retries once it has learned the leader.
-        let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
+        let Some(group) = self.groups.get_mut(&id).filter(|group| group.still_leads()) else { return };
         if let Some(step) = group.waiting_pops.step(from, step) {
             self.outbox.answer(from, Message::Waiting { group: id, step });
         }
