@@ -27,7 +27,7 @@ use std::fmt::Write as _;
 const RECORDED_1: &str = include_str!("fixtures/shard-tables-1.txt");
 const RECORDED_2: &str = include_str!("fixtures/shard-tables-2.txt");
 
-fn write(text: &str) -> Write {
+pub(crate) fn write(text: &str) -> Write {
     let argv: Vec<Bytes> = text.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
     match commands::parse(&argv).expect("a command") {
         Command::Write { write, .. } => write,
@@ -39,7 +39,7 @@ fn client(number: u64) -> Option<ClientRequestId> {
     Some(ClientRequestId { client: Bytes::from_static(b"cart-7"), number })
 }
 
-fn dot(node: u64, number: u64) -> Dot {
+pub(crate) fn dot(node: u64, number: u64) -> Dot {
     Dot { origin: Origin::first_of(NodeId(node)), number }
 }
 
@@ -164,7 +164,7 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-fn unhex(text: &str) -> Vec<u8> {
+pub(crate) fn unhex(text: &str) -> Vec<u8> {
     let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
     let pairs = digits.chunks(2).map(|pair| std::str::from_utf8(pair).expect("ASCII"));
     pairs.map(|pair| u8::from_str_radix(pair, 16).expect("a byte")).collect()
@@ -228,7 +228,7 @@ fn the_encoding_of_a_history_of_changes_is_unchanged() {
     assert_eq!((after.digest(), after.freeze().tables), (before.0.digest(), frozen.tables));
 }
 
-fn id(name: &str, number: u64) -> Option<ClientRequestId> {
+pub(crate) fn id(name: &str, number: u64) -> Option<ClientRequestId> {
     Some(ClientRequestId { client: Bytes::copy_from_slice(name.as_bytes()), number })
 }
 

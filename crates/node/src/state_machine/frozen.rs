@@ -12,6 +12,7 @@ use super::history::ChangeHistory;
 use super::origin_filters::OriginFilters;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
+use crate::impossible::impossible;
 use crate::planted::Planted;
 use crate::state_machine::rebuilds::Rebuilds;
 use bytes::Bytes;
@@ -24,6 +25,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::state::{Item, ShardState, SlotState};
+
+/// No table is counted as larger than this, so the sum over all shards cannot overflow. The counts
+/// cannot be derived again: digests cover them, and earlier releases counted some replies twice.
+const MAX_COUNTED_BYTES: u64 = 1 << 44;
 
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
@@ -187,8 +192,8 @@ impl StateMachine {
     }
 
     /// Replaces the whole state by that of a snapshot. `slots` must be all slots of the shard, or
-    /// none for the metadata group. Returns `false` if the tables cannot be decoded, or a slot
-    /// belongs to another shard.
+    /// none for the metadata group. Returns `false`, and changes nothing, if the tables are
+    /// invalid or a slot belongs to another shard.
     pub fn restore(&mut self, slots: BTreeMap<Slot, Arc<SlotState>>, tables: &[u8]) -> bool {
         match self {
             StateMachine::Shard(shard) => {
@@ -207,12 +212,24 @@ impl StateMachine {
                 };
                 let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
                 let Some((mut batches, rest)) = optional::<Batches>(rest) else { return false };
-                let Some((history, rest)) = optional(rest) else { return false };
+                let Some((history, rest)) = optional::<Option<Box<ChangeHistory>>>(rest) else {
+                    return false;
+                };
                 let Some((staged, rest)) = optional::<Vec<Bytes>>(rest) else { return false };
                 let Some((quota, filters)) = decoded.restore_later_parts(rest) else { return false };
-                if !batches.restore_staged(&staged) {
+                let counts = [
+                    decoded.dedup.ids.bytes(),
+                    history.as_deref().map_or(0, ChangeHistory::bytes),
+                    batches.prepared().map_or(0, |prepared| prepared.staged.bytes()),
+                ];
+                let is_valid = batches.restore_staged(&staged)
+                    && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
+                    && (quota.is_none() || filters.promises().map(|(origin, _)| origin).eq(origins.iter()))
+                    && self.owns_tables(&decoded.arbitration, &two_phase, &batches);
+                if !is_valid {
                     return false;
                 }
+                let StateMachine::Shard(shard) = self else { return impossible() };
                 let mut state = ShardState::new(shard.first, shard.count);
                 if quota.is_some() {
                     state.record_births();

@@ -1,8 +1,11 @@
-//! Checks that the keys of a request or an entry belong to a group.
+//! Checks that the keys of a request, an entry or a snapshot belong to a group.
 //!
 //! A shard's state is an array of its own slots, and an access outside it would stop the node. So
 //! keys from a peer or a disk are checked first. The metadata group has no keys.
 
+use super::arbitration::Arbitration;
+use super::batch::{Batches, PreparedPart};
+use super::two_phase::TwoPhase;
 use super::{StateMachine, arbitration, query};
 use bytes::Bytes;
 use proto::batch::BatchPart;
@@ -51,6 +54,20 @@ impl StateMachine {
         part.reads.iter().all(|key| self.owns_key(key))
             && part.effects.iter().all(|effect| self.owns_write(&effect.write))
             && self.owns_steps(&part.watches, &part.steps)
+    }
+
+    pub(super) fn owns_tables(
+        &self,
+        arbitration: &Arbitration,
+        two_phase: &TwoPhase,
+        batches: &Batches,
+    ) -> bool {
+        let owns_prepared = |PreparedPart { part, locks, saved, .. }: &PreparedPart| {
+            self.owns_part(part) && locks.named().iter().chain(saved.keys()).all(|key| self.owns_key(key))
+        };
+        arbitration.keys_with_history().all(|key| self.owns_key(key))
+            && two_phase.prepared().is_none_or(|prepared| self.owns_transaction(&prepared.transaction))
+            && batches.prepared().is_none_or(owns_prepared)
     }
 
     pub(crate) fn owns_victims(&self, victims: &Victims) -> bool {

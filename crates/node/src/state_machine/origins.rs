@@ -20,6 +20,10 @@ use proto::tentative::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// An earlier version's entry lists at most this many data directories of a node, the newest. No
+/// node has had more, but the number comes from a peer or a disk.
+const LISTED_DATA_DIRS: usize = 1_024;
+
 /// The list entry of an origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
@@ -59,7 +63,8 @@ impl Origins {
     /// Handles an earlier version's entry that readmits a replica with the data directory of this
     /// number. Every data directory up to that one may have accepted writes.
     pub(super) fn list_data_dirs(&mut self, node: NodeId, data_dir_number: u32, arbitration: &Arbitration) {
-        let all = (1..=data_dir_number).map(|data_dir_number| Origin::of_data_dir(node, data_dir_number));
+        let numbers = (1..=data_dir_number).rev().take(LISTED_DATA_DIRS);
+        let all = numbers.map(|data_dir_number| Origin::of_data_dir(node, data_dir_number));
         for origin in all.filter(|origin| !arbitration.is_closed(*origin)) {
             self.0.entry(origin).or_insert(Listing { since: None, base: 0 });
         }

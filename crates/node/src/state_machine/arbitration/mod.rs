@@ -146,7 +146,7 @@ impl Arbitration {
         self.compacted = self.compacted.max(other.compacted);
         for conflict in other.conflicts.iter().filter(|conflict| slots.contains(&slot_of(&conflict.key))) {
             self.conflicts.note(conflict.clone());
-            self.superseded += 1;
+            self.superseded = self.superseded.saturating_add(1);
         }
         if self.planted.is(Planted::RestoredMarksStay) {
             self.resolved = other.resolved.clone();
@@ -218,6 +218,11 @@ impl Arbitration {
     /// Every dot that this shard still keeps, and perhaps some more.
     pub fn all_dots(&self) -> Dots {
         self.kept.clone()
+    }
+
+    /// The keys that have a history.
+    pub(super) fn keys_with_history(&self) -> impl Iterator<Item = &[u8]> {
+        self.keys.names().map(|name| name.as_slice())
     }
 
     /// The number of keys with a history.

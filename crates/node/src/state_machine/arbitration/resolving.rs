@@ -155,7 +155,7 @@ fn attached_copy(operation: &Operation) -> Supply {
 fn record(shard: &mut ShardMachine, at: Timestamp, operation: &Operation, loss: Loss) {
     let Some(key) = single_key(&operation.write) else { return };
     if let Loss::Superseded(lost, why) = &loss {
-        shard.arbitration.superseded += 1;
+        shard.arbitration.superseded = shard.arbitration.superseded.saturating_add(1);
         shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
     }
     if !shard.arbitration.planted.is(Planted::LossNotRecorded) {

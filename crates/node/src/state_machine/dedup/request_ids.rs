@@ -135,6 +135,13 @@ impl Client {
     fn len(&self) -> usize {
         self.replies.len() + self.dropped.len()
     }
+
+    /// Whether both lists ascend, and no number is in both.
+    fn is_ordered(&self) -> bool {
+        self.replies.iter().is_sorted_by(|one, next| one.0 < next.0)
+            && self.dropped.is_sorted_by(|one, next| one < next)
+            && self.dropped.iter().all(|number| self.place_of(*number).is_err())
+    }
 }
 
 impl RequestIds {
@@ -411,8 +418,12 @@ impl RequestIds {
     pub fn keep_longer(&mut self, by_ms: u64) {
         let later = |time: Timestamp| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms));
         self.clients.values_mut().for_each(|client| client.last = later(client.last));
-        self.by_age = self.clients.iter().map(|(name, client)| (client.last, name.clone())).collect();
+        self.index_by_age();
         self.filter.shift(later);
+    }
+
+    fn index_by_age(&mut self) {
+        self.by_age = self.clients.iter().map(|(name, client)| (client.last, name.clone())).collect();
     }
 
     /// Drops the clients that have been idle for too long at commit timestamp `now`.
@@ -445,12 +456,13 @@ impl RequestIds {
             self.clients.values_mut().zip(dropped).for_each(|(client, dropped)| client.dropped = dropped);
             (self.quota, self.seed, self.filter) = (Some(quota), seed, filter);
         }
+        self.index_by_age();
         for (name, client) in &self.clients {
             self.numbers += client.len() as u64;
             let replies = client.replies.iter();
             self.by_reply_age.extend(replies.map(|(number, it)| (time_of(it), name.clone(), *number)));
         }
-        self.clients.values().all(|client| client.replies.iter().is_sorted_by(|one, next| one.0 < next.0))
+        self.clients.values().all(Client::is_ordered)
     }
 
     /// Whether no ID is known.

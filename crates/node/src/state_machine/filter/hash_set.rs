@@ -11,6 +11,7 @@
 use super::rice::Packed;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 /// A page with more bytes is split. Two neighbours with half as many together are merged.
 const PAGE_BYTES: usize = 1_024;
@@ -31,6 +32,12 @@ struct Page {
 
 fn shortened(hash: u64, dropped: u8) -> u64 {
     hash.checked_shr(u32::from(dropped)).unwrap_or(0)
+}
+
+/// Whether it is the coding of numbers in this range. Surplus bits would never be freed.
+fn is_exact(packed: &Packed, range: &RangeInclusive<u64>) -> bool {
+    let numbers: Vec<u64> = packed.iter(*range.start()).filter(|number| range.contains(number)).collect();
+    *packed == Packed::new(*range.start(), &numbers)
 }
 
 impl Page {
@@ -194,8 +201,7 @@ impl HashSet {
                 && page.bytes() <= PAGE_BYTES
                 && page.recent.is_sorted()
                 && page.recent.iter().all(|prefix| range.contains(prefix))
-                && page.packed.iter(*range.start()).filter(|it| range.contains(it)).count()
-                    == page.packed.len()
+                && is_exact(&page.packed, &range)
         };
         if !(self.pages.contains_key(&0) && self.dropped <= 64 && self.pages.iter().zip(ends).all(is_valid)) {
             return false;
@@ -249,6 +255,15 @@ mod tests {
         let (found, estimate) = (false_matches(&tight) as f64 / 4_000.0, tight.false_match_rate());
         assert!(found > 0.0 && found < 0.02 && found < 2.0 * estimate, "12 bits each: {found}, {estimate}");
         assert_eq!(false_matches(&filled(20_000, 0)), 4_000);
+    }
+
+    #[test]
+    fn a_page_that_could_not_shrink_to_one_byte_is_rejected() {
+        for (bits, is_valid) in [(vec![1_u8], true), (vec![1, 0], false)] {
+            let packed = postcard::from_bytes(&postcard::to_stdvec(&(1_u32, 0_u8, bits)).unwrap()).unwrap();
+            let pages = BTreeMap::from([(0, Page { dropped: 64, packed, recent: Vec::new() })]);
+            assert_eq!(HashSet { pages, dropped: 64, ..HashSet::default() }.restore(), is_valid);
+        }
     }
 
     #[test]

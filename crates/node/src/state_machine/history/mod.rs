@@ -51,7 +51,7 @@ pub(crate) struct Recording {
 impl Recording {
     /// Whether a leader should renew it.
     pub(crate) fn is_due(self, now_ms: u64) -> bool {
-        now_ms >= self.renewed_ms + RENEWAL_MS
+        now_ms >= self.renewed_ms.saturating_add(RENEWAL_MS)
     }
 }
 
@@ -108,7 +108,7 @@ impl ChangeHistory {
 
     /// Ends the recordings that were not renewed. Returns whether none is left.
     fn expire(&mut self, at: Timestamp) -> bool {
-        let is_live = |renewed_ms: u64| at.wall_ms() < renewed_ms + LIFETIME_MS;
+        let is_live = |renewed_ms: u64| at.wall_ms() < renewed_ms.saturating_add(LIFETIME_MS);
         if !is_live(self.header.oldest_renewal_ms) {
             self.header.scopes.retain(|_, recording| is_live(recording.renewed_ms));
             self.find_oldest_renewal();
