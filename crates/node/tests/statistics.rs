@@ -82,3 +82,16 @@ fn expired_keys_stay_counted_when_their_replicas_move_away() {
     cluster.until("it has no replicas", |cluster| figures(cluster, 2).expiring_keys == 0);
     assert_eq!(expired(&cluster), 40);
 }
+
+#[test]
+fn a_reply_that_depends_on_a_tentative_write_ends_a_span_of_independent_replies() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let spans_after = |cluster: &mut Cluster, lines: &[&str]| {
+        lines.iter().for_each(|line| drop(cluster.call(0, line)));
+        cluster.pass(30);
+        [0, 1, 2].map(|at| figures(cluster, at).independent_reply_spans)
+    };
+    assert_eq!(spans_after(&mut cluster, &[]), [0; 3]);
+    assert_eq!(spans_after(&mut cluster, &["INCR a", "INCR b"]), [1; 3]);
+    assert_eq!(spans_after(&mut cluster, &["SET@causal weak 1", "INCR weak", "INCR a", "INCR b"]), [2; 3]);
+}

@@ -8,6 +8,7 @@ use super::SequencerContext;
 use super::copies::{Copies, Image, KeyCopy, Source};
 use super::download::Download;
 use super::lending::LendingMessage;
+use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::resources::resend_timer::ResendTimer;
 use crate::siblings::messages::WorkerMessage;
@@ -157,7 +158,7 @@ impl Fetcher {
         pinned: Vec<Item>,
         copies: &mut Copies,
     ) -> bool {
-        let Some(want) = self.wants.get_mut(&group) else { return false };
+        let Some(want) = self.wants.get_mut(&group) else { return impossible() };
         let (missing, mut pinned) = (want.keys.len(), pinned.into_iter());
         for (key, excerpt, fetched) in items {
             let mut item = item_of(&fetched, &mut pinned);
@@ -200,8 +201,8 @@ impl Fetcher {
         pinned: Vec<Item>,
         copies: &mut Copies,
     ) -> bool {
-        let Some(want) = self.wants.get_mut(&group) else { return false };
-        let Some((mut image, _)) = want.pages.take() else { return false };
+        let Some(want) = self.wants.get_mut(&group) else { return impossible() };
+        let Some((mut image, _)) = want.pages.take() else { return impossible() };
         if want.is_on_this_node && items.iter().any(|(_, fetched)| *fetched == FetchedItem::TooLarge) {
             return false;
         }

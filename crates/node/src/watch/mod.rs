@@ -15,6 +15,7 @@ mod probe;
 pub(crate) mod source;
 pub(crate) mod watcher;
 
+use crate::impossible::impossible;
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use exchange::groups_of;
@@ -316,7 +317,10 @@ impl Watches {
             reader.state = self.attach(id, reader, terms, ctx)?;
         }
         let ReaderState::Reading(number) = reader.state else { return Ok(()) };
-        let Some(feed) = self.feeds.get_mut(&number) else { return Ok(()) };
+        let Some(feed) = self.feeds.get_mut(&number) else {
+            impossible::<()>();
+            return Ok(());
+        };
         feed.used = ctx.now;
         let is_early = terms.query == WatchQuery::Info && ctx.planted.is(Planted::WatchReadyEarly);
         if is_early || reader.read(feed, terms).map_err(|error| done(error, Timestamp::ZERO))? {

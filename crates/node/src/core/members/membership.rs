@@ -22,6 +22,7 @@ use crate::core::members::takeover::Takeover;
 use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::membership::Report;
+use crate::impossible::impossible;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -220,7 +221,7 @@ impl Core {
             return;
         }
         self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
-        let Some(group) = self.groups.remove(&id) else { return };
+        let Some(group) = self.groups.remove(&id) else { return impossible() };
         self.earlier_expired_keys += group.expired_keys;
         self.earlier_superseded_writes += group.superseded_writes;
         reached(Mark::ReplicaGone);

@@ -8,6 +8,7 @@ use crate::core::Core;
 use crate::event::Event;
 use crate::group::rebuild::{Admission, RebuiltReplica};
 use crate::group::snapshot_transfer::WantedSnapshot;
+use crate::impossible::impossible;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::Rebuild;
 use proto::ids::{GroupId, NodeId, ReplicaId};
@@ -32,7 +33,7 @@ impl Core {
 
     /// Offers a snapshot to a replica that is being rebuilt, unless one is being sent.
     fn offer_rebuild_snapshot(&mut self, to: ReplicaId, id: GroupId) {
-        let Some(group) = self.groups.get(&id) else { return };
+        let Some(group) = self.groups.get(&id) else { return impossible() };
         if group.replica_ref().frozen() || self.transfers.sends(id, to) || !self.transfers.has_room() {
             return;
         }
