@@ -1,11 +1,12 @@
 //! Nodes that join, are drained and leave, while clients write.
 
 use crate::support::TIMEOUT;
-use crate::support::harness::{expect_exit, stderr, stdout};
+use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
-use crate::support::socket::Socket;
+use crate::support::socket::{Socket, until};
 use crate::support::web::request;
 use crate::support::workload::Load;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 #[test]
@@ -97,4 +98,24 @@ fn moves_can_be_paused_and_members_changed_over_http() {
     assert!(rejected.status == 400 && rejected.text().contains("no node 7"), "{}", rejected.text());
     let list = request(&http, "GET", "/admin/members", &[], b"").json();
     assert!(list["nodes"][1]["leaving"] == "drains" && list["paused"] == false, "{list}");
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_node_that_has_not_reached_a_quorum_accepts_no_change_over_http() {
+    let mut cluster = TestCluster::start(3);
+    cluster.kill_all(&[1, 2, 3]);
+    cluster.restart(1).expect("the node starts");
+    let http = cluster.node(1).http.clone();
+    until("the node has opened its data", || {
+        TcpStream::connect(&http).is_ok() && request(&http, "GET", "/admin/settings", &[], b"").status == 200
+    });
+    let post = |path, body: &str| request(&http, "POST", path, &[], body.as_bytes());
+    for rejected in [
+        post("/admin/members", r#"{"node":1,"order":"zone","zone":"a"}"#),
+        post("/admin/settings", r#"{"replace_after_ms":600000}"#),
+    ] {
+        assert!(rejected.status == 503 && rejected.json()["code"] == "not_ready", "{}", rejected.text());
+    }
+    assert_eq!(post("/admin/settings", r#"{"replace_after_ms":600000,"dry_run":true}"#).status, 200);
 }

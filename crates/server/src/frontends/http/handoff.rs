@@ -18,7 +18,7 @@ use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;
 use proto::command::Request;
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::{MAX_CONNECTIONS, MAX_NODES};
 use proto::outcome::{Achieved, Outcome};
@@ -264,10 +264,14 @@ impl Calls {
                 Call::Settings { responder } => drop(responder.send(members::settings(core).to_string())),
                 Call::Order { words, responder } => {
                     let checked = cluster_changes::check(&words, core.metadata(), &core.situation());
-                    for change in checked.iter().flat_map(|accepted| &accepted.changes) {
-                        core.step(now, Input::Change { change: change.clone() });
+                    let changes = checked.as_ref().map_or(&[][..], |accepted| &accepted.changes);
+                    // The core drops changes until it knows a leader. No reply means `not_ready`.
+                    if changes.is_empty() || core.routing().group_leader(GroupId::METADATA).is_some() {
+                        for change in changes {
+                            core.step(now, Input::Change { change: change.clone() });
+                        }
+                        drop(responder.send(checked));
                     }
-                    drop(responder.send(checked));
                 }
                 Call::Fault { command, responder } => {
                     self.fault_commands.push((FaultClient::Http(responder), command))
