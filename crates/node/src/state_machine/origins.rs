@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 /// An earlier version's entry lists at most this many data directories of a node, the newest. No
 /// node has had more, but the number comes from a peer or a disk.
-const LISTED_DATA_DIRS: usize = 1_024;
+const LISTED_DATA_DIRS: usize = 128;
 
 /// The list entry of an origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
