@@ -1,5 +1,5 @@
-//! Fuzz targets for the files of a data directory: the WAL, snapshots and the identity file.
-//! Whatever the disk holds, startup must succeed or return an error.
+//! Fuzz targets for the files of a data directory: the WAL, snapshots, and the identity and
+//! conflict files. Whatever the disk holds, startup must succeed or return an error.
 
 use crate::cluster::MemoryDisk;
 use bytes::Bytes;
@@ -127,6 +127,11 @@ pub fn log_damage(bytes: &[u8]) {
 /// The payload of a WAL frame, after its checksum.
 pub fn log_payloads(bytes: &[u8]) {
     let _ = storage::log::is_payload(bytes);
+}
+
+/// A segment of the conflict file: the input is the file.
+pub fn conflict_files(bytes: &[u8]) {
+    server::fuzz_entry::conflict_file(&mut MemoryDisk::default(), bytes);
 }
 
 fn valid_slot() -> SlotState {

@@ -42,6 +42,9 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "log_payloads" => log_payloads(),
         "snapshot_files" => disk::valid_snapshot().iter().map(|(_, bytes)| bytes.clone()).collect(),
         "snapshot_pieces" => vec![disk::pieces()],
+        "conflict_files" => {
+            vec![include_bytes!("../../crates/server/src/conflicts/fixtures/version-1.qc").to_vec()]
+        }
         "identity_files" => vec![disk::valid_identity()],
         "histories" => histories(),
         "config_files" => lines(&[

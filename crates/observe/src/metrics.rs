@@ -5,6 +5,7 @@
 //!
 //! `docs/reference/metrics.md` is generated from the registrations here.
 
+use crate::conflict_metrics::ConflictMetrics;
 use crate::level_metrics::LevelMetrics;
 use crate::node_metrics::NodeMetrics;
 use crate::security_metrics::SecurityMetrics;
@@ -126,6 +127,8 @@ pub struct Metrics {
     pub levels: LevelMetrics,
     /// The node's status and resources.
     pub node: NodeMetrics,
+    /// The conflict file.
+    pub conflicts: ConflictMetrics,
 }
 
 impl Default for Metrics {
@@ -180,6 +183,7 @@ impl Metrics {
             security: SecurityMetrics::default(),
             levels: LevelMetrics::default(),
             node: NodeMetrics::default(),
+            conflicts: ConflictMetrics::default(),
         };
         metrics.register();
         metrics
@@ -240,7 +244,7 @@ impl Metrics {
         r.register("connected_clients", help, self.connected_clients.clone());
         let help = "Bytes of snapshots received from other nodes";
         r.register_with_unit("snapshots_received", help, Unit::Bytes, self.snapshot_bytes_in.clone());
-        let help = "Bytes of memory used by the data of this node's replicas";
+        let help = "Bytes of memory used by the data and bookkeeping of this node's replicas, and by its unresolved writes";
         r.register_with_unit("state", help, Unit::Bytes, self.state_bytes.clone());
         let help = "Tentative (causal or eventual) writes on this node that are not known to be resolved";
         r.register("tentative_undecided", help, self.undecided.clone());
@@ -253,6 +257,7 @@ impl Metrics {
         self.security.register(r);
         self.levels.register(r);
         self.node.register(r);
+        self.conflicts.register(r);
     }
 
     /// Merges a frontend's tally. `front` is its label.

@@ -1,7 +1,7 @@
 //! The metrics that are read from the node's status and from the process at each scrape.
 
 use node::core::inspect::info_stats::InfoStats;
-use node::resources::status::{RoundTripStatus, ShardStatus, Status};
+use node::resources::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 13] = [
+const GAUGES: [Reading; 15] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -44,8 +44,18 @@ const GAUGES: [Reading; 13] = [
         status.memory_limit_bytes.unwrap_or(0)
     }),
     (
+        "unresolved_write_bytes",
+        "Memory of this node's unresolved writes and hints, and of the values that they renew; part of `quartet_state_bytes`",
+        |status, _| status.unresolved_bytes,
+    ),
+    (
+        "bookkeeping_budget_bytes",
+        "Memory that this node allows for the bookkeeping of all shards; the smallest budget of all nodes applies",
+        |status, _| status.bookkeeping_budget_bytes,
+    ),
+    (
         "request_id_bytes",
-        "Memory of this node's replicas for request IDs and their replies; not part of `quartet_state_bytes`",
+        "Memory of this node's replicas for request IDs and their replies; part of `quartet_state_bytes`",
         |status, _| {
             status.shards.iter().filter_map(|shard| Some(shard.local.as_ref()?.request_ids?.bytes)).sum()
         },
@@ -149,6 +159,16 @@ struct DiskLabels {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct PartLabels {
+    part: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FilterLabels {
+    filter: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct PeerLabels {
     peer: u64,
 }
@@ -165,6 +185,9 @@ pub struct NodeMetrics {
     counters: [Counter; COUNTERS.len()],
     peer_gauges: [Family<PeerLabels, Gauge<f64, AtomicU64>>; PEER_GAUGES.len()],
     disk_state: Family<DiskLabels, Gauge>,
+    bookkeeping_bytes: Family<PartLabels, Gauge>,
+    quota_bytes: Family<PartLabels, Gauge>,
+    false_match_rate: Family<FilterLabels, Gauge<f64, AtomicU64>>,
     build: Family<BuildLabels, Gauge>,
     start_time_s: Gauge,
     last_backup_s: Gauge,
@@ -194,6 +217,14 @@ impl NodeMetrics {
         let help = "1 for the current `state` of the data directory's disk: ok, low, out or stalled";
         r.register("disk_state", help, self.disk_state.clone());
         self.set_disk_state("ok");
+        let help = "Memory of this node's replicas for bookkeeping, by `part`: histories, replies or filters";
+        r.register("bookkeeping_bytes", help, self.bookkeeping_bytes.clone());
+        let help = "The sum of these replicas' quotas for each `part`";
+        r.register("bookkeeping_quota_bytes", help, self.quota_bytes.clone());
+        let help = "Highest probability that a `filter` of this node's replicas matches by mistake: \
+                    for origins that were out of contact, for hints, or for clients with a new request ID";
+        r.register("false_match_rate", help, self.false_match_rate.clone());
+        self.set_bookkeeping(&BookkeepingStatus::default());
         r.register("build_info", "Always 1, with the `version` of the binary", self.build.clone());
         r.register("start_time_seconds", "Unix time at which the node started", self.start_time_s.clone());
         let help = "Unix time of the latest backup that completed while this process ran; 0 if there is none";
@@ -226,6 +257,7 @@ impl NodeMetrics {
             self.update_peer(peer, &link);
         }
         self.set_disk_state(status.disk);
+        self.set_bookkeeping(&status.bookkeeping);
     }
 
     /// Takes the values of the link to a peer.
@@ -241,6 +273,17 @@ impl NodeMetrics {
         self.cpu_s.inc_by((process.cpu_s - self.cpu_s.get()).max(0.0));
         set(&self.open_files, process.open_files);
         set(&self.max_open_files, process.max_open_files);
+    }
+
+    fn set_bookkeeping(&self, status: &BookkeepingStatus) {
+        for (family, bytes) in [(&self.bookkeeping_bytes, status.used), (&self.quota_bytes, status.quota)] {
+            for (part, bytes) in ["histories", "replies", "filters"].into_iter().zip(bytes.parts()) {
+                set(&family.get_or_create(&PartLabels { part }), bytes);
+            }
+        }
+        for (filter, rate) in status.false_match_rates.by_name() {
+            self.false_match_rate.get_or_create(&FilterLabels { filter }).set(rate);
+        }
     }
 
     fn set_disk_state(&self, current: &str) {

@@ -13,7 +13,8 @@ import { badge, facts, scroller, table } from './widgets.js';
 const REASONS = {
   'strong write': 'A strong write that it had not seen',
   'newer write': 'A newer tentative write',
-  floor: 'A deletion that the shard no longer records',
+  floor: 'A possible write of the key or use of its request ID, which the shard no longer records exactly',
+  expiry: 'An expiry that it had not seen',
   value: 'The value, on which the command failed',
 };
 

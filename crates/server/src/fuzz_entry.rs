@@ -17,6 +17,11 @@ pub fn handshake(bytes: &[u8]) {
     peer_handshake::read_all(bytes);
 }
 
+/// A segment of the conflict file, which is written to an empty `disk` and listed.
+pub fn conflict_file(disk: &mut dyn storage::disk::Disk, bytes: &[u8]) {
+    crate::conflicts::read_all(disk, bytes);
+}
+
 /// Fault commands: the words after `QUARTET FAULT`, and the messages between nodes.
 pub fn fault_order(bytes: &[u8]) {
     let words: Vec<Bytes> = bytes.split(|byte| *byte == b' ').map(Bytes::copy_from_slice).collect();

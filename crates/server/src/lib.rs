@@ -4,6 +4,7 @@
 //! * `driver` is the first worker's `mio` event loop. It reads Redis connections and peer `links`,
 //!   steps and flushes the core, and writes. `workers` has the other worker threads.
 //! * `disk` has the data directory and its two threads. `os` wraps clocks, signals and polling.
+//! * `conflicts` writes and reads the conflict file, and has a thread of its own.
 //! * `admin` relays administrative commands between members, `doctor` has the health checks, and
 //!   `faults` injects faults for testing.
 //! * `security` has TLS, the users and the audit log.
@@ -22,6 +23,7 @@
 mod admin;
 pub mod backup;
 pub mod config;
+mod conflicts;
 mod disk;
 pub mod doctor;
 mod driver;

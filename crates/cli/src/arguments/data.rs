@@ -125,8 +125,19 @@ pub(crate) struct Append {
 #[derive(Debug, Args)]
 pub(crate) struct Conflicts {
     /// Key whose conflicts to show
-    pub(crate) key: OsString,
-    /// Print one JSON object, as GET /conflicts/KEY returns it
+    #[arg(required_unless_present = "all")]
+    pub(crate) key: Option<OsString>,
+    /// Print the complete records in the conflict files of all nodes; KEY is then optional. This
+    /// uses each node's HTTP port
+    #[arg(long, conflicts_with_all = ["ladder", "session", "max_staleness", "meta"])]
+    pub(crate) all: bool,
+    /// With --all: print only the records of this database
+    #[arg(long, value_name = "N", requires = "all", value_parser = clap::value_parser!(u8).range(0..=15))]
+    pub(crate) db: Option<u8>,
+    /// With --all: omit expired writes and duplicates
+    #[arg(long, requires = "all")]
+    pub(crate) skip_routine: bool,
+    /// Print one JSON object, as GET /conflicts/KEY returns it; with --all, one for each record
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]

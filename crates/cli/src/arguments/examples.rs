@@ -133,7 +133,9 @@ pub(super) const CONFLICTS: &str = "Examples:
       List causal and eventual writes that were acknowledged but superseded.
       A strong write wins; otherwise the newest write does.
   quartet conflicts --consistency eventual --json lock
-      Print the nearest replica's conflict log as JSON.";
+      Print the nearest replica's conflict log as JSON.
+  quartet conflicts --all --skip-routine
+      Print every lost write and value as complete commands, oldest first.";
 
 pub(super) const EXPORT: &str = "Examples:
   quartet export > all.jsonl

@@ -112,7 +112,7 @@ pub(crate) enum Command {
     Incr(Incr),
     /// Append to a key's value and print the new length in bytes
     Append(Append),
-    /// Show a key's superseded writes from the conflict log
+    /// Show acknowledged writes that did not take effect: a key's latest, or all
     #[command(after_help = examples::CONFLICTS)]
     Conflicts(Conflicts),
     /// Print every change of the keys with a prefix, as JSON lines

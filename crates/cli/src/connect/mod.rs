@@ -10,9 +10,11 @@
 //! * `access` has the shared connection and consistency options, `login` interprets them, and
 //!   `secret` reads passwords.
 //! * `view` parses a node's status, and `reply` extracts text from replies.
+//! * `http` reads from the HTTP port of a member.
 //! * `pinned_session` lists the nodes for sessions that are pinned to one.
 
 pub(crate) mod access;
+pub(crate) mod http;
 mod login;
 mod member;
 pub(crate) mod pinned_session;

@@ -132,6 +132,9 @@ pub struct NodeView {
     /// `no`, `drains` or `removed`.
     #[serde(default)]
     pub leaving: String,
+    /// The member that has taken its place at its address.
+    #[serde(default)]
+    pub replaced_by: Option<u64>,
     /// Its zone, if it has one.
     #[serde(default)]
     pub zone: Option<String>,

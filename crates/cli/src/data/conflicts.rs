@@ -15,8 +15,10 @@ use quartet_client::operations;
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
-    let key = arguments.key.to_string_lossy();
-    let command = operations::conflicts(arguments.key.as_bytes());
+    let Some(key) = arguments.key.as_ref().filter(|_| !arguments.all) else {
+        return super::conflict_files::run(arguments);
+    };
+    let (command, key) = (operations::conflicts(key.as_bytes()), key.to_string_lossy());
     let executor = Executor::new(&arguments.access, &arguments.consistency, DurabilityOptions::default())?;
     let reply = executor.perform(command)?.reply;
     let conflicts = Superseded::read(&reply)
@@ -54,7 +56,10 @@ pub(crate) fn winner(by: &SupersededBy) -> String {
             format!("the newer write {operation}, resolved at {}", utc(*at))
         }
         SupersededBy::Floor { at } => {
-            format!("garbage collection: it had not seen all deletions up to {}", utc(*at))
+            format!(
+                "a possible write of the key or use of its request ID up to {}, of which the shard has no exact record",
+                utc(*at)
+            )
         }
         SupersededBy::Expiry => "an expiry that it had not seen".to_owned(),
         SupersededBy::Value => by.to_string(),

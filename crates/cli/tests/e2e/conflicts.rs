@@ -1,10 +1,11 @@
 //! The conflict log. A partition causes a real conflict, and the Redis protocol, HTTP and the
-//! command line all report it identically.
+//! command line all report it identically. The conflict files keep it whole.
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
+use crate::support::socket::{Socket, until};
 use crate::support::split::{heal, isolate};
-use crate::support::web::{Response, get, request};
+use crate::support::web::{Response, basic, get, metric, request};
 use proto::superseded::Superseded;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
@@ -144,4 +145,79 @@ fn conflicts_are_read_at_the_requested_level_and_session() {
     let mut redis = Connection::open(&cluster.node(1).resp, None, TIMEOUT).expect("a reply");
     let reply = redis.call(&[b"CONFLICTS@causal", b"k"], TIMEOUT).expect("a reply");
     assert_eq!(reply, Reply::Array(Vec::new()));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn whole_records_outlive_the_log_and_a_crash_and_are_listed_once() {
+    let mut cluster = TestCluster::start(3);
+    isolate(&mut cluster, 3);
+    let (mut lone, mut majority) =
+        (Socket::connect(&cluster.node(3).resp), Socket::connect(&cluster.node(1).resp));
+    let long = "v".repeat(1_000);
+    lone.ok(&format!(r#"SET@causal "{{t}} \xff" "\x00{long}""#));
+    majority.ok(r#"SET "{t} \xff" theirs"#);
+    [&mut lone, &mut majority].into_iter().for_each(|socket| socket.ok("SELECT 3"));
+    assert_eq!(
+        [lone.call("HSET@causal cart f mine"), majority.call("HSET cart f theirs")],
+        [Reply::Int(1), Reply::Int(1)]
+    );
+    until("the writes count as memory", || lone.info("unresolved_bytes") > 1_000);
+    heal(&mut cluster);
+    for node in 1..=3 {
+        let mut socket = Socket::connect(&cluster.node(node).resp);
+        until("the node has both records", || socket.info("conflict_records_written_lost") == 2);
+    }
+
+    // After these snapshots, no replay produces the first record again.
+    let located: Value =
+        serde_json::from_str(&stdout(&cluster.quartet(&["where", "--json", "t"]))).expect("JSON");
+    let shard = located["shard"].as_u64().expect("a shard") as usize;
+    let replica =
+        |node: u64| cluster.view(node).expect("a status").shards.remove(shard).local.expect("a replica");
+    let resolved = replica(1).applied;
+    majority.ok("SELECT 0");
+    until("every node has a newer snapshot", || {
+        majority.send_words(&["SET", "t", &"x".repeat(200_000)]);
+        assert_eq!(majority.reply(), Reply::OK);
+        (1..=3).all(|node| replica(node).snapshot >= resolved)
+    });
+    cluster.kill_all(&[1, 2, 3]);
+    (1..=3).for_each(|node| cluster.restart(node).expect("it starts"));
+    cluster.wait_for_service();
+
+    let listed = |cluster: &TestCluster, more: &[&str], code: i32| {
+        let output = cluster.quartet(&[&["conflicts", "--all"], more].concat());
+        expect_exit(&output, code);
+        (stdout(&output), stderr(&output))
+    };
+    let (text, _) = listed(&cluster, &["--skip-routine"], 0);
+    let mut commands: Vec<&str> = text.lines().filter(|line| !line.starts_with(' ')).collect();
+    commands.sort_unstable();
+    assert_eq!(commands, ["HSET cart f mine", &format!(r#"SET "{{t}} \xff" "\x00{long}""#)], "{text}");
+    assert!(
+        text.contains("mine\n  database    3\n") && text.contains("by a concurrent strong write"),
+        "{text}"
+    );
+    let (json, _) = listed(&cluster, &["cart", "--db", "3", "--json"], 0);
+    let record: Value = serde_json::from_str(&json).expect("one object");
+    assert_eq!(
+        (&record["superseded_by"]["what"], &record["commands"][0][3]["text"]),
+        (&"strong write".into(), &"mine".into())
+    );
+    assert_eq!(listed(&cluster, &["cart", "--db", "0"], 0).0, "");
+    let http = cluster.node(1).http.clone();
+    assert!(
+        metric(&http, "quartet_conflict_records_written_total{kind=\"lost\"}") < 1.0,
+        "the replay added records"
+    );
+
+    Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER ann on >secret ~cart +conflicts +quartet|status");
+    let page =
+        request(&http, "GET", "/admin/conflicts", &[("Authorization", &basic("ann:secret"))], b"").json();
+    assert_eq!((&page["records"], &page["hidden"]), (&Value::Array(vec![record]), &1.into()));
+
+    cluster.kill(2);
+    let (partial, errors) = listed(&cluster, &["--skip-routine"], 5);
+    assert!(partial == text && errors.contains("cannot read all records of node 2"), "{errors}");
 }

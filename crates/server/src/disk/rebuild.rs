@@ -1,7 +1,8 @@
 //! Empties a data directory, so that the node is rebuilt from its peers at the next start. `quartet
 //! rebuild` uses this, and so does a node that finds that it has lost acknowledged state.
 //!
-//! The files move to a subdirectory; none is deleted. The small identity files stay. A crash at any
+//! The files move to a subdirectory; none is deleted. The small identity files stay, and so does
+//! the conflict file, which no peer can supply. A crash at any
 //! point is safe: the directory is first marked, and the next start moves the remaining files
 //! before anything else.
 //!
@@ -64,7 +65,8 @@ pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, ServerError> {
     let identity = identity::load(&mut disk).map_err(to_error)?.ok_or_else(|| {
         ServerError::new("the file `identity` is missing from the data directory; restore it")
     })?;
-    let files = data_dir::to_set_aside(&mut disk).map_err(to_error)?;
+    let mut files = data_dir::to_set_aside(&mut disk).map_err(to_error)?;
+    files.retain(|file| !crate::conflicts::is_segment(file));
     let aside = make_aside(data)?;
     for file in &files {
         std::fs::rename(data.join(file), aside.join(file)).map_err(|error| {
@@ -132,6 +134,8 @@ mod tests {
     fn the_log_is_set_aside_and_the_data_dir_gets_a_new_number() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         init_node_3(dir.path());
+        let conflicts = "conflicts-lost-0000000001.qc";
+        std::fs::write(dir.path().join(conflicts), "records").expect("written");
         let done = empty(dir.path()).expect("emptied");
         assert_eq!((done.node, done.files), (3, 1));
         let kept = std::fs::read_to_string(done.aside.join("log-0-00000000000000000001.seg"));
@@ -139,7 +143,7 @@ mod tests {
         let mut disk = DataDirDisk::new(dir.path());
         let now = data_dir::load(&mut disk).expect("whole").expect("there");
         assert!(now.number == 2 && now.nonce != 0 && now.phase == Phase::Empty);
-        assert_eq!(disk.list().expect("listed"), [data_dir::DATA_DIR_FILE, ID_FILE, "identity"]);
+        assert_eq!(disk.list().expect("listed"), [conflicts, data_dir::DATA_DIR_FILE, ID_FILE, "identity"]);
         // A second rebuild increments the number again, and does not collide with the first set of
         // files.
         assert_eq!(empty(dir.path()).expect("emptied").files, 0);

@@ -3,12 +3,15 @@
 //! Each thread serves one lane and runs its jobs in submission order; the lanes are independent.
 //! Results return over a channel, and the waker wakes the loop. The queues are bounded by the core,
 //! which has only a few jobs in flight.
+//!
+//! A job first waits for the conflict records whose source it could remove (`conflicts`).
 
+use crate::conflicts::{ConflictQueue, writer};
 use crate::disk::{DataDirDisk, free_bytes};
 use mio::Waker;
 use observe::metrics::Metrics;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -26,6 +29,7 @@ const UNKNOWN_BYTES: u64 = u64::MAX;
 pub(crate) struct DiskThreads {
     log: Option<Sender<DiskJob>>,
     bulk: Option<Sender<DiskJob>>,
+    conflicts: Arc<ConflictQueue>,
     done: Receiver<(JobId, JobResult)>,
     /// The file system's free bytes at the last check, or `UNKNOWN_BYTES`.
     free_bytes: Arc<AtomicU64>,
@@ -34,9 +38,10 @@ pub(crate) struct DiskThreads {
 }
 
 impl DiskThreads {
-    /// Starts both threads.
+    /// Starts both threads and the writer of the conflict file, in the directory of that file.
     #[allow(clippy::disallowed_methods)] // the core bounds its jobs; bounded channels both ways could deadlock
-    pub(crate) fn start(dir: &Path, waker: &Arc<Waker>, metrics: &Arc<Metrics>) -> io::Result<DiskThreads> {
+    pub(crate) fn start(conflicts: Arc<ConflictQueue>, waker: &Arc<Waker>) -> io::Result<DiskThreads> {
+        let (dir, metrics) = (&conflicts.dir, &conflicts.metrics);
         let (finished, done) = channel();
         let free_bytes = Arc::new(AtomicU64::new(UNKNOWN_BYTES));
         let mut threads = Vec::new();
@@ -46,6 +51,7 @@ impl DiskThreads {
                 disk: DataDirDisk::blocking(dir),
                 finished: finished.clone(),
                 waker: waker.clone(),
+                conflicts: conflicts.clone(),
                 metrics: counted.then(|| metrics.clone()),
                 // Only the bulk thread checks: no client waits for it, and querying a file system
                 // may take as long as writing to it.
@@ -57,7 +63,8 @@ impl DiskThreads {
         };
         let log = Some(lane("quartet-log", "the log", true)?);
         let bulk = Some(lane("quartet-bulk", "snapshots", false)?);
-        Ok(DiskThreads { log, bulk, done, free_bytes, threads })
+        threads.push(("the conflict file", writer::start(conflicts.clone())?));
+        Ok(DiskThreads { log, bulk, conflicts, done, free_bytes, threads })
     }
 
     /// Hands a job to its lane.
@@ -84,13 +91,14 @@ impl DiskThreads {
         self.done.try_recv().ok()
     }
 
-    /// Closes the queues. Both threads exit after their remaining jobs.
+    /// Closes the queues. The threads exit after their remaining jobs.
     pub(crate) fn close(&mut self) {
+        self.conflicts.close();
         self.log = None;
         self.bulk = None;
     }
 
-    /// Describes the files still being written; `None` when both threads have exited.
+    /// Describes the files still being written; `None` when all threads have exited.
     pub(crate) fn unfinished(&self) -> Option<String> {
         let busy = self.threads.iter().filter(|(_, thread)| !thread.is_finished());
         let writes: Vec<&str> = busy.map(|(writes, _)| *writes).collect();
@@ -102,6 +110,7 @@ struct DiskThread {
     disk: DataDirDisk,
     finished: Sender<(JobId, JobResult)>,
     waker: Arc<Waker>,
+    conflicts: Arc<ConflictQueue>,
     metrics: Option<Arc<Metrics>>,
     /// The directory whose free space the thread checks periodically, and where it stores the
     /// result.
@@ -117,6 +126,10 @@ impl DiskThread {
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
+            match job.lane {
+                Lane::Log => self.conflicts.flush_values(),
+                Lane::Bulk => drop(self.conflicts.flush(Duration::MAX)),
+            }
             let started = Instant::now();
             let result = storage::disk::run(&mut self.disk, &job.ops);
             if let Some(metrics) = &self.metrics
@@ -143,14 +156,15 @@ impl DiskThread {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use proto::conflict_record::Loss;
 
     #[test]
     fn jobs_of_a_lane_complete_in_order() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let poll = mio::Poll::new().expect("a poll");
         let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));
-        let mut lanes =
-            DiskThreads::start(dir.path(), &waker, &Arc::new(Metrics::new())).expect("two threads");
+        let conflicts = ConflictQueue::new(dir.path(), Arc::new(Metrics::new()));
+        let mut lanes = DiskThreads::start(conflicts, &waker).expect("three threads");
         let write = |id: u64| DiskJob {
             id: JobId(id),
             lane: Lane::Log,
@@ -175,10 +189,34 @@ mod tests {
                 assert_eq!(reads, [Bytes::from_static(b"bc")]);
             }
         }
-        assert_eq!(lanes.unfinished().as_deref(), Some("the log and snapshots"));
+        assert_eq!(lanes.unfinished().as_deref(), Some("the log and snapshots and the conflict file"));
         lanes.close();
         while lanes.unfinished().is_some() {
             std::thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn a_job_starts_after_the_conflict_records_whose_source_it_could_remove() {
+        let item = Bytes::from_static(b"item");
+        for (lane, loss) in
+            [(Lane::Bulk, Loss::LateExpiry(item.clone())), (Lane::Log, Loss::NotRestored(item))]
+        {
+            let dir = tempfile::tempdir().expect("a temporary directory");
+            let poll = mio::Poll::new().expect("a poll");
+            let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));
+            let conflicts = ConflictQueue::new(dir.path(), Arc::new(Metrics::new()));
+            let mut lanes = DiskThreads::start(conflicts.clone(), &waker).expect("three threads");
+            conflicts.push(vec![crate::conflicts::tests::record(1, loss)]);
+            let file = "conflicts-lost-0000000001.qc".to_owned();
+            lanes.submit(DiskJob {
+                id: JobId(1),
+                lane,
+                ops: vec![DiskOp::Read { file, offset: 0, len_bytes: 999 }],
+            });
+            let reads = lanes.done.recv().expect("a result").1.expect("the file exists");
+            assert!(reads[0].ends_with(b"item"), "{lane:?}");
+            lanes.close();
         }
     }
 }

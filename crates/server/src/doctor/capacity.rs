@@ -4,10 +4,11 @@
 use super::finding::{Finding, Kind};
 use super::status::{GroupId, Status};
 use super::survey::Survey;
-use proto::limits::DISK_RESERVE_BYTES;
+use proto::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
 
 /// Memory is low from this share of the limit on.
 const LOW_MEMORY_PERCENT: u64 = 90;
+const RESOLVE: &str = "reconnect it to a majority of the nodes, which resolves these writes";
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     let first = survey.first();
@@ -28,10 +29,20 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
 }
 
 fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
-    let (node, used, limit) =
-        (status.node, status.data_bytes, status.memory_limit_bytes.filter(|_| !status.can_evict)?);
+    let (node, used, unresolved) = (status.node, status.data_bytes, status.unresolved_bytes);
+    let Some(limit) = status.memory_limit_bytes else { return unresolved_without_limit(status) };
+    // Neither deleting nor evicting keys frees unresolved writes.
+    let is_unresolved = unresolved >= limit / 100 * (100 - LOW_MEMORY_PERCENT);
+    if status.can_evict && (!is_unresolved || used < limit) {
+        return None;
+    }
     let needed = used.saturating_add(incoming_bytes);
-    let usage = format!("{} of its memory limit of {}", size(used), size(limit));
+    let mut usage = format!("{} of its memory limit of {}", size(used), size(limit));
+    let mut action = "raise its --memory-limit or maxmemory, delete keys, or add nodes".to_owned();
+    if is_unresolved {
+        usage += &format!(", {} of it for unresolved causal and eventual writes", size(unresolved));
+        action = format!("{RESOLVE}, or restart it with a higher --memory-limit");
+    }
     let (kind, message) = if used >= limit {
         (Kind::MemoryFull, format!("node {node} uses {usage}, so writes that add data fail with OOM"))
     } else if needed >= limit {
@@ -45,7 +56,24 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     } else {
         return None;
     };
-    Some(kind.finding([node], message, "raise its --memory-limit or maxmemory, delete keys, or add nodes"))
+    Some(kind.finding([node], message, action))
+}
+
+/// Without a memory limit, unresolved writes have one of their own.
+fn unresolved_without_limit(status: &Status) -> Option<Finding> {
+    let (kind, consequence) = match status.unresolved_bytes {
+        MAX_HELD_BYTES.. => (Kind::MemoryFull, ", so further ones fail with OOM"),
+        bytes if bytes >= MAX_HELD_BYTES / 100 * LOW_MEMORY_PERCENT => (Kind::MemoryLow, ""),
+        _ => return None,
+    };
+    let (node, used, limit) = (status.node, size(status.unresolved_bytes), size(MAX_HELD_BYTES));
+    Some(kind.finding(
+        [node],
+        format!(
+            "node {node} uses {used} of the {limit} for unresolved causal and eventual writes{consequence}"
+        ),
+        format!("{RESOLVE}, or restart it with a --memory-limit, all of which they may use"),
+    ))
 }
 
 fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {

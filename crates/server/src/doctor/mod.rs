@@ -5,7 +5,7 @@
 //! does not reach all others, so both give the same findings.
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
-//! * `nodes`, `groups`, `capacity`, `request_ids`, `security`: the checks.
+//! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `security`: the checks.
 //! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
@@ -19,6 +19,7 @@ mod request_ids;
 mod security;
 mod status;
 mod survey;
+mod weak_writes;
 
 pub use finding::{Finding, Report, Severity};
 pub use survey::{CATCH_UP, Survey};
@@ -35,6 +36,7 @@ impl Survey {
         security::check(self, &mut findings);
         capacity::check(self, &mut findings);
         request_ids::check(self, &mut findings);
+        weak_writes::check(self, &mut findings);
         findings.sort_by_key(|finding| finding.severity);
         Report { node: self.first().node, findings }
     }

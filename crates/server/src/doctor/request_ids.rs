@@ -20,15 +20,18 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
         found.push(Kind::RequestIdsFull.finding(
             [],
             format!("the table of request IDs is full in {shards}, so new idempotent writes can be rejected"),
-            "complete the upgrade if one is in progress; otherwise reuse client names, or spread the keys over more shards",
+            "complete the upgrade of all nodes, which removes this limit; until then, reuse client names",
         ));
     }
-    let age_ms = shards().flat_map(tables).filter_map(|table| table.early_drop_age_ms).min();
-    if let (Some(shards), Some(age_ms)) = (shards_with(|table| table.early_drop_age_ms.is_some()), age_ms) {
+    // A busy shard drops young replies all the time. That is harmless until a client retries.
+    let is_harmed = |table: &RequestIds| table.has_missed_retry && table.early_drop_age_ms.is_some();
+    let harmed = shards().flat_map(tables).filter(|table| is_harmed(table));
+    let age_ms = harmed.filter_map(|table| table.early_drop_age_ms).min();
+    if let (Some(shards), Some(age_ms)) = (shards_with(is_harmed), age_ms) {
         found.push(Kind::RepliesDropped.finding(
             [],
-            format!("replies of idempotent writes were dropped after only {age_ms} ms in {shards}, so a later retry gets `ERR expired` instead of its reply"),
-            "make these replies smaller, or spread the keys over more shards",
+            format!("replies of idempotent writes were dropped after only {age_ms} ms in {shards}, and a retry got `ERR expired` instead of its reply"),
+            "raise the smallest memory limit, of which replies get 1/32, or make these replies smaller",
         ));
     }
 }

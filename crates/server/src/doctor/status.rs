@@ -33,6 +33,14 @@ pub(super) struct Status {
     #[serde(default)]
     pub rebuilding: usize,
     pub data_bytes: u64,
+    #[serde(default)]
+    pub unresolved_bytes: u64,
+    #[serde(default)]
+    pub hints: u64,
+    #[serde(default)]
+    pub bookkeeping: Bookkeeping,
+    #[serde(default)]
+    pub conflict_file: ConflictFile,
     pub memory_limit_bytes: Option<u64>,
     #[serde(default)]
     pub can_evict: bool,
@@ -43,6 +51,24 @@ pub(super) struct Status {
     pub clock: String,
     #[serde(default)]
     pub moves_paused: bool,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct Bookkeeping {
+    pub false_match_rates: FalseMatchRates,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct FalseMatchRates {
+    pub origins: f64,
+    pub hints: f64,
+    pub clients: f64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct ConflictFile {
+    pub is_failing: bool,
+    pub dropped_s_ago: Option<u64>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -104,6 +130,8 @@ pub(super) struct Replica {
 pub(super) struct RequestIds {
     pub is_full: bool,
     pub early_drop_age_ms: Option<u64>,
+    #[serde(default)]
+    pub has_missed_retry: bool,
 }
 
 /// A Raft group. A shard's number is its position in the status.

@@ -400,13 +400,57 @@ fn certificates_are_reported_when_their_renewal_is_overdue() {
 
 #[test]
 fn shards_without_room_for_request_ids_or_replies_are_reported() {
-    let with = |is_full: bool, age_ms: Option<u64>| {
-        let table = json!({ "bytes": MIB, "is_full": is_full, "early_drop_age_ms": age_ms });
+    let with = |is_full: bool, age_ms: Option<u64>, has_missed_retry: bool| {
+        let table =
+            json!({ "is_full": is_full, "early_drop_age_ms": age_ms, "has_missed_retry": has_missed_retry });
         Cluster::of(3).at(2, |status| status["shards"][1]["local"]["request_ids"] = table)
     };
-    with(false, None).finds(&[]);
-    assert_contains(&with(true, None).finds(&["request_ids_full"]), "is full in shard 1,");
-    assert_contains(&with(false, Some(800)).finds(&["replies_dropped"]), "after only 800 ms in shard 1,");
+    with(false, None, true).finds(&[]);
+    with(false, Some(800), false).finds(&[]);
+    assert_contains(&with(true, None, false).finds(&["request_ids_full"]), "is full in shard 1,");
+    assert_contains(
+        &with(false, Some(800), true).finds(&["replies_dropped"]),
+        "after only 800 ms in shard 1,",
+    );
+}
+
+#[test]
+fn memory_of_unresolved_writes_is_not_blamed_on_keys() {
+    let with = |limit: Option<u64>, mib: u64, can_evict: bool| {
+        Cluster::of(3).at(2, |status| {
+            (status["memory_limit_bytes"], status["can_evict"]) = (json!(limit), json!(can_evict));
+            (status["data_bytes"], status["unresolved_bytes"]) = (json!((20 + mib) * MIB), json!(mib * MIB));
+        })
+    };
+    for cluster in [with(Some(64 * MIB), 44, false), with(Some(64 * MIB), 44, true), with(None, 1024, false)]
+    {
+        let text = cluster.finds(&["memory_full"]);
+        assert!(text.contains("reconnect it") && !text.contains("delete keys"), "{text}");
+    }
+    assert_contains(&with(Some(21 * MIB), 1, false).finds(&["memory_full"]), "delete keys");
+    with(None, 1000, false).finds(&["memory_low"]);
+    with(None, 500, false).finds(&[]);
+    with(Some(64 * MIB), 40, true).finds(&[]);
+}
+
+#[test]
+fn false_matches_and_missing_conflict_records_are_reported() {
+    let rates = |origins: f64, hints: f64, clients: f64| {
+        let rates =
+            json!({ "false_match_rates": { "origins": origins, "hints": hints, "clients": clients } });
+        Cluster::of(3).at(2, |status| status["bookkeeping"] = rates)
+    };
+    rates(1e-5, 0.5, 1e-7).finds(&[]);
+    assert_contains(&rates(0.04, 0.0, 0.0).finds(&["false_matches"]), "up to 4% of the causal");
+    assert_contains(&rates(0.0, 0.0, 1e-3).finds(&["false_matches"]), "up to 1 in 1000 of the writes");
+    rates(0.0, 0.5, 0.0).at(3, |status| status["hints"] = json!(1)).finds(&["false_matches"]);
+    let file = |is_failing: bool, dropped_s_ago: Option<u64>| {
+        let file = json!({ "is_failing": is_failing, "dropped_s_ago": dropped_s_ago });
+        Cluster::of(3).at(2, |status| status["conflict_file"] = file)
+    };
+    file(false, Some(3_600)).finds(&[]);
+    assert_contains(&file(false, Some(5)).finds(&["conflict_records_dropped"]), "node 2 dropped");
+    file(true, None).finds(&["conflict_file_failing"]);
 }
 
 #[test]

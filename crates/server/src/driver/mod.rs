@@ -398,7 +398,7 @@ impl Driver {
                 }
                 Output::Relay { to, frame } => self.runtime.links.relay(to, frame, sent),
                 Output::Disk(job) => self.lanes.submit(job),
-                Output::Conflicts { .. } => {}
+                Output::Conflicts { records } => self.runtime.conflicts.push(records),
                 Output::Admin { message: AdminMessage::Script(source), .. } => {
                     self.worker.resp.keep_script(&source);
                 }

@@ -4,6 +4,7 @@
 //! that is in use fails the start without side effects.
 
 use crate::config::Config;
+use crate::conflicts::ConflictQueue;
 use crate::disk::DataDirDisk;
 use crate::driver::watchdog::Watchdog;
 use crate::error::ServerError;
@@ -60,6 +61,7 @@ pub(crate) struct Runtime {
     pub http: HttpThread,
     pub calls: Calls,
     pub metrics: Arc<Metrics>,
+    pub conflicts: Arc<ConflictQueue>,
     pub watchdog: Arc<Watchdog>,
     /// Open client connections of all frontends.
     pub open: Arc<AtomicUsize>,
@@ -123,7 +125,9 @@ impl Runtime {
             let links = Links::new(peers, link_security, poll.registry(), LINKS, &waker, &metrics, faults)?;
             let (handoff, calls) = channel(waker.clone(), metrics.clone(), security.clone());
             let watchdog = Watchdog::start(links.busy_notices())?;
+            let conflicts = ConflictQueue::new(&config.data, metrics.clone());
             let http_settings = HttpSettings {
+                conflicts: conflicts.clone(),
                 security: security.clone(),
                 handshakes,
                 ladder: config.http_level,
@@ -156,6 +160,7 @@ impl Runtime {
                 http,
                 calls,
                 metrics,
+                conflicts,
                 watchdog,
                 open,
                 max_clients,

@@ -24,7 +24,7 @@ pub(crate) struct FaultView {
     pub delays: Vec<Delay>,
 }
 
-/// The core's status together with the driver's injected faults and security state.
+/// The core's status together with the driver's injected faults, conflict file and security state.
 #[derive(Serialize)]
 pub(crate) struct StatusWithFaults<'a> {
     /// From the core.
@@ -32,6 +32,8 @@ pub(crate) struct StatusWithFaults<'a> {
     pub status: &'a node::resources::status::Status,
     /// From the driver.
     pub faults: &'a FaultView,
+    /// From the driver.
+    pub conflict_file: crate::conflicts::ConflictFileStatus,
     /// From the driver.
     #[serde(flatten)]
     pub security: crate::security::SecurityStatus,

@@ -99,6 +99,7 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
         http: own.http,
     };
     let me = member.node;
+    runtime.conflicts.owner.get_or_init(|| (identity.cluster, me));
     let security = runtime.security.clone();
     security.audit.set_node(me);
     let mut hosts = vec![member.resp.host.as_str(), member.http.host.as_str()];
@@ -107,7 +108,7 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &runtime, identity, set, member)?;
     stored_settings::log_ignored(&config, cores[0].metadata(), has_served);
-    let lanes = DiskThreads::start(&config.data, &runtime.waker, &runtime.metrics).map_err(cannot_start)?;
+    let lanes = DiskThreads::start(runtime.conflicts.clone(), &runtime.waker).map_err(cannot_start)?;
     let cores = with_frontends(cores, &config, &mut runtime)
         .and_then(|cores| WorkerThreads::start(cores, &runtime))
         .map_err(cannot_start)?;

@@ -192,6 +192,8 @@ fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
         (path, _) if path.starts_with("/kvs/") => return on_key("GET", "/kvs/", &[]),
         (path, _) if path.starts_with("/conflicts/") => return on_key("CONFLICTS", "/conflicts/", &[]),
         ("/admin/status" | "/metrics", _) => "QUARTET STATUS",
+        // The handler checks the key of each record.
+        ("/admin/conflicts", _) => "QUARTET STATUS",
         ("/admin/doctor", _) => "QUARTET DOCTOR",
         ("/admin/members", &Method::POST) => "QUARTET MEMBER KEEP 0",
         ("/admin/members", _) => "QUARTET PLAN",

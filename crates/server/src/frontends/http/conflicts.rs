@@ -56,12 +56,15 @@ pub(super) struct Conflict {
 #[allow(dead_code)] // schema only
 pub(super) struct SupersededBy {
     /// `strong write`: a concurrent strong write. `newer write`: a newer tentative write. `floor`:
-    /// the write was based on a state older than the retained deletions. `value`: the command fails
-    /// on the value that the key had when the write was resolved
+    /// the shard no longer has exact records of what the write had not seen, and its key may have
+    /// been written or its request ID used. `value`: the command fails on the value that the key
+    /// had when the write was resolved. `expiry`: the key has expired by an expiry that the write
+    /// had not seen
     what: String,
     /// The ID of the newer write
     operation: Option<String>,
-    /// The version of the winning write; for `floor`, the time up to which deletions are discarded
+    /// The version of the winning write; for `floor`, the time up to which the records are not
+    /// exact
     at: Option<String>,
 }
 

@@ -2,6 +2,7 @@
 //! calls, and a one-shot channel for each reply.
 
 use crate::admin;
+use crate::conflicts::ConflictFileStatus;
 use crate::faults::{
     FaultClient, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults,
 };
@@ -326,6 +327,7 @@ impl Calls {
                     let status = StatusWithFaults {
                         status: &node.status(now),
                         faults: &self.faults,
+                        conflict_file: ConflictFileStatus::of(&self.metrics),
                         security: self.security.status(),
                     };
                     drop(responder.send(serde_json::to_string(&status).ok()));
@@ -424,7 +426,12 @@ impl Calls {
         self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
         crate::doctor::update_metrics(
-            &StatusWithFaults { status: &status, faults: &self.faults, security: self.security.status() },
+            &StatusWithFaults {
+                status: &status,
+                faults: &self.faults,
+                conflict_file: ConflictFileStatus::of(&self.metrics),
+                security: self.security.status(),
+            },
             &self.metrics,
         );
         self.metrics.text()

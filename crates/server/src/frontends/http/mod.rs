@@ -9,14 +9,15 @@
 //! * `access`: logins and permissions. `cross_site`: rejects cross-site browser requests.
 //! * `options`, `query`: request headers and query parameters. `preconditions`: If-Match and
 //!   If-None-Match. `response_headers`: the metadata of a response.
-//! * Handlers: `kvs`, `listing`, `conflicts`, `members`, `settings`, `faults`, `playground`,
-//!   `doctor`, `inspection`, `dashboard`, and `admin` for probes, status and metrics. `watch`
-//!   responds with an `event_stream`.
+//! * Handlers: `kvs`, `listing`, `conflicts`, `conflict_file`, `members`, `settings`, `faults`,
+//!   `playground`, `doctor`, `inspection`, `dashboard`, and `admin` for probes, status and metrics.
+//!   `watch` responds with an `event_stream`.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
 mod access;
 mod admin;
+mod conflict_file;
 mod conflicts;
 mod cross_site;
 mod dashboard;
@@ -47,6 +48,7 @@ mod watch;
 pub(crate) use handoff::{Calls, Completion, Handoff, channel};
 pub(crate) use listener::HttpThread;
 
+use crate::conflicts::ConflictQueue;
 use crate::driver::watchdog::Watchdog;
 use crate::security::Security;
 use crate::security::tls::handshakes::Handshakes;
@@ -76,6 +78,8 @@ pub(crate) struct Settings {
     pub ladder: Ladder,
     /// Detects stuck workers.
     pub watchdog: Arc<Watchdog>,
+    /// The way to the conflict file.
+    pub conflicts: Arc<ConflictQueue>,
 }
 
 /// Shared by all handlers.
@@ -90,15 +94,30 @@ struct AppState {
     /// In KiB, so that it counts in 32 bits.
     bodies: Arc<Semaphore>,
     streams: Arc<EventStreams>,
+    conflicts: Arc<ConflictQueue>,
+    /// One request at a time reads the conflict file, which bounds their memory and threads.
+    conflict_readers: Arc<Semaphore>,
 }
 
 fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<EventStreams>) -> Router {
-    let Settings { security, ladder, watchdog, .. } = settings;
+    let Settings { security, ladder, watchdog, conflicts, .. } = settings;
+    let conflict_readers = Arc::new(Semaphore::new(1));
     let bodies = Arc::new(Semaphore::new(BODY_BUDGET_KIB));
-    let app = AppState { handoff, security, ladder, watchdog, is_local, bodies, streams };
+    let app = AppState {
+        handoff,
+        security,
+        ladder,
+        watchdog,
+        is_local,
+        bodies,
+        streams,
+        conflicts,
+        conflict_readers,
+    };
     let admin = Router::new()
         .route("/admin/status", get(admin::status))
         .route("/admin/doctor", get(doctor::doctor))
+        .route("/admin/conflicts", get(conflict_file::list))
         .route("/admin/members", get(members::members).post(members::order_member))
         .route("/admin/settings", get(settings::settings).post(settings::change_settings))
         .route("/admin/faults", get(faults::list).post(faults::make).delete(faults::heal))

@@ -41,8 +41,14 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
     let (handoff, mut calls) = channel(waker, metrics.clone(), security.clone());
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let at = listener.local_addr().expect("bound");
-    let settings =
-        Settings { security, handshakes: None, ladder: Ladder::default(), watchdog: Arc::default() };
+    let conflicts = ConflictQueue::new(&config.data, metrics.clone());
+    let settings = Settings {
+        security,
+        conflicts,
+        handshakes: None,
+        ladder: Ladder::default(),
+        watchdog: Arc::default(),
+    };
     let thread =
         HttpThread::start(listener, handoff, settings, Arc::new(AtomicUsize::new(0)), limit, metrics)
             .expect("started");
@@ -107,6 +113,9 @@ fn errors_are_problem_documents_with_codes() {
     code(&request_for("GET /conflicts/k?if_match=1", ""), "400", "unknown_parameter");
     code(&request_for("GET /conflicts/k?consistency=strong", ""), "400", "level");
     code(&request_for("GET /conflicts/k", ""), "503", "no_quorum");
+    code(&request_for("GET /admin/conflicts", ""), "503", "not_ready");
+    code(&request_for("GET /admin/conflicts?cursor=lost-1", ""), "400", "bad_parameter");
+    code(&request_for("GET /admin/conflicts?db=16", ""), "400", "bad_parameter");
     code(&request_for("GET /kvs/k?x=1", ""), "400", "unknown_parameter");
     code(&request_for("GET /kvs/k?key=k", ""), "400", "unknown_parameter");
     code(&request_for("GET /kvs/?key=a&key=b", ""), "400", "contradiction");

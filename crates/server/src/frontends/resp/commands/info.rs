@@ -7,13 +7,14 @@
 
 use super::cluster_settings;
 use super::connection_commands::REDIS_VERSION;
+use crate::conflicts::ConflictFileStatus;
 use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
 use crate::os::memory::{Resident, resident};
 use crate::security::locked;
 use bytes::Bytes;
 use node::core::inspect::info_stats::InfoStats;
-use node::resources::status::Status;
+use node::resources::status::{BookkeepingStatus, Status};
 use proto::level::Level;
 use proto::reply::Reply;
 use std::fmt::Write;
@@ -23,7 +24,7 @@ const DATABASES: [&str; 16] = [
     "db14", "db15",
 ];
 
-const SECTIONS: [&str; 13] = [
+const SECTIONS: [&str; 14] = [
     "server",
     "clients",
     "memory",
@@ -36,6 +37,7 @@ const SECTIONS: [&str; 13] = [
     "errorstats",
     "latencystats",
     "cluster",
+    "quartet",
     "keyspace",
 ];
 /// The counters of denials, each with its reason in `ACL LOG`.
@@ -138,6 +140,7 @@ fn fields(section: &str, status: &Status, figures: &InfoStats, context: &Context
             });
             first.into_iter().chain(others).collect()
         }
+        "quartet" => weak_writes(status, context),
         "cpu" => cpu(),
         _ => Vec::new(),
     }
@@ -186,6 +189,31 @@ fn memory(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("mem_fragmentation_ratio", "1.00"),
         field("mem_allocator", "mimalloc"),
         field("lazyfree_pending_objects", 0),
+    ]
+}
+
+/// What causal, eventual and idempotent writes need. Redis has no such section.
+fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
+    let BookkeepingStatus { quota, used, false_match_rates: rates } = status.bookkeeping;
+    let file = ConflictFileStatus::of(&context.shared.metrics);
+    let rate = |rate: f64| format!("{rate:.12}");
+    vec![
+        field("unresolved_writes", status.undecided),
+        field("unresolved_bytes", status.unresolved_bytes),
+        field("bookkeeping_budget_bytes", status.bookkeeping_budget_bytes),
+        field("bookkeeping_quota_bytes", quota.bytes()),
+        field("bookkeeping_history_bytes", used.history_bytes),
+        field("bookkeeping_reply_bytes", used.reply_bytes),
+        field("bookkeeping_filter_bytes", used.filter_bytes),
+        field("false_match_rate_origins", rate(rates.origins)),
+        field("false_match_rate_hints", rate(rates.hints)),
+        field("false_match_rate_clients", rate(rates.clients)),
+        field("conflict_file_bytes", file.bytes),
+        field("conflict_file_status", if file.is_failing { "err" } else { "ok" }),
+        field("conflict_records_written_lost", file.written.lost),
+        field("conflict_records_written_routine", file.written.routine),
+        field("conflict_records_dropped_lost", file.dropped.lost),
+        field("conflict_records_dropped_routine", file.dropped.routine),
     ]
 }
 

@@ -2,6 +2,7 @@
 //! QUARTET FAULT in `faults`.
 
 use super::{backup, cluster_settings, info, members, recovery, standalone};
+use crate::conflicts::ConflictFileStatus;
 use crate::faults::StatusWithFaults;
 use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
@@ -74,7 +75,13 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::Time => time(clock::wall_us()),
         ServerCommand::QuartetStatus => {
             let (status, faults) = (context.node().status(context.now), &*context.shared.faults);
-            json(&StatusWithFaults { status: &status, faults, security: context.shared.security.status() })
+            let conflict_file = ConflictFileStatus::of(&context.shared.metrics);
+            json(&StatusWithFaults {
+                status: &status,
+                faults,
+                conflict_file,
+                security: context.shared.security.status(),
+            })
         }
         ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.node().first())),
         ServerCommand::QuartetBackup => backup::run(argv, context),
