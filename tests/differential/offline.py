@@ -110,13 +110,12 @@ class Run:
             self.history[key].append(f"{self.phase}, window {window}: {sent} -> {', '.join(map(str, replies))}")
             if not is_in_time:
                 self.history[key].append("too close to a boundary: DEL")
-                for connection in (self.origin, self.redis):
-                    connection.require("DEL", key.name)
-                self.counts["too close to a boundary"] += 1
                 continue
             for other in replies:
                 self.compare(key, commands, *(it.items if len(commands) > 1 and it.items else [it] for it in (reply, other)))
-            self.counts["requests compared"] += 1
+        self.counts["requests compared" if is_in_time else "too close to a boundary"] += len(requests)
+        for connection in () if is_in_time else (self.origin, self.redis):
+            connection.require("DEL", *(key.name for key, _ in requests))
 
     def write(self, phase: str, windows: int, level: str = "eventual") -> None:
         self.phase, window = phase, -1

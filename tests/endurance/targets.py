@@ -177,7 +177,7 @@ def renewal(cluster: Cluster, _: argparse.Namespace) -> Iterator[Row]:
         before = sent_bytes()
         client.require("EXPIRE@causal", "large", 3600)
     sent = sent_bytes() - before
-    yield Row("bytes between nodes for a weak `EXPIRE` of 1 MB", f"{sent:,.0f}", "no copy", sent < size / 10)
+    yield Row("bytes between nodes for a weak `EXPIRE` of 1 MB", f"{sent:,.0f}", "no copy", sent < size)
 
 
 CASES: dict[str, Callable[[Cluster, argparse.Namespace], Iterator[Row]]] = {

@@ -28,6 +28,8 @@ from proxy import Recorder
 from wire import Wire
 
 PREVIOUS_RELEASE = "e636056"
+# A new cluster can be ready before it has switched to this peer protocol.
+USERS_PROTOCOL = 13
 # How often the clients of each node must complete each operation in each phase.
 ROUNDS = 5
 # Only ends a hang.
@@ -61,7 +63,12 @@ def run_phase(phase: str, nodes: list[Node], clients: list[load.Client]) -> None
         return all(now >= then + ROUNDS for now, then in zip(counts(), before, strict=True))
 
     before = counts()
-    wait_until(f"operations {phase}", has_progressed)
+    try:
+        wait_until(f"operations {phase}", has_progressed)
+    except TimeoutError:
+        names = [f"{name} at {node}" for node in nodes for name in load.OPERATIONS]
+        print("completed in this phase:", *(f"{name}: {now - then}" for name, now, then in zip(names, counts(), before, strict=True)), sep="\n  ")
+        raise
     for node in nodes:
         with Wire(node.address) as wire:
             load.check_first_request_id(wire)
@@ -72,6 +79,7 @@ def run_phase(phase: str, nodes: list[Node], clients: list[load.Client]) -> None
 
 def upgrade(nodes: list[Node], clients: list[load.Client], recorder: Recorder, binary: Path) -> None:
     wait_until_ready(nodes)
+    wait_until("the protocol with users", lambda: all(it.status()["protocol"] >= USERS_PROTOCOL for it in nodes))
     with Wire(nodes[0].address) as wire:
         load.populate(wire)
         security.create_user(wire)
