@@ -26,6 +26,8 @@ from weak_commands import KINDS, LONG_MS, Generator, Key, Schedule
 
 GUARD_MS = 40
 KEYS_PER_KIND = 4
+# These errors are differences however long they took.
+UNAVAILABLE = (b"BEHIND", b"LEVEL", b"NOQUORUM", b"UNKNOWN")
 PIPELINES_PER_WINDOW, PIPELINE_DEPTH = 15, 8
 
 
@@ -108,7 +110,7 @@ class Run:
         for (key, commands), own, replies, reply in zip(requests, attempts, found, expected, strict=True):
             sent = "; ".join(show(line) for attempt in own for line in attempt)
             self.history[key].append(f"{self.phase}, window {window}: {sent} -> {', '.join(map(str, replies))}")
-            if not is_in_time:
+            if not is_in_time and not any(it.is_error and it.data.startswith(UNAVAILABLE) for it in replies):
                 self.history[key].append("too close to a boundary: DEL")
                 continue
             for other in replies:
