@@ -118,4 +118,6 @@ fn a_node_that_has_not_reached_a_quorum_accepts_no_change_over_http() {
         assert!(rejected.status == 503 && rejected.json()["code"] == "not_ready", "{}", rejected.text());
     }
     assert_eq!(post("/admin/settings", r#"{"replace_after_ms":600000,"dry_run":true}"#).status, 200);
+    let reply = Socket::connect(&cluster.node(1).resp).call("QUARTET MEMBER ZONE 1 a");
+    assert!(format!("{reply:?}").contains("knows no leader"), "{reply:?}");
 }

@@ -15,19 +15,27 @@ use metadata::state::MetadataState;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
+use proto::ids::GroupId;
 use proto::reply::Reply;
 use proto::time::Now;
+
+const NO_LEADER: &str = "this node knows no leader, so nothing was changed; repeat the command";
 
 /// Checks a change and submits it to the metadata group.
 pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let node = context.node();
-    let accepted = match cluster_changes::check(argv, node.first().metadata(), &node.first().situation()) {
+    let mut accepted = match cluster_changes::check(argv, node.first().metadata(), &node.first().situation()) {
         Ok(accepted) => accepted,
         Err(Rejected::Invalid(why)) => return Reply::error(format!("ERR {why}")),
         Err(Rejected::Unsafe(why)) => return Reply::error(format!("UNSAFE {why}")),
     };
     if accepted.is_dry_run {
         return Reply::bulk(accepted.as_json().to_string());
+    }
+    // Not an error: command lines of earlier releases resend a change through a failover, but stop
+    // at any error.
+    if !accepted.changes.is_empty() && node.first().routing().group_leader(GroupId::METADATA).is_none() {
+        accepted.warnings.push(NO_LEADER.to_owned());
     }
     context.shared.core_inputs.extend(accepted.changes.into_iter().map(|change| Input::Change { change }));
     match &accepted.warnings[..] {
