@@ -5,6 +5,7 @@
 //! sets its time. Node 9 is the coordinator of the strong writes.
 
 use bytes::Bytes;
+#[cfg(feature = "planted")]
 use node::planted::Planted;
 use node::state_machine::arbitration::overlay::{self, OverlayRead};
 use node::state_machine::arbitration::{Verdict, strong_time};

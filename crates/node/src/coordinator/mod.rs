@@ -11,8 +11,8 @@
 //!
 //! `connections` and `pipelining` order the requests of a connection, and `waiting` holds requests
 //! until they can start. `in_flight` tracks a running request's ladder and its session at the
-//! start, and `step_down` acts when a step times out. The most common requests take a
-//! `short_path` past these.
+//! start, `step_down` acts when a step times out, and `stepped_down` keeps the resulting writes
+//! visible. The most common requests take a `short_path` past these.
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its
@@ -34,6 +34,7 @@ pub(crate) mod replies;
 pub(crate) mod scanning;
 mod short_path;
 mod step_down;
+mod stepped_down;
 pub(crate) mod stop_waiting;
 pub mod stream_reads;
 pub(crate) mod tentative;
@@ -53,6 +54,7 @@ use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
 use crate::coordinator::short_path::ShortRequest;
+use crate::coordinator::stepped_down::SteppedDown;
 use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
 use crate::coordinator::transactions::homes::Homes;
 use crate::coordinator::transactions::hot_keys::HotKeys;
@@ -134,6 +136,7 @@ pub struct Coordinator {
     pub(crate) reads: PendingReads,
     pub(crate) tentative: PendingWeakWrites,
     pub(crate) watermarks: Watermarks,
+    pub(crate) stepped_down: SteppedDown,
     pub(crate) waits: Waits,
     /// Clients in blocking commands.
     pub(crate) blocked: BlockedClients,
@@ -195,6 +198,7 @@ impl Coordinator {
             reads: PendingReads::default(),
             tentative: PendingWeakWrites::default(),
             watermarks: Watermarks::default(),
+            stepped_down: SteppedDown::default(),
             waits: Waits::default(),
             blocked: BlockedClients::default(),
             watching: Watching::default(),
@@ -484,14 +488,23 @@ impl Coordinator {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return impossible() };
         let level = flight.ladder_position.level();
         self.watermarks.fold_session(&mut flight.session);
-        let Session { hlc: at, dots } = &flight.session;
+        let ends_weak = flight.ladder_position.steps().last().is_some_and(|step| step.level.is_weak());
         for (number, part) in flight.parts.iter_mut().enumerate().take(parts.end).skip(parts.start) {
             let PartOperation::Read { read, after_write, id } = &mut part.what else { continue };
             part.outcome = None;
             let max_staleness_ms = flight.max_staleness_ms;
+            let awaited = || {
+                let mut dots = flight.session.dots.clone();
+                if ends_weak {
+                    self.stepped_down.add_to(part.group, &mut dots);
+                }
+                dots
+            };
             let demand = match level {
-                Level::Linearizable => linearizable(flight.atomic_read.as_deref(), *after_write, dots),
-                Level::Sequential => ReadRequirement::UpTo { at: *at, dots: dots.clone(), max_staleness_ms },
+                Level::Linearizable => linearizable(flight.atomic_read.as_deref(), *after_write, &awaited()),
+                Level::Sequential => {
+                    ReadRequirement::UpTo { at: flight.session.hlc, dots: awaited(), max_staleness_ms }
+                }
                 Level::Causal => {
                     ReadRequirement::Session { session: flight.session.clone(), max_staleness_ms }
                 }

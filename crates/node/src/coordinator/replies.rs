@@ -213,6 +213,29 @@ impl Coordinator {
         any
     }
 
+    /// Records an accepted weak write if its ladder began at a strong level. Returns it in that case,
+    /// for the other workers.
+    pub(crate) fn note_step_down(
+        &mut self,
+        incarnation: Incarnation,
+        id: u64,
+        dot: Option<Dot>,
+    ) -> Option<(GroupId, Dot)> {
+        let dot = dot.filter(|dot| dot.number != NOTHING_LOGGED && !dot.origin.is_hints())?;
+        let part = self.tentative.waiter_of(id).filter(|_| incarnation == self.incarnation)?;
+        let flight = self.in_flight.get(&part.flight).filter(|it| it.ordering == OrderingClass::Either)?;
+        let group = flight.parts[part.part].group;
+        self.note_stepped_down(group, dot);
+        Some((group, dot))
+    }
+
+    /// Records such a write of any worker, unless it is known to be resolved.
+    pub(crate) fn note_stepped_down(&mut self, group: GroupId, dot: Dot) {
+        if !self.watermarks.cover(&[dot].into_iter().collect()) {
+            self.stepped_down.note(group, dot);
+        }
+    }
+
     /// Handles a replica's reply to a weak write. `session` is the writer's session after the
     /// write, and is empty for an eventual write. BEHIND means that the replica did not accept the
     /// write.

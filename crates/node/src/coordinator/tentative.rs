@@ -219,6 +219,11 @@ impl PendingWeakWrites {
         Some(entry)
     }
 
+    /// The part that waits for a write.
+    pub(super) fn waiter_of(&self, id: u64) -> Option<PartId> {
+        self.entries.get(&id).map(|entry| entry.asked.part)
+    }
+
     /// Removes a write whose reply has arrived. Returns the waiting part.
     pub(crate) fn answered(&mut self, id: u64) -> Option<PartId> {
         self.unsent.remove(&id);
@@ -277,10 +282,6 @@ pub(crate) fn overtaken() -> Failure {
 
 #[cfg(debug_assertions)]
 impl PendingWeakWrites {
-    pub(super) fn waiter_of(&self, id: u64) -> Option<PartId> {
-        self.entries.get(&id).map(|entry| entry.asked.part)
-    }
-
     /// Returns the number of parts that wait.
     pub(super) fn check_invariants(&self) -> usize {
         let mut unsent = 0;

@@ -107,6 +107,7 @@ impl Coordinator {
             return;
         }
         self.reads.folded(&watermark);
+        self.stepped_down.folded(&watermark);
         self.check_waiting_parts(now, routing);
         self.recount_waits(routing);
         for flight in std::mem::take(&mut self.too_wide) {

@@ -134,6 +134,7 @@ impl Core {
         let is_plain = is_here
             && self.config.fast_paths.has(FastPath::DirectReads)
             && body.session == InSession::Connection
+            && (body.ladder.steps().len() == 1 || !self.coordinator.stepped_down.has(group))
             && body.max_staleness_ms.is_none()
             && body.deadline_ms != Some(0)
             && !read.is_keyspace_read()

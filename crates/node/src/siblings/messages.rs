@@ -22,7 +22,7 @@ use proto::ops::Read;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
-use proto::tentative::Watermark;
+use proto::tentative::{Dot, Watermark};
 use storage::log::Record;
 
 /// All messages from one flush of a worker to one sibling.
@@ -84,6 +84,8 @@ pub(crate) enum WorkerMessage {
     Memory(u64),
     /// The sender's part in eviction has changed.
     Eviction(EvictionState),
+    /// A write of this shard has stepped down its ladder.
+    SteppedDown(GroupId, Dot),
     /// A backup needs a point-in-time snapshot at this time.
     KeepPointInTime(Timestamp),
     /// The backup no longer needs the snapshot.

@@ -1,12 +1,14 @@
 //! One story for each rule of weak writes in a partition that outlasts expiries and quotas.
 
 use super::only_without;
-use crate::cluster::lines::transaction;
+use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use node::planted::Planted;
+use proto::command::Request;
 use proto::conflict_record::Loss;
 use proto::error::ErrorKind;
-use proto::level::Level;
+use proto::ids::ConnectionId;
+use proto::level::{Ladder, Level};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -419,4 +421,28 @@ fn superseded_writes_before_those_that_need_a_copy_cause_no_repeated_proposals()
     heal(cluster);
     assert_eq!(cluster.call(HOME, "HLEN cart:99"), Reply::Int(1));
     assert!(entries.get() < 300_000, "the log has sent {} bytes", entries.get());
+}
+
+#[test]
+fn a_ladder_sees_the_writes_that_stepped_down_on_another_connection() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    let request = |line: &str| proto::commands::parse_request(&words(line)).expect("a data command").request;
+    let call = |cluster: &mut Cluster, connection, line: &str| {
+        let ladder = Ladder::parse(b"linearizable;300ms,eventual").expect("the ladder is valid");
+        let id = cluster.send_by(AWAY, ConnectionId(connection), Request { ladder, ..request(line) });
+        cluster.reply_to(AWAY, id)
+    };
+    cut_off(cluster);
+    assert_eq!(call(cluster, 101, "SET session v"), Reply::OK);
+    // The quorum is back, but the write has not reached it.
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::ReplicateTentative { .. })));
+    cluster.part(&[]);
+    cluster.pass(2_000);
+    let plain = cluster.send_by(AWAY, ConnectionId(102), request("GET session"));
+    assert_eq!(cluster.reply_to(AWAY, plain), Reply::Nil);
+    assert_eq!(call(cluster, 103, "GET session"), text("v"));
+    cluster.lost = None;
+    heal(cluster);
+    cluster.call(HOME, "SET session later");
+    assert_eq!(call(cluster, 104, "GET session"), text("later"));
 }

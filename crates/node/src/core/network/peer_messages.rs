@@ -181,6 +181,9 @@ impl Core {
                 }
             }
             Message::TentativeReply { incarnation, id, outcome, session, dot } => {
+                if let Some((group, dot)) = self.coordinator.note_step_down(incarnation, id, dot) {
+                    self.outbox.post_to_all(|| WorkerMessage::SteppedDown(group, dot));
+                }
                 self.coordinator.handle_tentative_reply(from, incarnation, id, outcome, &session, dot);
             }
             Message::ReplicateTentative { group, origin, after, operations, covered } => {

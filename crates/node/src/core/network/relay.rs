@@ -59,6 +59,7 @@ impl Core {
             }
             RouteChange::Lost => {
                 self.coordinator.tentative.link_down(node, self.now.mono);
+                self.coordinator.stepped_down.link_down(node);
                 self.lost_frames(node);
             }
             RouteChange::Gained => {

@@ -24,7 +24,8 @@ const NO_LEADER: &str = "this node knows no leader, so nothing was changed; repe
 /// Checks a change and submits it to the metadata group.
 pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let node = context.node();
-    let mut accepted = match cluster_changes::check(argv, node.first().metadata(), &node.first().situation()) {
+    let mut accepted = match cluster_changes::check(argv, node.first().metadata(), &node.first().situation())
+    {
         Ok(accepted) => accepted,
         Err(Rejected::Invalid(why)) => return Reply::error(format!("ERR {why}")),
         Err(Rejected::Unsafe(why)) => return Reply::error(format!("UNSAFE {why}")),
