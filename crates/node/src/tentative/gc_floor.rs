@@ -80,7 +80,9 @@ impl Tentative {
         id: GroupId,
     ) {
         let origin = self.origin;
-        let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else { return };
+        let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else {
+            return self.resume_leaving(ctx, id);
+        };
         let Some(Shard { holdings, gc_floor, .. }) = self.shards.get_mut(&id) else { return };
         let promise = holdings.least_seen(origin).map_or(last, |seen| seen.min(last));
         gc_floor.asker = Some(from);

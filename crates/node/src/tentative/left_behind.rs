@@ -47,6 +47,14 @@ impl Tentative {
         self.journal.push(ctx.log, &kept);
     }
 
+    /// Handles a sign that a shard without a local replica still lists this node. A restart has
+    /// then interrupted the leaving, of which the journal has no record.
+    pub(super) fn resume_leaving(&mut self, ctx: &TentativeContext<'_>, id: GroupId) {
+        if id.shard().is_some() && ctx.routing.group_leader(id).is_some() && !ctx.rebuilding.contains(id) {
+            self.shards.get_or_insert_with(id, Default::default);
+        }
+    }
+
     /// Queries the leaders of the shards that have left writes behind here. Called once per tick.
     pub(super) fn query_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
         let (now, origin) = (ctx.now.mono, self.origin);
