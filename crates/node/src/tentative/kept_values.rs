@@ -65,12 +65,19 @@ impl Kept {
         })
     }
 
-    /// Adds the held writes of its key that `up_to` covers.
-    fn add(&mut self, key: &Bytes, machine: Option<&ShardMachine>, holdings: &Unresolved, up_to: &Dots) {
+    /// Adds the held writes of its key that `up_to` covers. Returns the values that one of them
+    /// found expired.
+    fn add(
+        &mut self,
+        key: &Bytes,
+        machine: Option<&ShardMachine>,
+        holdings: &Unresolved,
+        up_to: &Dots,
+    ) -> Vec<Item> {
         let mut complete = holdings.unbroken(self.value.includes(), up_to);
         complete.retain(|dot| self.only.is_none_or(|only| only == dot.origin));
         let (writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
-        self.value.add(key, machine.map_or(&none, |machine| &machine.filters), &writes, &complete);
+        self.value.add(key, machine.map_or(&none, |machine| &machine.filters), &writes, &complete)
     }
 
     fn born_ms(&self) -> Option<u64> {
@@ -97,6 +104,26 @@ impl Keeper<'_> {
             |it: &Operation| self.holdings.lifetime_of(it).is_some_and(|it| !it.is_over_at(self.now.wall_ms));
         let mut own = self.holdings.of_origin(key, self.own, 0, up_to).map(|held| &held.operation);
         own.find(|operation| operation.is_renewal() && is_live(operation))
+    }
+
+    /// Records a value that a renewal has found, unless the committed value has all of it.
+    fn record(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item, renewal: &Operation) {
+        if !machine.state.get(key).is_some_and(|committed| KeptValue::is_contained_in(item, committed)) {
+            reached(Mark::ValueNotRestored);
+            let loss = Loss::NotRestored(encode_item(key, item));
+            self.records.push(ConflictRecord::new(key, renewal, machine.state.last(), loss));
+        }
+    }
+
+    /// Records a value that another write found expired, if this origin had renewed it.
+    fn record_ended(&mut self, machine: &ShardMachine, key: &Bytes, item: &Item) {
+        let has_found = |renewal: &SharedOperation| {
+            renewal.found().is_some_and(|found| found.born_ms == item.past.born_ms())
+                || item.expires_at_ms().is_some_and(|at_ms| renewal.time.wall_ms() < at_ms)
+        };
+        if let Some(renewal) = self.renewal_of(key, u64::MAX).cloned().filter(has_found) {
+            self.record(machine, key, item, &renewal);
+        }
     }
 }
 
@@ -273,7 +300,11 @@ impl KeptValues {
             is_needed.then(|| Kept::before_any(&holdings.covered_by(key, marks))).flatten()
         };
         let Some(mut kept) = self.remove(key).or_else(unapplied) else { return false };
-        kept.add(key, machine, holdings, marks);
+        for ended in kept.add(key, machine, holdings, marks) {
+            if let Some(machine) = machine.filter(|_| !std::mem::take(&mut kept.is_recorded)) {
+                keeper.record_ended(machine, key, &ended);
+            }
+        }
         let is_back = committed.is_some_and(|item| Some(item.past.born_ms()) == kept.born_ms());
         if let Some(machine) = machine.filter(|_| kept.may_be_lost || !is_back) {
             record_loss(
@@ -336,11 +367,7 @@ fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kep
     let Some(item) = kept.value.item().filter(|_| !kept.is_recorded) else { return };
     let Some(renewal) = keeper.renewal_of(key, up_to).cloned() else { return };
     kept.is_recorded = true;
-    if !machine.state.get(key).is_some_and(|committed| kept.value.is_contained_in(committed)) {
-        reached(Mark::ValueNotRestored);
-        let loss = Loss::NotRestored(encode_item(key, item));
-        keeper.records.push(ConflictRecord::new(key, &renewal, machine.state.last(), loss));
-    }
+    keeper.record(machine, key, item, &renewal);
 }
 
 #[cfg(debug_assertions)]

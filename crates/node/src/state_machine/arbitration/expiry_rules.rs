@@ -107,6 +107,8 @@ impl Contest<'_> {
         let item = self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > now_ms));
         let is_over = match item {
             Some(_) if self.arbitration.planted.is(Planted::ClosedWindowCounts) => false,
+            // A birth is later than its origin's clock if that held a write from a faster clock.
+            Some(item) if operation.found().is_some_and(|it| it.born_ms == item.past.born_ms()) => false,
             Some(item) => lifetime.is_over_at(item.past.born_ms()),
             None => lifetime.is_over_at(now_ms),
         };

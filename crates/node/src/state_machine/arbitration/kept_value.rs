@@ -95,8 +95,15 @@ impl KeptValue {
     }
 
     /// Adds those of these writes that it lacks, which are in the order of their stamps. From then
-    /// on it claims to have all that `complete` covers.
-    pub(crate) fn add(&mut self, key: &[u8], filters: &OriginFilters, writes: &[Held<'_>], complete: &Dots) {
+    /// on it claims to have all that `complete` covers. Returns the values that a write found
+    /// expired.
+    pub(crate) fn add(
+        &mut self,
+        key: &[u8],
+        filters: &OriginFilters,
+        writes: &[Held<'_>],
+        complete: &Dots,
+    ) -> Vec<Item> {
         let mut state = ShardState::sparse(STANDSTILL);
         state.record_births();
         if let Some(item) = self.item.take() {
@@ -105,7 +112,7 @@ impl KeptValue {
         let mut arbitration =
             Arbitration { gc_floor: self.gc_floor, compacted: self.horizon, ..Arbitration::default() };
         arbitration.keys.put(key, std::mem::take(&mut self.history));
-        let mut ids = BTreeSet::new();
+        let (mut ids, mut ended) = (BTreeSet::new(), Vec::new());
         for &Held { operation, lifetime } in writes {
             let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
             if operation.dot.number <= self.includes.of(operation.dot.origin)
@@ -115,7 +122,7 @@ impl KeptValue {
                 continue;
             }
             if state.get(key).is_some_and(|item| has_ended(item, operation)) {
-                state.remove(key, STANDSTILL);
+                ended.extend(state.remove(key, STANDSTILL));
             }
             let scene = (&mut state, &mut arbitration, filters);
             rule(scene, Context::Overlay(STANDSTILL), operation, lifetime, &mut || Supply::Nothing);
@@ -123,6 +130,7 @@ impl KeptValue {
         self.item = state.get(key).cloned();
         self.history = arbitration.keys.take(key).unwrap_or_default();
         self.includes.join(complete);
+        ended
     }
 
     /// The copy for a write, once the writes that it held are added.
@@ -132,10 +140,9 @@ impl KeptValue {
         Some(ValueCopy { item, as_of: self.as_of, includes: self.includes, dots, folded })
     }
 
-    /// Whether another item has all its elements. A string counts as one element, which an item of
-    /// the same birth has.
-    pub(crate) fn is_contained_in(&self, other: &Item) -> bool {
-        let Some(item) = &self.item else { return true };
+    /// Whether another item has all elements of an item. A string counts as one element, which an
+    /// item of the same birth has.
+    pub(crate) fn is_contained_in(item: &Item, other: &Item) -> bool {
         match (&item.value, &other.value) {
             (Value::Set(own), Value::Set(other)) => own.iter().all(|it| other.contains(it.name().as_slice())),
             (Value::Hash(own), Value::Hash(other)) => {
