@@ -57,6 +57,11 @@ impl Clock {
         self.last.max(Timestamp::from_wall_ms(wall_ms))
     }
 
+    /// How far the time of the next tentative write is ahead of the current time, in milliseconds.
+    pub(crate) fn operation_lead_ms(&self, wall_ms: u64) -> u64 {
+        self.newest_operation.wall_ms().saturating_sub(self.peek(wall_ms).wall_ms())
+    }
+
     /// The newest timestamp that this node has seen of any log.
     pub fn newest(&self) -> Timestamp {
         self.last

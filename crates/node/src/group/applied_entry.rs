@@ -11,6 +11,7 @@ use proto::log_entry::LogEntry;
 use proto::tentative::Dot;
 use proto::watch::ItemSummary;
 use proto::wire::Wire;
+use storage::state::Item;
 
 /// An entry that a replica applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +32,8 @@ pub struct AppliedEntry {
     pub decision: Option<Decision>,
     /// The keys that it may have written or evicted.
     pub keys: Vec<KeyAfterEntry>,
+    /// Whether a filter of its shard can match by mistake after it.
+    pub has_short_hashes: bool,
 }
 
 /// A key as an entry has left it.
@@ -44,6 +47,8 @@ pub struct KeyAfterEntry {
     pub applied: Timestamp,
     /// Its version and its item, if it exists.
     pub item: Option<(Timestamp, ItemSummary)>,
+    /// The whole item. It shares its memory with the state.
+    pub value: Option<Item>,
 }
 
 impl KeyAfterEntry {
@@ -61,8 +66,12 @@ impl KeyAfterEntry {
             | (_, Some(LogEntry::Decided { committed: Some(at), .. })) => *at,
             _ => applied,
         };
-        let item = |key: &Bytes| shard.state.get(key).map(|item| (item.version, summary_of(item)));
-        keys.into_iter().map(|key| KeyAfterEntry { item: item(&key), key, committed, applied }).collect()
+        let read = |key: Bytes| {
+            let value = shard.state.get(&key).cloned();
+            let item = value.as_ref().map(|item| (item.version, summary_of(item)));
+            KeyAfterEntry { key, committed, applied, item, value }
+        };
+        keys.into_iter().map(read).collect()
     }
 }
 
@@ -80,7 +89,17 @@ impl AppliedEntry {
                 | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
         );
         let (data, decision) = (Some(data), Decision::of(applied));
-        AppliedEntry { group, index, offset: 0, term, data, fresh, decision, keys: Vec::new() }
+        AppliedEntry {
+            group,
+            index,
+            offset: 0,
+            term,
+            data,
+            fresh,
+            decision,
+            keys: Vec::new(),
+            has_short_hashes: false,
+        }
     }
 
     /// The bytes of an entry, as if it were not in a run.
@@ -101,6 +120,7 @@ impl AppliedEntry {
             fresh: false,
             decision: None,
             keys: Vec::new(),
+            has_short_hashes: false,
         }
     }
 

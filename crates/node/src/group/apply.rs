@@ -6,7 +6,7 @@ use crate::group::{Group, GroupContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::batch::BatchProgress;
-use crate::state_machine::{Applied, Touched};
+use crate::state_machine::{Applied, ShardMachine, Touched};
 use bytes::Bytes;
 use proto::changed_keys::Cause;
 use proto::entry_run;
@@ -116,6 +116,7 @@ impl Group {
             recorded.push(AppliedEntry {
                 offset,
                 keys,
+                has_short_hashes: self.machine.as_shard().is_some_and(ShardMachine::has_short_hashes),
                 ..AppliedEntry::of((self.id, index, term), data, &applied)
             });
         }

@@ -54,6 +54,16 @@ impl ShardMachine {
         }
     }
 
+    /// Whether the hashes in a filter were shortened, so that false matches are to be expected.
+    pub(crate) fn has_short_hashes(&self) -> bool {
+        self.filters.is_shortened() || self.dedup.ids.filter().is_shortened()
+    }
+
+    /// The memory of the filters that promises of listed origins release.
+    pub fn origin_filter_bytes(&self) -> u64 {
+        self.filters.listed_bytes()
+    }
+
     #[inline]
     fn filter_bytes(&self) -> u64 {
         let ids = self.dedup.ids.filter();

@@ -211,6 +211,16 @@ impl OriginFilters {
         self.rows_mut().flat_map(Row::filters_mut).for_each(Filter::start_over);
     }
 
+    /// The part of that which is not for hints.
+    pub(super) fn listed_bytes(&self) -> u64 {
+        self.bytes - self.hints.ids.bytes()
+    }
+
+    /// Whether any filter has lost bits of its hashes.
+    pub(super) fn is_shortened(&self) -> bool {
+        self.filters().any(Filter::is_shortened)
+    }
+
     /// The size of what `shrink` would shrink, or 0.
     pub(super) fn shrinkable_bytes(&self) -> u64 {
         self.filters().map(Filter::shrinkable_bytes).max().unwrap_or(0)

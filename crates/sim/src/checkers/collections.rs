@@ -13,6 +13,7 @@
 //!
 //! Not here: reading entries and replicas (`contents`), strings and numbers (`weak`), sorted sets.
 
+use super::used_ids::{Attempt, UsedIds};
 use bytes::Bytes;
 use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
@@ -21,9 +22,6 @@ use proto::ops::{End, HashWrite, KeyWrite, ListWrite, SetWrite, Write};
 use proto::reply::Reply;
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A retry that is this many request IDs late may no longer be in the dedup table.
-const NUMBERS_KEPT: u64 = 60;
 
 /// The write that put a member in: a tentative one, with its dot, or a strong one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,9 +77,10 @@ struct Collection {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Collections {
     keys: BTreeMap<Bytes, Collection>,
-    clients: BTreeMap<Bytes, BTreeSet<u64>>,
+    pub(super) ids: UsedIds,
     /// How often each value was pushed to each list, whether or not it is still there.
     pushes: BTreeMap<(Bytes, Bytes), u64>,
+    mistaken_pushes: BTreeMap<(Bytes, Bytes), u64>,
     touched: BTreeSet<Bytes>,
 }
 
@@ -393,7 +392,7 @@ impl Collections {
     /// Records a strong write that took effect at this time.
     pub(super) fn strong(&mut self, at: Timestamp, client: Option<&ClientRequestId>, write: &Write) {
         if let Some(client) = client {
-            self.is_repeated(client);
+            self.ids.strong(client);
         }
         if let Write::Key(KeyWrite::Flush) = write {
             self.keys.clear();
@@ -428,15 +427,13 @@ impl Collections {
             Verdict::Expired | Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy => return Ok(()),
         };
         let change = change_of(&operation.write);
-        if let Some(client) = operation.client.as_ref().filter(|_| why.is_none()) {
-            let newest = self.clients.get(&client.client).and_then(|numbers| numbers.last().copied());
-            let is_late = newest.is_some_and(|newest| client.number + NUMBERS_KEPT < newest);
-            if self.is_repeated(client) && !is_late {
+        match (self.ids.tentative(operation, verdict, at), &change) {
+            (Attempt::First, _) => {}
+            (Attempt::Mistaken, Some((key, change))) => {
+                note_pushes(&mut self.mistaken_pushes, key, change);
                 return Ok(());
             }
-            if let (true, Some((key, _))) = (is_late, &change) {
-                self.keys.entry((*key).clone()).or_default().is_unsure = true;
-            }
+            _ => return Ok(()),
         }
         let Some((key, change)) = change else { return Ok(()) };
         if matches!(change, Change::Deletes) && !self.keys.contains_key(key) {
@@ -455,9 +452,9 @@ impl Collections {
         checked.map_err(|why| format!("key {}: {why}", key.escape_ascii()))
     }
 
-    /// Remembers that a client's number has taken effect. Returns whether it had done so before.
-    fn is_repeated(&mut self, client: &ClientRequestId) -> bool {
-        !self.clients.entry(client.client.clone()).or_default().insert(client.number)
+    /// Whether a push of a value was superseded by a false match of its request ID.
+    pub(super) fn was_mistaken(&self, key: &Bytes, value: &Bytes) -> bool {
+        self.mistaken_pushes.contains_key(&(key.clone(), value.clone()))
     }
 
     /// How often a value was pushed to a list.

@@ -148,6 +148,7 @@ mod tests {
             fresh: true,
             decision: None,
             keys: Vec::new(),
+            has_short_hashes: false,
         };
         entries.iter().zip(1..).map(applied).collect()
     }

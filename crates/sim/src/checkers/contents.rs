@@ -10,6 +10,7 @@
 
 use super::collections::Collections;
 use crate::runner::verdict::Failure;
+use crate::workload::offline::elements::is_offline_key;
 use crate::world::id_of;
 use bytes::Bytes;
 use node::core::Core;
@@ -17,7 +18,7 @@ use node::group::applied_entry::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
-use proto::ops::{ListWrite, Read, SetWrite, Step, StreamRead, StreamWrite, Transaction, Write};
+use proto::ops::{ListWrite, Read, SetWrite, Step, StreamRead, StreamWrite, Transaction, Write, single_key};
 use proto::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +45,7 @@ struct Shard {
 impl Shard {
     /// Operations that have taken effect together.
     fn together(&mut self, client: Option<&ClientRequestId>, transaction: &Transaction) {
-        for write in transaction.writes().filter(|write| !is_of_queue(write)) {
+        for write in transaction.writes().filter(|write| !is_checked_elsewhere(write)) {
             if let Write::Stream(StreamWrite::Add { key, .. }) = write {
                 *self.entries.entry(key.clone()).or_default() += 1;
                 self.appended.insert(key.clone());
@@ -69,9 +70,10 @@ fn wrong(explanation: String) -> Failure {
 }
 
 /// Elements popped from a queue or a pool are checked through the replies (`workload::together`,
-/// `workload::transacting`).
-fn is_of_queue(write: &Write) -> bool {
+/// `workload::transacting`), and collections that expire by `lifetimes`.
+fn is_checked_elsewhere(write: &Write) -> bool {
     match write {
+        _ if single_key(write).is_some_and(|key| is_offline_key(key)) => true,
         Write::List(ListWrite::Push { key, .. } | ListWrite::Pop { key, .. }) => key.ends_with(b"queue"),
         Write::List(ListWrite::PopFirst { .. }) => true,
         Write::Set(SetWrite::Add { key, .. }) => key.ends_with(b"pool"),
@@ -101,7 +103,9 @@ impl Contents {
         shard.last = proposed.max(shard.last.next());
         self.moved.insert(entry.group);
         match (decoded, entry.decision) {
-            (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _) if is_of_queue(&write) => {
+            (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _)
+                if is_checked_elsewhere(&write) =>
+            {
                 Ok(())
             }
             (Some(LogEntry::Write { client, action: EntryAction::Apply(write), .. }), _) if entry.fresh => {
@@ -125,7 +129,13 @@ impl Contents {
                 shard.together(None, &transaction);
                 Ok(())
             }
-            (Some(LogEntry::Tentative { operation, .. }), _) if is_of_queue(&operation.write) => Ok(()),
+            (Some(LogEntry::Quota { .. }), _) => {
+                shard.collections.ids.has_quota = true;
+                Ok(())
+            }
+            (Some(LogEntry::Tentative { operation, .. }), _) if is_checked_elsewhere(&operation.write) => {
+                Ok(())
+            }
             (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => shard
                 .collections
                 .tentative(shard.last, &operation, decision.verdict)
@@ -168,14 +178,16 @@ impl Contents {
         Ok(())
     }
 
-    /// After quiescence: each push that was acknowledged took effect once.
+    /// After quiescence: each push that was acknowledged took effect once, unless its request ID
+    /// had a false match.
     pub(super) fn acknowledged(&self, pushes: &[(Bytes, Bytes)]) -> Result<(), Failure> {
         if self.shards.values().any(|shard| shard.is_lost) {
             return Ok(());
         }
         for (key, value) in pushes {
             let count: u64 = self.shards.values().map(|shard| shard.collections.pushes(key, value)).sum();
-            if count != 1 {
+            let is_mistaken = || self.shards.values().any(|shard| shard.collections.was_mistaken(key, value));
+            if count > 1 || count == 0 && !is_mistaken() {
                 let (key, value) = (key.escape_ascii(), value.escape_ascii());
                 let explanation = format!("the push of {value} to {key} took effect {count} times");
                 return Err(wrong(explanation));

@@ -214,6 +214,7 @@ mod tests {
         let entry = LogEntry::Tentative { proposed: Timestamp(60), operation };
         AppliedEntry {
             keys: Vec::new(),
+            has_short_hashes: false,
             group: GroupId(2),
             index: LogIndex(index),
             offset: 0,

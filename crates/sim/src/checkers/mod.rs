@@ -6,14 +6,15 @@
 //! them.
 //!
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
-//!   the model in `collections`), `users`. At bootstrap: `one_cluster`. On every reply:
-//!   `read_order`.
-//! * After healing: `convergence`, `durability`. Last of all, on slow links: `traffic`.
+//!   the model in `collections`), `lifetimes`, `users`. Two of them share `used_ids`. At
+//!   bootstrap: `one_cluster`. On every reply: `read_order`.
+//! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, `single_origin`. Last of all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
 //!   prepares it for them.
 //!
 //! Invariant: checking does not change the run.
 
+mod bookkeeping;
 mod collections;
 mod commit_times;
 mod contents;
@@ -21,15 +22,19 @@ mod convergence;
 mod durability;
 mod entries;
 mod fates;
+pub(crate) mod lifetimes;
 mod linearizability;
 mod one_cluster;
 mod one_leader;
 mod progress;
 pub(crate) mod read_order;
+pub(crate) mod records;
 mod replicas;
 mod sequentiality;
 mod sessions;
+pub(crate) mod single_origin;
 mod traffic;
+mod used_ids;
 pub(crate) mod users;
 pub(crate) mod watches;
 mod weak;
@@ -67,6 +72,8 @@ pub struct Checkers {
     fates: fates::Fates,
     contents: contents::Contents,
     commit_times: commit_times::CommitTimes,
+    pub(crate) lifetimes: lifetimes::Lifetimes,
+    pub(crate) records: records::Records,
     pub(crate) users: users::UserHistory,
     pub(crate) writes: watches::CommittedWrites,
     pub(crate) watched_changes: u64,
@@ -104,6 +111,8 @@ impl Checkers {
             fates: fates::Fates::default(),
             contents: contents::Contents::default(),
             commit_times: commit_times::CommitTimes::default(),
+            lifetimes: lifetimes::Lifetimes::default(),
+            records: records::Records::default(),
             users: users::UserHistory::default(),
             writes: watches::CommittedWrites::default(),
             watched_changes: 0,
@@ -115,6 +124,7 @@ impl Checkers {
     pub(crate) fn for_later_clients(&self) -> Checkers {
         let mut checkers = Checkers::new();
         checkers.contents.began_before = true;
+        checkers.lifetimes.is_incomplete = true;
         checkers.fates.rise_by_shard = self.fates.rise_by_shard;
         checkers
     }
@@ -139,6 +149,7 @@ impl Checkers {
     pub(crate) fn started(&mut self, node: usize, core: &Node) {
         self.progress.restarted(node);
         self.users.restarted(node);
+        self.records.restarted(node);
         for (group, _, applied) in core.views() {
             self.entries.restored(node, group, applied);
         }
@@ -179,6 +190,8 @@ impl Checkers {
 
     fn look(&mut self, node: usize, core: &mut Core, now: Instant) -> Result<(), Failure> {
         for mut entry in core.take_applied() {
+            self.records.applied(node, &entry);
+            self.lifetimes.applied(&mut entry, &mut self.records)?;
             self.writes.applied(&mut entry, now);
             self.fates.applied(node, &entry, now)?;
             self.contents.applied(&entry)?;
@@ -224,16 +237,25 @@ impl World {
         }
     }
 
+    /// Whether every shard has a quota, and with it the rules of the newest protocol.
+    pub(crate) fn has_all_quotas(&self) -> bool {
+        self.checkers.lifetimes.quotas() == self.params.shards
+    }
+
     /// Whether the cluster is quiescent after healing. An error names what is missing.
     pub fn is_converged(&self) -> Result<(), Failure> {
         convergence::check(self)?;
         self.are_watchers_current()?;
+        self.are_offline_clients_done()?;
         self.is_transacted()
     }
 
     /// Checks the contents of the nodes after quiescence.
     pub fn check_contents(&self) -> Result<(), Failure> {
         durability::check(self)?;
+        let mut running = (0..self.nodes()).filter(|node| self.machines[*node].core().is_some());
+        running.try_for_each(|node| self.checkers.records.check(node))?;
+        self.check_offline_clients()?;
         self.checkers.contents.acknowledged(self.workload.pushes())
     }
 }

@@ -16,6 +16,11 @@ const LONG_SOAK_SEEDS: u64 = 20_000;
 
 /// Kinds that a batch of a few thousand seeds may miss.
 const RAREST: &[(Family, &str, &str)] = &[
+    (
+        Family::Branches,
+        "a leader proposes writes without their copies, because their origin is silent",
+        "an origin must fall silent after its write has left it, and no other holder may have the value",
+    ),
     (Family::Verdicts, "hints repeated", "as repeated, while a hint is in flight"),
     (
         Family::Branches,
@@ -41,6 +46,18 @@ const RARE: &[(Family, &str, &str)] = &[
     (Family::Messages, "chunk", "as chunk-wanted"),
     (Family::Verdicts, "repeated", "a leader must drop a tentative write that waits for a silent sequencer"),
     (Family::Verdicts, "too early", "as repeated"),
+    (Family::Verdicts, "lacking a copy", "a value must expire between a write's proposal and its entry"),
+    (Family::Branches, "the log refuses a write whose entry lacks a copy", "as lacking a copy"),
+    (
+        Family::Branches,
+        "a write goes ahead without the copy that it asked for",
+        "an expired value must have had a removal that its holder lacks",
+    ),
+    (
+        Family::Branches,
+        "a write loses because its request ID is in its origin's filter",
+        "an ID must leave the table while another attempt is unresolved",
+    ),
     (
         Family::Branches,
         "a key was not evicted because it had changed or was locked",

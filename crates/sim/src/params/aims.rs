@@ -1,7 +1,7 @@
 //! Aims bias a world towards one class of bugs. Some bugs need several rare conditions at once,
 //! which independent draws almost never produce.
 //!
-//! Half of the seeds have an aim. It changes a few parameters and leaves the rest random, and does
+//! Most seeds have an aim. It changes a few parameters and leaves the rest random, and does
 //! not target a specific bug. The planted bugs (`docs/internals/simulator.md`) show why aims are
 //! needed:
 //!
@@ -51,11 +51,13 @@ pub enum Aim {
     Watches,
     /// Links with a rate, and round trips of up to 600 ms.
     Wan,
+    /// Weak writes of keys with short expiries, partitions that outlast them, and small budgets.
+    Offline,
 }
 
 impl Aim {
     /// All aims.
-    pub const ALL: [Aim; 12] = [
+    pub const ALL: [Aim; 13] = [
         Aim::Nowhere,
         Aim::Elections,
         Aim::StaleLeaders,
@@ -68,6 +70,7 @@ impl Aim {
         Aim::Cache,
         Aim::Watches,
         Aim::Wan,
+        Aim::Offline,
     ];
 
     /// The value for `--aim`.
@@ -85,10 +88,11 @@ impl Aim {
             Aim::Cache => "cache",
             Aim::Watches => "watches",
             Aim::Wan => "wan",
+            Aim::Offline => "offline",
         }
     }
 
-    /// Draws an aim. Half of the seeds have none.
+    /// Draws an aim. Half of the draws give none.
     pub fn draw(random: &mut Random) -> Aim {
         match random.below(10) {
             0 => Aim::Elections,
@@ -113,6 +117,20 @@ impl Aim {
                 (params.memory_limit_bytes, params.has_cache) = (Some(random.between(30, 80) * 1_024), true);
                 (params.workload.cold_keys, params.workload.cold_value_bytes) = (20, 64);
                 return;
+            }
+            Aim::Offline => {
+                // Nodes without a replica store hints, and a short log makes others need snapshots.
+                params.nodes = *random.pick(&[3, 3, 4, 5]);
+                params.replicas = if random.chance(1, 4) { params.nodes } else { 3 };
+                params.shards = random.between(1, 3) as u32;
+                params.snapshot_log_bytes = *random.pick(&[4, 16, 256]) * 1_024;
+                params.safety_ns = params.safety_ns.min(24_000 * MILLISECOND);
+                params.faults.calm_ns = 1_500 * MILLISECOND;
+                params.faults.length_ns = random.between(500, 2_000) * MILLISECOND;
+                params.workload.clients = 4;
+                params.budget_per_shard_bytes =
+                    random.chance(1, 2).then(|| *random.pick(&super::BUDGET_PER_SHARD_BYTES));
+                &[Kind::CutOff, Kind::Partition, Kind::PartialPartition, Kind::OriginDies, Kind::Kill]
             }
             Aim::Elections => {
                 params.nodes = *random.pick(&[3, 5, 5, 7]);

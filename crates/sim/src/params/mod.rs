@@ -18,6 +18,7 @@ use crate::faults::upgrade::Protocol;
 use crate::faults::{FaultParams, Kind};
 use crate::params::aims::Aim;
 use crate::params::overrides::{Limits, Without};
+use crate::workload::offline::OfflineParams;
 use crate::workload::tentative_mix::WeakParams;
 use crate::world::network::NetworkParams;
 use crate::world::random::Random;
@@ -27,6 +28,10 @@ use std::fmt;
 
 /// Sizes of a history of changes. With the smallest, watchers often fall too far behind.
 const WATCH_HISTORY_BYTES: [u64; 3] = [8 << 10, 64 << 10, 256 << 10];
+
+/// Small budgets for each shard. With the largest, a few histories and replies fit. With the
+/// smallest, none does, and hashes are shortened to a few bits.
+const BUDGET_PER_SHARD_BYTES: [u64; 4] = [16 << 10, 16 << 10, 4 << 10, 512];
 
 /// How a disk behaves.
 #[derive(Clone, Copy, Debug)]
@@ -139,8 +144,10 @@ pub struct Params {
     pub chunks_all_values: bool,
     /// Whether the run ends with the traffic checker.
     pub checks_traffic: bool,
-    /// Whether shards have room for only a few replies and clients with request IDs.
-    pub keeps_few_replies: bool,
+    /// The budget for bookkeeping, divided by the number of shards, if it is not the usual one.
+    pub budget_per_shard_bytes: Option<u64>,
+    /// The clients that write keys with short expiries, if the world has them.
+    pub offline: Option<OfflineParams>,
     /// The direction in which the world is aimed.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
@@ -171,6 +178,9 @@ impl Params {
         let mut faults = FaultParams::draw(&mut random.fork("faults", 0));
         let mut draw_weak = random.fork("weak", 0);
         let mut weak = WeakParams::draw(&mut draw_weak);
+        if aim == Some(Aim::Offline) {
+            weak.percent = weak.percent.max(20);
+        }
         weak.percent = weak_percent.unwrap_or(weak.percent);
         if replicas < 2 {
             weak.acks_percent = 0;
@@ -242,7 +252,9 @@ impl Params {
             },
             administrators: *random.fork("administrators", 0).pick(&[0, 0, 0, 0, 2, 3]),
             chunks_all_values: seed % 15 == 6,
-            keeps_few_replies: seed % 7 == 3,
+            budget_per_shard_bytes: (seed % 7 == 3)
+                .then(|| *random.fork("budget", 0).pick(&BUDGET_PER_SHARD_BYTES)),
+            offline: None,
             watch_history_bytes: random
                 .fork("watchers", 0)
                 .chance(1, 5)
@@ -257,8 +269,18 @@ impl Params {
             (params.workload.cold_value_bytes, params.workload.cold_deletes_percent) = (8_192, 30);
         }
         let mut draw_aim = random.fork("aim", 0);
-        let drawn = Aim::draw(&mut draw_aim);
+        let mut draw_offline = random.fork("offline", 0);
+        let has_offline_clients = draw_offline.chance(1, 4) && weak.is_on();
+        let drawn = match Aim::draw(&mut draw_aim) {
+            Aim::Nowhere if has_offline_clients => Aim::Offline,
+            drawn => drawn,
+        };
         params.aim = aim.unwrap_or(drawn);
+        // Their checks allow for clocks that are seconds off, but not hours.
+        if params.aim == Aim::Offline && weak.is_on() || has_offline_clients && params.aim != Aim::WrongClocks
+        {
+            params.offline = Some(OfflineParams::draw(&mut draw_offline));
+        }
         params.aim.bend(&mut params, &mut draw_aim);
         params.members = MemberParams::draw(&mut random.fork("members", 0), &params);
         params.protocol = Protocol::draw(&mut random.fork("protocol", 0), &params);
@@ -295,7 +317,8 @@ impl Params {
         self.safety_ns = self.safety_ns.min(self.warm_up_ns + 5 * SECOND);
         self.scenario_ns = 250 * MILLISECOND;
         self.shards = self.shards.max(2);
-        self.faults.calm_ns = 300 * MILLISECOND;
+        // The end of any partition heals all others, so frequent ones would not outlast expiries.
+        self.faults.calm_ns = if self.aim == Aim::Offline { 500 } else { 300 } * MILLISECOND;
         self.faults.length_ns = self.faults.length_ns.min(800 * MILLISECOND);
     }
 
@@ -307,6 +330,11 @@ impl Params {
         } else {
             random.between(2, self.max_cores.into()) as u8
         }
+    }
+
+    /// The budget for the bookkeeping of all shards, if it is not the usual one.
+    pub(crate) fn budget_bytes(&self) -> Option<u64> {
+        self.budget_per_shard_bytes.map(|bytes| bytes * u64::from(self.shards))
     }
 
     /// The number of initial members.
@@ -375,8 +403,8 @@ impl fmt::Display for Params {
         for path in FastPath::ALL.into_iter().filter(|path| !self.fast_paths.has(*path)) {
             write!(f, ", no {}", Without::FastPath(path).word())?;
         }
-        if self.keeps_few_replies {
-            write!(f, ", few stored replies")?;
+        if let Some(bytes) = self.budget_bytes() {
+            write!(f, ", {bytes} B for bookkeeping")?;
         }
         if self.chunks_all_values {
             write!(f, ", values in chunks")?;
@@ -412,6 +440,9 @@ impl fmt::Display for Params {
             work.deadline_ms,
             work.moves_one_in
         )?;
+        if let Some(offline) = self.offline {
+            write!(f, "\n  offline clients: {offline}")?;
+        }
         write!(f, "\n  levels: {}", work.weak)
     }
 }

@@ -52,13 +52,17 @@ pub enum Without {
     Users,
     /// Watchers.
     Watchers,
+    /// The clients that write keys with short expiries.
+    Offline,
+    /// A small budget for bookkeeping.
+    Budget,
     /// A fast path.
     FastPath(FastPath),
 }
 
 impl Without {
     /// All of them.
-    pub const ALL: [Without; 19] = [
+    pub const ALL: [Without; 21] = [
         Without::Loss,
         Without::Duplication,
         Without::Reordering,
@@ -75,6 +79,8 @@ impl Without {
         Without::Cores,
         Without::Users,
         Without::Watchers,
+        Without::Offline,
+        Without::Budget,
         Without::FastPath(FastPath::SteadyReplication),
         Without::FastPath(FastPath::ShortPath),
         Without::FastPath(FastPath::DirectReads),
@@ -98,6 +104,8 @@ impl Without {
             Without::Cores => "cores",
             Without::Users => "users",
             Without::Watchers => "watchers",
+            Without::Offline => "offline",
+            Without::Budget => "budget",
             Without::FastPath(FastPath::SteadyReplication) => "steady-replication",
             Without::FastPath(FastPath::ShortPath) => "short-path",
             Without::FastPath(FastPath::DirectReads) => "direct-reads",
@@ -126,6 +134,8 @@ impl Without {
             Without::Cores => params.max_cores = 1,
             Without::Users => params.administrators = 0,
             Without::Watchers => params.watch_history_bytes = None,
+            Without::Offline => params.offline = None,
+            Without::Budget => params.budget_per_shard_bytes = None,
             Without::FastPath(path) => params.fast_paths = params.fast_paths.without(path),
         }
     }

@@ -3,8 +3,8 @@
 //! The safety phase runs with faults enabled. Then all faults are healed and the liveness phase
 //! begins: within `LIVENESS_NS` of virtual time every client must have its replies, all replicas
 //! must converge, and leaders must be balanced. In worlds with weak levels, every node is then read
-//! at every level. Clients then contend for two keys, and their waiting times are checked. Finally
-//! the nodes' contents and the clients' history are checked, and a disaster may follow
+//! at every level. Clients then contend for two keys, and their waiting times are checked. Once
+//! the bookkeeping has drained, the nodes' contents and the clients' history are checked, and a disaster may follow
 //! (`disasters`), or on slow links a check of the traffic.
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
@@ -226,11 +226,12 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
 }
 
 fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
-    if world.params.limits.only_clients.is_none() {
+    if world.params.limits.only_clients.is_none() && world.params.aim != Aim::Offline {
         world.begin_transacting();
     }
     world.begin_administrators();
     world.begin_watchers();
+    world.begin_offline_clients();
     world.run_until(Instant(world.params.safety_ns));
     let healed_at = world.now();
     if world.failure.is_none() {
@@ -245,6 +246,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         run_until_quiescent(world, settles_at);
     }
     check_waiting_times(world);
+    world.await_bookkeeping();
     if world.failure.is_none()
         && let Err(failure) = world.check_contents()
     {
@@ -267,7 +269,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         }
     }
     if world.failure.is_none() {
-        world.transacting = None;
+        (world.transacting, world.offline) = (None, None);
         let stats = world.workload.stats;
         crate::disasters::run(world);
         if world.failure.is_none() && world.params.checks_traffic {

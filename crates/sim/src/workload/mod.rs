@@ -10,6 +10,7 @@
 //! * `together`: wraps some commands in transactions. `transacting`: separate clients for
 //!   cross-shard requests.
 //! * `administrators`: separate clients that change users. `watchers`: those that watch keys.
+//! * `offline`: separate clients that write keys with short expiries through partitions.
 //! * `bulk`: a client that writes many values and only counts the outcomes.
 //! * `outcomes`: records replies, failures and lost connections. `stats`: operation counts.
 //!
@@ -19,6 +20,7 @@
 
 pub(crate) mod administrators;
 pub(crate) mod bulk;
+pub mod offline;
 pub mod operations;
 mod outcomes;
 mod request_ids;
@@ -124,6 +126,8 @@ pub struct Workload {
     pushes: Vec<(Bytes, Bytes)>,
     closing: bool,
     settling: bool,
+    /// Whether every shard remembers a request ID after its reply is gone.
+    pub(crate) ids_outlive_replies: bool,
     /// At most this many operations begin before healing.
     max_operations: u64,
     /// Counts of the operations that were executed.
@@ -169,6 +173,7 @@ impl Workload {
             pushes: Vec::new(),
             closing: false,
             settling: false,
+            ids_outlive_replies: false,
             max_operations: u64::MAX,
             coverage: Coverage::default(),
             stats: WorkloadStats::default(),
@@ -265,7 +270,10 @@ impl Workload {
         self.stats.operations += 1;
         let client = &mut self.clients[index];
         let number = (client.uses_request_ids && asked.can_be_idempotent()).then(|| {
-            let (name, number) = client.request_ids.next(client.in_flight.values().filter_map(weak_number));
+            let (name, number) = match self.ids_outlive_replies {
+                true => client.request_ids.next_of_same_name(),
+                false => client.request_ids.next(client.in_flight.values().filter_map(weak_number)),
+            };
             let prefix = if self.params.starts_after_disaster { "later-" } else { "" };
             ClientRequestId { client: Bytes::from(format!("{prefix}{name:06}-{index}")), number }
         });

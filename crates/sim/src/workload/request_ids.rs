@@ -1,4 +1,4 @@
-//! A client's request IDs. Like the client libraries, it changes its name before later writes
+//! A client's request IDs. Until all shards have a quota, it changes its name before later writes
 //! displace the reply to a weak write that may be resolved again.
 
 use proto::limits::MAX_REPLIES_PER_CLIENT;
@@ -21,8 +21,13 @@ impl RequestIds {
             self.name = self.last;
             self.unanswered.clear();
         }
-        self.last = number;
-        (self.name, number)
+        self.next_of_same_name()
+    }
+
+    /// The same, whatever the number displaces.
+    pub(super) fn next_of_same_name(&mut self) -> (u64, u64) {
+        self.last += 1;
+        (self.name, self.last)
     }
 }
 

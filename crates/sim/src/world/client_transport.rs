@@ -63,6 +63,7 @@ impl World {
     pub(crate) fn client_asks(&mut self, client: usize) {
         self.client_plans[client] = false;
         let now = self.now();
+        self.workload.ids_outlive_replies = self.has_all_quotas();
         let asked = self.workload.ask(client, now);
         // A pipelining client sends its next request before the reply is there.
         self.schedule_client(client);
@@ -96,8 +97,10 @@ impl World {
         {
             return;
         }
-        if let Err(failure) =
-            self.transactor_receives(node, &answer).and_then(|()| self.watcher_receives(node, &answer))
+        if let Err(failure) = self
+            .transactor_receives(node, &answer)
+            .and_then(|()| self.watcher_receives(node, &answer))
+            .and_then(|()| self.offline_client_receives(node, &answer))
         {
             return self.fail(failure);
         }

@@ -28,6 +28,7 @@ use node::config::Config;
 use node::core::Core;
 use node::event::Event as Observation;
 use node::io::{Input, Output};
+use proto::conflict_record::ConflictRecord;
 use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::DiskJob;
@@ -95,9 +96,7 @@ impl World {
         if self.params.chunks_all_values {
             config.value_chunk_bytes = 0;
         }
-        if self.params.keeps_few_replies {
-            config.bookkeeping_bytes = Some(16 * 1024 * u64::from(self.params.shards));
-        }
+        config.bookkeeping_bytes = self.params.budget_bytes();
         config.fast_paths = self.params.fast_paths;
         config.record_applied = true;
         config.watch_history_bytes = self.params.watch_history_bytes.unwrap_or(config.watch_history_bytes);
@@ -213,6 +212,7 @@ impl World {
         // The checkers also run before a crash, because some of what the core has applied may
         // already be in flight to other nodes.
         self.check_node(node);
+        self.offline_clients_see_step(node, [clocks_now.wall_ms, drained_at.wall_ms]);
         if let Some(power_lost) = dies {
             self.carry_out(node, outputs);
             self.crash(node, power_lost);
@@ -263,11 +263,13 @@ impl World {
                 Output::Send { to, frame } => self.send_frame(node, number_of(to), frame, false),
                 Output::Relay { to, frame } => self.send_frame(node, number_of(to), frame, true),
                 Output::Disk(job) => self.begin_job(node, job),
+                Output::Conflicts { records } => {
+                    records.iter().for_each(|record| self.note_conflict(node, record));
+                }
                 Output::Event(observation) => self.observe(node, observation),
                 Output::MembersChanged
                 | Output::Admin { .. }
                 | Output::WorkerBatch { .. }
-                | Output::Conflicts { .. }
                 | Output::Push { .. }
                 | Output::Changed { .. } => {}
                 Output::Stopped => {
@@ -294,6 +296,11 @@ impl World {
                 }
             }
         }
+    }
+
+    fn note_conflict(&mut self, node: usize, record: &ConflictRecord) {
+        self.note(node, "records", || format!("{record:?}"));
+        self.checkers.records.appended(node, record);
     }
 
     fn send_frame(&mut self, from: usize, to: usize, frame: Bytes, is_relayed: bool) {
@@ -417,7 +424,13 @@ impl World {
             Observation::GroupPoisoned { group, why } => {
                 self.fail(Failure::crash(format!("node {}, group {group}: {why}", id_of(node))));
             }
-            Observation::ReplicaWanted { group } => self.checkers.replica_wanted(node, group),
+            Observation::ReplicaWanted { group } => {
+                self.checkers.replica_wanted(node, group);
+                self.offline_clients_see_new_replica(node, group);
+            }
+            Observation::ReplicaGone { group, .. } => {
+                self.offline_clients_see_new_replica(node, group);
+            }
             Observation::TransferBegun { .. } | Observation::LeaderElected { .. } => self.leader_changes(),
             _ => {}
         }

@@ -42,6 +42,7 @@ use crate::trace::{Trace, TraceParams};
 use crate::workload::Workload;
 use crate::workload::administrators::Administrators;
 use crate::workload::bulk::BulkWriter;
+use crate::workload::offline::OfflineClients;
 use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
 use crate::workload::watchers::Watchers;
@@ -105,6 +106,8 @@ pub(crate) enum Event {
     WatchersCheck,
     /// One of them may send.
     TransactorSends { client: usize },
+    /// The client of `offline` at this node may send.
+    OfflineActs { node: usize },
     /// An administrator may change the users.
     AdministratorActs { number: usize },
     /// A node is restarted with the newest protocol.
@@ -167,6 +170,7 @@ pub struct World {
     pub(crate) together: Together,
     pub(crate) transacting: Option<Transacting>,
     pub(crate) watchers: Option<Watchers>,
+    pub(crate) offline: Option<OfflineClients>,
     pub(crate) administrators: Administrators,
     pub(crate) plan: Option<Plan>,
     /// The writers of `write_gaps`, beside the workload.
@@ -234,6 +238,7 @@ impl World {
             bulk_writer: None,
             transacting: None,
             watchers: None,
+            offline: None,
             administrators: Administrators::new(params.administrators, seed.fork("administrators", 0)),
             checkers: Checkers::new(),
             coverage: Coverage::default(),
@@ -343,6 +348,7 @@ impl World {
             Event::WatcherSends { client } => self.watcher_sends(client),
             Event::WatchersCheck => self.check_watcher_nodes(),
             Event::TransactorSends { client } => self.transactor_sends(client),
+            Event::OfflineActs { node } => self.offline_client_acts(node),
             Event::AdministratorActs { number } => self.administrator_acts(number),
             Event::Upgrades { node } => self.upgrade(node),
             Event::BacksUp => self.backs_up(),

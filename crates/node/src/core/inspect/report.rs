@@ -15,6 +15,7 @@ use crate::resources::status::{
     BookkeepingStatus, GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus,
     RequestIdStatus, ShardStatus, Status,
 };
+use crate::state_machine::ShardMachine;
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;
 use metadata::routing::Routing;
@@ -66,6 +67,17 @@ impl Core {
     /// `held_operations` as a `u64`.
     pub fn unresolved_writes(&self) -> u64 {
         self.held_operations() as u64
+    }
+
+    /// How far the time of the next tentative write is ahead of this worker's clock, in
+    /// milliseconds. It follows held writes from faster clocks, even where the clock does not.
+    pub fn operation_lead_ms(&self) -> u64 {
+        self.clock.operation_lead_ms(self.now.wall_ms)
+    }
+
+    /// The state of this worker's replica of a shard.
+    pub fn shard_machine(&self, group: GroupId) -> Option<&ShardMachine> {
+        self.groups.get(&group)?.machine.as_shard()
     }
 
     /// The groups whose replica here is being rebuilt.

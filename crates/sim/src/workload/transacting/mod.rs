@@ -32,9 +32,10 @@ use proto::ids::{ConnectionId, RequestId};
 use proto::ops::Read;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use requests::{Checked, Draw, request};
+use requests::{Checked, Draw};
 use std::collections::BTreeMap;
 
+pub(crate) use requests::{request, transaction};
 pub(crate) use scripts::Scripts;
 
 /// The clients that take part in the scenarios.

@@ -126,7 +126,7 @@ pub(super) fn words(line: &str) -> Vec<Bytes> {
     line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
 }
 
-pub(super) fn request(line: &str) -> Request {
+pub(crate) fn request(line: &str) -> Request {
     parse_request(&words(line)).expect(line).request
 }
 
@@ -135,7 +135,7 @@ pub(super) fn for_each(name: &str, keys: &[&str]) -> Vec<String> {
     keys.iter().map(|key| format!("{name} {key}")).collect()
 }
 
-pub(super) fn transaction(lines: &[String]) -> Request {
+pub(crate) fn transaction(lines: &[String]) -> Request {
     let commands = lines.iter().map(|line| request(line).command).collect();
     Request::new(Command::Transaction { watches: Vec::new(), commands })
 }

@@ -1,0 +1,455 @@
+//! Checks the keys of `workload::offline` before and after each log entry. The checker has no
+//! histories, filters or copies; it remembers every element and every request ID.
+//!
+//! * A request takes effect at most once, and no element is in a value twice.
+//! * No removed element returns, and a write that has not seen a strong write does not undo it.
+//! * A write counts in no value that began after its own had ended, and expires only with its value.
+//! * An addition loses only if the log has a write that can win against it.
+//! * A transaction adds all its elements or none.
+//! * Each element that is not added, and each that a late expiry removes, has a record.
+//! * What a renewal found is in the committed value afterwards, or has a record.
+//! * No limiter is permanent in the end.
+//!
+//! A key is exempt from its first write of the previous protocol on.
+
+use super::records::{self, Records};
+use super::used_ids::{Attempt, UsedIds};
+use crate::runner::verdict::Failure;
+use crate::workload::offline::elements::{Element, elements_in, elements_of, is_offline_key};
+use bytes::Bytes;
+use node::group::applied_entry::{AppliedEntry, Decision};
+use node::state_machine::arbitration::Verdict;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, LogIndex};
+use proto::lifetime::Supplied;
+use proto::log_entry::{EntryAction, LogEntry};
+use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
+use proto::tentative::{Dot, Operation, SupersedeReason};
+use std::collections::{BTreeMap, BTreeSet};
+use storage::state::{Item, Value, encode_item};
+
+const ONCE: &str = "a request takes effect at most once";
+const NO_RETURN: &str = "nothing returns over a removal or an unseen strong write";
+const LIFETIME: &str = "a weak write lives as long as its value";
+
+/// What the checks need of a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Contents {
+    /// Sorted, unless the value has an order.
+    elements: Vec<Element>,
+    expires_at_ms: Option<u64>,
+}
+
+impl Contents {
+    pub(super) fn of(key: &[u8], item: &Item) -> Contents {
+        let mut elements = elements_in(&encode_item(key, item));
+        if !matches!(item.value, Value::String(_) | Value::List(_)) {
+            elements.sort_unstable();
+        }
+        Contents { elements, expires_at_ms: item.expires_at_ms() }
+    }
+
+    pub(super) fn lives_at(&self, at: Timestamp) -> bool {
+        self.expires_at_ms.is_none_or(|ms| ms > at.wall_ms())
+    }
+}
+
+/// A resolved tentative write.
+pub(super) struct Resolved {
+    /// Its origin's clock.
+    pub(super) time_ms: u64,
+    pub(super) at: Timestamp,
+    until_ms: Option<u64>,
+    /// Its key after its entry.
+    pub(super) contents: Option<Contents>,
+}
+
+/// An acknowledged renewal of a key from which nothing is removed.
+pub(crate) struct Renewal {
+    pub(crate) key: Bytes,
+    pub(crate) dot: Dot,
+    pub(crate) found: Vec<Element>,
+    /// No wall clock was later when its origin's replica resolved it.
+    pub(crate) resolved_by_ms: u64,
+}
+
+/// The first entry with an element.
+#[derive(Clone, Copy)]
+struct Addition {
+    time: Timestamp,
+    at: Timestamp,
+}
+
+#[derive(Default)]
+struct Key {
+    group: Option<GroupId>,
+    contents: Option<Contents>,
+    /// Its present value began no earlier.
+    began_ms: u64,
+    /// Its newest strong write, and whether it has existed ever since.
+    strong: Timestamp,
+    exists_since_strong: bool,
+    /// Whether any write has replaced or removed anything.
+    has_removals: bool,
+    added: BTreeMap<Element, Addition>,
+    removed: BTreeSet<Element>,
+    /// The last entry after which each element was in the value.
+    last_present: BTreeMap<Element, Timestamp>,
+    lacked_copy: bool,
+    is_exempt: bool,
+}
+
+#[derive(Default)]
+struct Shard {
+    place: (LogIndex, u32),
+    ids: UsedIds,
+    had_short_hashes: bool,
+}
+
+/// The model of all shards.
+#[derive(Default)]
+pub(crate) struct Lifetimes {
+    shards: BTreeMap<GroupId, Shard>,
+    keys: BTreeMap<Bytes, Key>,
+    resolved: BTreeMap<Dot, Resolved>,
+    /// The elements that must be in a record of a write.
+    losses: Vec<(Dot, Element)>,
+    /// The checker has missed an entry.
+    pub(super) is_incomplete: bool,
+    quotas: u32,
+}
+
+/// One entry's change of one key.
+struct Change {
+    at: Timestamp,
+    before: Option<Contents>,
+    after: Option<Contents>,
+    old: BTreeSet<Element>,
+    new: BTreeSet<Element>,
+}
+
+type Broken = (&'static str, &'static str);
+
+fn require(holds: bool, invariant: &'static str, otherwise: &'static str) -> Result<(), Broken> {
+    if holds { Ok(()) } else { Err((invariant, otherwise)) }
+}
+
+fn removes_by_name(write: &Write) -> bool {
+    matches!(write, Write::Hash(HashWrite::Delete { .. }))
+        || matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_)))
+}
+
+fn replaces(write: &Write) -> bool {
+    write.replaces_value() || matches!(write, Write::String(StringWrite::GetDel { .. }))
+}
+
+/// The elements that these writes leave in their key.
+fn added_by<'a>(writes: impl Iterator<Item = &'a Write>) -> BTreeSet<Element> {
+    let mut added = BTreeSet::new();
+    for write in writes.filter(|write| !removes_by_name(write)) {
+        if replaces(write) {
+            added.clear();
+        }
+        added.extend(elements_of(write));
+    }
+    added
+}
+
+impl Key {
+    fn change(&mut self, at: Timestamp, after: Option<Contents>) -> Change {
+        let before = std::mem::replace(&mut self.contents, after.clone()).filter(|it| it.lives_at(at));
+        let [old, new]: [BTreeSet<Element>; 2] =
+            [&before, &after].map(|it| it.iter().flat_map(|it| &it.elements).copied().collect());
+        self.last_present.extend(new.iter().map(|element| (*element, at)));
+        self.exists_since_strong &= before.is_some();
+        Change { at, before, after, old, new }
+    }
+
+    /// Records the removals of writes that took effect at `time`, and had seen the log up to `seen`.
+    fn note_removals(&mut self, writes: &[&Write], change: &Change, time: Timestamp, seen: Timestamp) {
+        let is_older = |element: &Element| self.added.get(element).is_some_and(|it| it.time < time);
+        for write in writes {
+            if replaces(write) {
+                self.removed.extend(self.added.keys().copied().filter(is_older));
+            } else if removes_by_name(write) {
+                let was_seen = |element: &Element| self.added.get(element).is_some_and(|it| it.at <= seen);
+                self.removed.extend(elements_of(write).into_iter().filter(was_seen));
+            }
+            // What a cap or an expiry removes depends on the order, which differs in a copy.
+            if matches!(write, Write::Hash(_) | Write::Set(_) | Write::SortedSet(_)) && change.after.is_some()
+            {
+                self.removed.extend(change.old.difference(&change.new));
+            }
+            self.has_removals |= replaces(write) || removes_by_name(write);
+        }
+    }
+
+    fn note_additions(&mut self, elements: &BTreeSet<Element>, time: Timestamp, at: Timestamp) {
+        elements.iter().for_each(|element| _ = self.added.entry(*element).or_insert(Addition { time, at }));
+    }
+
+    fn strong(&mut self, writes: &[&Write], change: &Change, has_new_version: bool) {
+        let at = change.at;
+        self.note_removals(writes, change, at, at);
+        self.note_additions(&added_by(writes.iter().copied()), at, at);
+        let is_replaced = writes.iter().any(|write| replaces(write));
+        if has_new_version || is_replaced || change.before.is_some() && change.after.is_none() {
+            (self.strong, self.exists_since_strong) = (at, has_new_version);
+        }
+        if change.before.is_none() || is_replaced {
+            self.began_ms = if change.before.is_none() { at.wall_ms() } else { 0 };
+        }
+    }
+
+    /// Checks that a tentative write has brought back only what it may.
+    fn check_returns(&self, operation: &Operation, change: &Change) -> Result<(), Broken> {
+        let Change { before, after, old, new, .. } = change;
+        let own = added_by(operation.writes());
+        let returned: Vec<_> = new.difference(old).filter(|element| !own.contains(element)).collect();
+        require(
+            after.as_ref().is_none_or(|it| it.elements.len() == new.len()),
+            ONCE,
+            "an element is doubled",
+        )?;
+        require(
+            !returned.iter().any(|it| self.removed.contains(it)),
+            NO_RETURN,
+            "a removed element is back",
+        )?;
+        if self.strong <= operation.seen {
+            return Ok(());
+        }
+        require(returned.is_empty(), NO_RETURN, "a value is restored over a strong write")?;
+        require(!operation.replaces_value() || before == after, NO_RETURN, "it replaces a strong write")?;
+        let names_elements = |write: &Write| matches!(write, Write::Hash(_)) || removes_by_name(write);
+        let keeps_expiry =
+            before.as_ref().zip(after.as_ref()).is_none_or(|(a, b)| a.expires_at_ms == b.expires_at_ms);
+        let is_intact = keeps_expiry && (old.is_subset(new) || operation.writes().any(names_elements));
+        require(is_intact || !self.exists_since_strong, NO_RETURN, "it undoes a part of a strong write")
+    }
+
+    /// Checks the verdict on the first attempt of a tentative write.
+    fn check_verdict(&self, operation: &Operation, verdict: Verdict, change: &Change) -> Result<(), Broken> {
+        let Change { at, before, after, old, new } = change;
+        let (own, lifetime) = (added_by(operation.writes()), operation.lifetime().unwrap_or_default());
+        let added = own.iter().filter(|element| new.contains(element) && !old.contains(element)).count();
+        require(verdict == Verdict::Applied || added == 0, ONCE, "it has an effect despite its verdict")?;
+        let can_lose = operation.dot.origin.is_hints() || self.strong > Timestamp::ZERO || self.has_removals;
+        match verdict {
+            Verdict::Applied => {
+                require(added == 0 || added == own.len(), "a weak transaction is atomic", "a part is lost")?;
+                let is_its_value = operation.found().is_some_and(|found| found.born_ms == self.began_ms);
+                let continues = before.is_some() && !operation.replaces_value();
+                require(
+                    !continues || is_its_value || !lifetime.is_over_at(self.began_ms),
+                    LIFETIME,
+                    "it counts in a later value",
+                )?;
+                let created = after.as_ref().filter(|_| !continues);
+                require(
+                    created.is_none_or(|it| it.expires_at_ms == lifetime.until_ms),
+                    LIFETIME,
+                    "the expiry differs",
+                )
+            }
+            Verdict::Expired => require(lifetime.is_over_at(at.wall_ms()), LIFETIME, "it has not expired"),
+            Verdict::Superseded(SupersedeReason::Strong(_)) => {
+                require(can_lose, "additions of several origins merge", "the key had no strong write")
+            }
+            Verdict::Superseded(SupersedeReason::Newer { .. }) => {
+                let is_named = |write: &Write| match write {
+                    Write::Hash(HashWrite::Set { fields, .. }) => {
+                        fields.iter().all(|(name, _)| !elements_in(name).is_empty())
+                    }
+                    other => other.is_effect(),
+                };
+                let only_adds = operation.writes().all(is_named);
+                require(
+                    can_lose || !only_adds,
+                    "additions of several origins merge",
+                    "nothing has replaced it",
+                )
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Records the first attempt of a tentative write. Returns the elements that it has lost.
+    fn tentative(&mut self, operation: &Operation, verdict: Verdict, change: &Change) -> Vec<Element> {
+        let (own, lifetime) = (added_by(operation.writes()), operation.lifetime().unwrap_or_default());
+        let writes: Vec<&Write> = operation.writes().collect();
+        let is_over = lifetime.is_over_at(change.at.wall_ms());
+        let mut lost: Vec<Element> = Vec::new();
+        if verdict != Verdict::Applied || !is_over {
+            lost.extend(own.difference(&change.new));
+        }
+        if verdict == Verdict::Applied {
+            if is_over && writes.iter().all(|write| write.changes_only_expiry()) {
+                let is_later = |it: &&Element| {
+                    self.added.get(*it).is_some_and(|it| lifetime.is_over_at(it.time.wall_ms()))
+                };
+                lost.extend(change.old.difference(&change.new).filter(is_later));
+            }
+            self.note_removals(&writes, change, operation.time, operation.seen);
+            if change.before.is_none() || operation.replaces_value() {
+                self.began_ms = if operation.found().is_none() { operation.time.wall_ms() } else { 0 };
+            }
+        } else if change.before.is_none() {
+            self.began_ms = 0;
+        }
+        self.has_removals |= writes.iter().any(|write| replaces(write) || removes_by_name(write));
+        lost
+    }
+}
+
+impl Lifetimes {
+    /// Takes an entry that a replica has applied.
+    pub(super) fn applied(&mut self, entry: &mut AppliedEntry, records: &mut Records) -> Result<(), Failure> {
+        // Holding an item any longer would make the replica copy it.
+        let items: Vec<_> = entry.keys.iter_mut().map(|key| key.value.take()).collect();
+        let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some()) else { return Ok(()) };
+        let first = || Shard { place: (LogIndex(entry.index.0 - 1), 0), ..Shard::default() };
+        let shard = self.shards.entry(entry.group).or_insert_with(first);
+        if entry.place() <= shard.place {
+            return Ok(());
+        }
+        self.is_incomplete |= entry.index.0 > shard.place.0.0 + 1;
+        shard.place = entry.place();
+        let had_short_hashes = shard.had_short_hashes;
+        shard.had_short_hashes |= entry.has_short_hashes;
+        let decoded = postcard::from_bytes::<LogEntry>(data).ok();
+        if matches!(decoded, Some(LogEntry::Quota { .. })) {
+            self.quotas += u32::from(!std::mem::replace(&mut shard.ids.has_quota, true));
+        }
+        let (attempt, writes): (Attempt, Vec<&Write>) = match (&decoded, entry.decision) {
+            _ if self.is_incomplete => return Ok(()),
+            (Some(LogEntry::Write { client, action, .. }), _) if entry.fresh => {
+                let is_new = client.as_ref().is_none_or(|id| shard.ids.strong(id));
+                let writes = match action {
+                    EntryAction::Apply(write) => vec![write],
+                    EntryAction::Together(transaction) => transaction.writes().collect(),
+                    _ => Vec::new(),
+                };
+                (if is_new { Attempt::First } else { Attempt::Duplicate }, writes)
+            }
+            (Some(LogEntry::Tentative { operation, .. }), Some(Decision { at, verdict, dot }))
+                if matches!(verdict, Verdict::Applied | Verdict::Superseded(_) | Verdict::Expired) =>
+            {
+                let attempt = shard.ids.tentative(operation, verdict, at);
+                if attempt == Attempt::Duplicate {
+                    records.require(dot);
+                }
+                (attempt, operation.writes().collect())
+            }
+            _ => return Ok(()),
+        };
+        let Some((after, item)) = entry.keys.iter().zip(items).find(|(it, _)| is_offline_key(&it.key)) else {
+            return Ok(());
+        };
+        let key = self.keys.entry(after.key.clone()).or_default();
+        key.group = Some(entry.group);
+        let change = key.change(after.applied, item.as_ref().map(|item| Contents::of(&after.key, item)));
+        let has_new_version = item.is_some_and(|item| item.version == change.at);
+        let checked = match (&decoded, entry.decision) {
+            (Some(LogEntry::Tentative { operation, .. }), Some(Decision { verdict, dot, .. })) => {
+                let until_ms = operation.lifetime().and_then(|lifetime| lifetime.until_ms);
+                let (time_ms, contents) = (operation.time.wall_ms(), change.after.clone());
+                self.resolved.insert(dot, Resolved { time_ms, at: change.at, until_ms, contents });
+                key.is_exempt |= operation.details.is_none();
+                key.lacked_copy |=
+                    operation.details.as_ref().is_some_and(|it| it.copy == Some(Supplied::Nothing));
+                let checked = match attempt {
+                    Attempt::Duplicate => {
+                        require(change.before == change.after, ONCE, "a retry has an effect")
+                    }
+                    Attempt::Mistaken => {
+                        require(had_short_hashes || dot.origin.is_hints(), ONCE, "its ID was not used")
+                    }
+                    Attempt::First => key
+                        .check_returns(operation, &change)
+                        .and_then(|()| key.check_verdict(operation, verdict, &change)),
+                };
+                if attempt != Attempt::Duplicate && !key.is_exempt {
+                    self.losses
+                        .extend(key.tentative(operation, verdict, &change).into_iter().map(|it| (dot, it)));
+                    let sets_expiry = writes.last().is_some_and(|write| write.changes_only_expiry());
+                    if sets_expiry && change.after.as_ref().is_some_and(|it| it.expires_at_ms != until_ms) {
+                        records.require(dot);
+                    }
+                }
+                key.note_additions(&added_by(writes.iter().copied()), operation.time, change.at);
+                checked
+            }
+            _ => {
+                key.strong(&writes, &change, has_new_version);
+                require(attempt == Attempt::First, ONCE, "a strong retry is applied")
+            }
+        };
+        let Some((invariant, why)) = checked.err().filter(|_| !key.is_exempt) else { return Ok(()) };
+        let Change { before, after, .. } = change;
+        let (group, index, decision) = (entry.group, entry.index, entry.decision);
+        let explanation = format!(
+            "{why}: group {group} index {index} changed {before:?} to {after:?} by {decision:?} on {decoded:?}"
+        );
+        Err(Failure::safety(invariant, explanation))
+    }
+
+    /// The number of shards that have a quota.
+    pub(crate) fn quotas(&self) -> u32 {
+        self.quotas
+    }
+
+    fn checked_key(&self, key: &[u8]) -> Option<&Key> {
+        self.keys.get(key).filter(|key| !key.is_exempt && !self.is_incomplete)
+    }
+
+    pub(super) fn resolved(&self, dot: Dot) -> Option<&Resolved> {
+        self.resolved.get(&dot)
+    }
+
+    /// Whether all writes of a key were checked, and none can have had a false match.
+    pub(super) fn is_exact(&self, key: &[u8]) -> bool {
+        let shard = self.checked_key(key).and_then(|key| self.shards.get(&key.group?));
+        shard.is_some_and(|shard| !shard.had_short_hashes)
+    }
+
+    /// Whether a write of a key went ahead without a copy.
+    pub(super) fn lacked_copy(&self, key: &[u8]) -> bool {
+        self.keys.get(key).is_some_and(|key| key.lacked_copy)
+    }
+
+    /// After quiescence: each lost element is in a record of the write that lost it.
+    pub(crate) fn check_losses(&self, records: &Records) -> Result<(), Failure> {
+        match self.losses.iter().find(|(dot, element)| !records.has(*dot, *element)) {
+            Some((dot, element)) => {
+                Err(Failure::safety(records::INVARIANT, format!("no record of {dot} has element {element}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// After quiescence: what a renewal found was kept or recorded, unless the renewal had expired
+    /// when its origin learned the verdict.
+    pub(crate) fn check_renewal(&self, renewal: &Renewal, records: &Records) -> Result<(), Failure> {
+        let Renewal { key: name, dot, found, resolved_by_ms } = renewal;
+        let (Some(key), Some(resolved)) = (self.checked_key(name), self.resolved(*dot)) else {
+            return Ok(());
+        };
+        let is_kept = |element: &Element| key.last_present.get(element).is_some_and(|at| *at >= resolved.at);
+        let lost: Vec<_> = found.iter().filter(|it| !is_kept(it) && !records.has_element(**it)).collect();
+        if lost.is_empty() || resolved.until_ms.is_some_and(|until_ms| until_ms <= *resolved_by_ms) {
+            return Ok(());
+        }
+        let explanation = format!("{dot} renewed {name:?} with the elements {lost:?}");
+        Err(Failure::safety("a renewed value is restored or recorded", explanation))
+    }
+
+    /// After quiescence: a limiter is absent or has an expiry.
+    pub(crate) fn check_limiter(&self, name: &str) -> Result<(), Failure> {
+        let contents = self.checked_key(name.as_bytes()).and_then(|key| key.contents.as_ref());
+        if contents.is_some_and(|contents| contents.expires_at_ms.is_none()) {
+            return Err(Failure::safety("no rate limit is permanent", format!("{name} has no expiry")));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,132 @@
+//! A key that only one origin writes behaves as on one server, through any partition.
+//!
+//! The reference runs the client's commands one after the other on a single item, as strong
+//! commands. A write runs at the time that its origin logged. Any other command runs between the
+//! clock readings of its request and its reply. All replies and the final value must agree.
+//!
+//! Excused are keys in whose shard a filter may have matched by mistake, and keys whose origin has
+//! recorded a value because it was silent when the leader asked for a copy.
+
+use super::lifetimes::{Contents, Lifetimes};
+use super::records::Records;
+use crate::runner::verdict::Failure;
+use bytes::Bytes;
+use node::state_machine::{apply, query};
+use proto::command::Command;
+use proto::hlc::Timestamp;
+use proto::reply::Reply;
+use proto::tentative::Dot;
+use storage::state::{Item, ShardState};
+
+const INVARIANT: &str = "a key with one origin behaves as on one server";
+/// How far a hybrid clock can be ahead of all wall clocks, in milliseconds.
+const CLOCK_LEAD_MS: u64 = 2;
+
+/// A request with its reply.
+pub(crate) struct Exchange {
+    pub(crate) command: Command,
+    pub(crate) reply: Reply,
+    pub(crate) dot: Option<Dot>,
+    /// The bounds of the node's clock when it ran the command.
+    pub(crate) earliest_ms: u64,
+    pub(crate) latest_ms: u64,
+}
+
+/// All requests for one key, of which each has ended before the next.
+pub(crate) struct PrivateKey {
+    key: Bytes,
+    exchanges: Vec<Exchange>,
+    /// Whether no other write of the key can have followed them.
+    is_complete: bool,
+}
+
+impl PrivateKey {
+    pub(crate) fn new(key: Bytes) -> PrivateKey {
+        PrivateKey { key, exchanges: Vec::new(), is_complete: true }
+    }
+
+    pub(crate) fn key(&self) -> &Bytes {
+        &self.key
+    }
+
+    /// Adds a request. Returns `false` if another origin has accepted it, which ends the checks.
+    pub(crate) fn record(&mut self, exchange: Exchange) -> bool {
+        let first = self.exchanges.iter().find_map(|earlier| earlier.dot);
+        let is_other = |dot: Dot| dot.origin.is_hints() || first.is_some_and(|it| it.origin != dot.origin);
+        self.is_complete &= !exchange.dot.is_some_and(is_other);
+        self.exchanges.extend(self.is_complete.then_some(exchange));
+        self.is_complete
+    }
+
+    /// Records that a write may have taken effect, which ends the checks.
+    pub(crate) fn lose_track(&mut self) {
+        self.is_complete = false;
+    }
+
+    pub(crate) fn check(&self, lifetimes: &Lifetimes, records: &Records) -> Result<(), Failure> {
+        let key = &self.key;
+        if !lifetimes.is_exact(key) || lifetimes.lacked_copy(key) && records.has_value_of(key) {
+            return Ok(());
+        }
+        let (mut item, mut written_ms, mut last) = (None, 0, None);
+        for Exchange { command, reply, dot, earliest_ms, latest_ms } in &self.exchanges {
+            let resolved = dot.and_then(|dot| lifetimes.resolved(dot));
+            let times_ms = match resolved {
+                // The origin's clock was so far ahead that the leader has replaced the time.
+                Some(resolved) if resolved.time_ms < *earliest_ms => return Ok(()),
+                Some(resolved) => [resolved.time_ms; 2],
+                None => [*earliest_ms, latest_ms + CLOCK_LEAD_MS].map(|ms| ms.max(written_ms)),
+            };
+            let [(early, after), (late, _)] = times_ms.map(|ms| self.run(item.as_ref(), command, ms));
+            if ![&early, &late].map(sorted).contains(&sorted(reply)) {
+                let explanation = format!(
+                    "{command:?} ({dot:?}) got {reply:?} within {times_ms:?}, instead of {early:?} or {late:?}"
+                );
+                return Err(Failure::safety(INVARIANT, explanation));
+            }
+            if resolved.is_some() {
+                (item, written_ms, last) = (after, times_ms[0], resolved);
+            }
+        }
+        let Some(last) = last.filter(|_| self.is_complete) else { return Ok(()) };
+        let expected = item.map(|item| Contents::of(key, &item)).filter(|it| it.lives_at(last.at));
+        if expected != last.contents {
+            let explanation = format!("{key:?} ends as {:?} instead of {expected:?}", last.contents);
+            return Err(Failure::safety(INVARIANT, explanation));
+        }
+        Ok(())
+    }
+
+    /// The reply and the item of one server that runs this command at this time.
+    fn run(&self, item: Option<&Item>, command: &Command, now_ms: u64) -> (Reply, Option<Item>) {
+        let mut state = ShardState::sparse(Timestamp::from_wall_ms(now_ms));
+        if let Some(item) = item.filter(|item| item.expires_at_ms().is_none_or(|at_ms| at_ms > now_ms)) {
+            state.put(&self.key, item.clone());
+        }
+        (execute(&mut state, command), state.get(&self.key).cloned())
+    }
+}
+
+fn execute(state: &mut ShardState, command: &Command) -> Reply {
+    let now = state.last();
+    match command {
+        Command::Read { read, .. } => query::read(state, now.wall_ms(), read).reply,
+        Command::Write { write, .. } => apply::apply(state, now, write).reply,
+        Command::Transaction { commands, .. } => {
+            Reply::Array(commands.iter().map(|command| execute(state, command)).collect())
+        }
+        other => panic!("{other:?} is not a command of one key"),
+    }
+}
+
+/// A reply with its sets and maps in a fixed order.
+fn sorted(reply: &Reply) -> Reply {
+    let mut reply = reply.clone();
+    match &mut reply {
+        Reply::Array(replies) => replies.iter_mut().for_each(|reply| *reply = sorted(reply)),
+        Reply::Set(members) => members.sort_by_cached_key(|member| format!("{member:?}")),
+        Reply::Map(fields) => fields.sort_by_cached_key(|field| format!("{field:?}")),
+        _ => {}
+    }
+    reply
+}

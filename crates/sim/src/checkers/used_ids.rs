@@ -1,0 +1,49 @@
+//! A model of the request IDs that one shard's log has used. Unlike the shard, it forgets none.
+
+use node::state_machine::arbitration::Verdict;
+use proto::hlc::Timestamp;
+use proto::log_entry::ClientRequestId;
+use proto::tentative::{Operation, SupersedeReason};
+use std::collections::BTreeSet;
+
+/// What a resolved tentative write is, according to its request ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// It is the first with its ID, or has none.
+    First,
+    /// It must have no effect.
+    Duplicate,
+    /// It is the first, but the shard has mistaken its ID for a used one.
+    Mistaken,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct UsedIds {
+    used: BTreeSet<ClientRequestId>,
+    /// Whether the shard has a quota. From then on, an attempt without effect uses its ID too.
+    pub(super) has_quota: bool,
+}
+
+impl UsedIds {
+    /// Records a strong write that took effect. Returns whether its ID was new.
+    pub(super) fn strong(&mut self, id: &ClientRequestId) -> bool {
+        self.used.insert(id.clone())
+    }
+
+    /// Records a tentative write that was resolved at this time.
+    pub(super) fn tentative(&mut self, operation: &Operation, verdict: Verdict, at: Timestamp) -> Attempt {
+        let Some(id) = &operation.client else { return Attempt::First };
+        if self.used.contains(id) || operation.details.as_ref().is_some_and(|details| details.is_repeat) {
+            return Attempt::Duplicate;
+        }
+        match verdict {
+            // Only a match of the ID has the time of the write's own entry as its reason.
+            Verdict::Superseded(SupersedeReason::Floor(floor)) if floor == at => return Attempt::Mistaken,
+            Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected) => {}
+            _ if self.has_quota => {}
+            _ => return Attempt::First,
+        }
+        self.used.insert(id.clone());
+        Attempt::First
+    }
+}

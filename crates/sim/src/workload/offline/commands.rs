@@ -1,0 +1,143 @@
+//! Draws the commands for one key, as lines. Several lines are a transaction.
+
+use super::elements::{Element, text_of};
+use crate::world::random::Random;
+
+/// The type of a key's value. It never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ValueType {
+    Hash,
+    List,
+    Set,
+    SortedSet,
+    String,
+}
+
+impl ValueType {
+    pub(super) const ALL: [ValueType; 5] =
+        [ValueType::Hash, ValueType::List, ValueType::Set, ValueType::SortedSet, ValueType::String];
+}
+
+/// What is needed to draw commands for one key.
+pub(super) struct Commands<'a> {
+    pub(super) random: &'a mut Random,
+    pub(super) key: &'a str,
+    pub(super) value_type: ValueType,
+    /// The world's newest element.
+    pub(super) last_element: &'a mut Element,
+    /// The elements that were sent to this key.
+    pub(super) sent: &'a mut Vec<Element>,
+    pub(super) ttl_ms: u64,
+    /// The node's wall clock, if expiries are to be absolute times.
+    pub(super) wall_ms: Option<u64>,
+}
+
+impl Commands<'_> {
+    fn new_element(&mut self) -> String {
+        *self.last_element += 1;
+        self.sent.push(*self.last_element);
+        text_of(*self.last_element)
+    }
+
+    fn add(&mut self) -> String {
+        let (key, element) = (self.key, self.new_element());
+        match self.value_type {
+            ValueType::Hash => format!("HSET {key} {element} 1"),
+            ValueType::List => format!("RPUSH {key} {element}"),
+            ValueType::Set => format!("SADD {key} {element}"),
+            ValueType::SortedSet => format!("ZADD {key} GT {} {element}", self.last_element),
+            ValueType::String => format!("APPEND {key} {element}"),
+        }
+    }
+
+    /// Adds an element in a way that can lose to other writes.
+    fn assign(&mut self) -> String {
+        let key = self.key;
+        match self.value_type {
+            ValueType::Hash => {
+                let value = self.new_element();
+                // It is not the name of a field, so no command can remove it by name.
+                self.sent.pop();
+                format!("HSET {key} newest {value}")
+            }
+            ValueType::String if self.random.chance(1, 4) => format!("SET {key} {}", self.new_element()),
+            ValueType::String => format!("SET {key} {} {}", self.new_element(), self.expiry_option()),
+            ValueType::List | ValueType::Set | ValueType::SortedSet => self.add(),
+        }
+    }
+
+    fn remove(&mut self) -> String {
+        let recent = self.sent.iter().rev().nth(self.random.index(6)).copied().unwrap_or(0);
+        let (key, element) = (self.key, text_of(recent));
+        match self.value_type {
+            ValueType::Hash => format!("HDEL {key} {element}"),
+            ValueType::List => format!("LTRIM {key} -4 -1"),
+            ValueType::Set => format!("SREM {key} {element}"),
+            ValueType::SortedSet if self.random.chance(1, 2) => format!("ZREM {key} {element}"),
+            ValueType::SortedSet => format!("ZREMRANGEBYRANK {key} 0 0"),
+            ValueType::String => format!("DEL {key}"),
+        }
+    }
+
+    fn read(&self) -> String {
+        let key = self.key;
+        match self.value_type {
+            ValueType::Hash => format!("HGETALL {key}"),
+            ValueType::List => format!("LRANGE {key} 0 -1"),
+            ValueType::Set => format!("SMEMBERS {key}"),
+            ValueType::SortedSet => format!("ZRANGE {key} 0 -1"),
+            ValueType::String => format!("GET {key}"),
+        }
+    }
+
+    fn expiry_option(&self) -> String {
+        match self.wall_ms {
+            Some(wall_ms) => format!("PXAT {}", wall_ms + self.ttl_ms),
+            None => format!("PX {}", self.ttl_ms),
+        }
+    }
+
+    fn expire(&self, ttl_ms: u64) -> String {
+        match self.wall_ms {
+            Some(wall_ms) => format!("PEXPIREAT {} {}", self.key, wall_ms + ttl_ms),
+            None => format!("PEXPIRE {} {ttl_ms}", self.key),
+        }
+    }
+
+    /// A request that removes nothing, and whose expiry is always the same time away. A transaction
+    /// is a renewal that returns what it found.
+    pub(super) fn of_cart(&mut self) -> Vec<String> {
+        match self.random.below(8) {
+            0..3 => vec![self.add()],
+            3 => vec![self.expire(self.ttl_ms)],
+            4 | 5 => vec![self.expire(self.ttl_ms), self.read()],
+            _ => vec![self.add(), self.expire(self.ttl_ms), self.read()],
+        }
+    }
+
+    /// Any request that the weak levels support.
+    pub(super) fn any(&mut self) -> Vec<String> {
+        let (key, ttl_ms) = (self.key, self.ttl_ms);
+        match self.random.below(32) {
+            0..7 => vec![self.add()],
+            7..9 => vec![self.assign()],
+            9 if self.value_type == ValueType::String => {
+                vec![format!("GETEX {key} {}", self.expiry_option())]
+            }
+            9..15 => vec![self.expire(ttl_ms)],
+            15 => vec![self.expire(ttl_ms / 8)],
+            16 if self.random.chance(1, 2) => vec![format!("PERSIST {key}")],
+            16 => vec![self.expire(3 * ttl_ms)],
+            17 => vec![format!("{} NX", self.expire(ttl_ms))],
+            18 | 19 => vec![self.remove()],
+            20 => vec![format!("DEL {key}")],
+            21 | 22 => vec![self.assign(), self.add(), self.expire(ttl_ms)],
+            23 => vec![self.add(), format!("{} NX", self.expire(ttl_ms)), self.read()],
+            24 if self.random.chance(1, 2) => vec![format!("DEL {key}"), self.add(), self.expire(ttl_ms)],
+            24 => vec![self.assign(), self.add()],
+            25..28 => vec![self.expire(ttl_ms), self.read()],
+            28 => vec![format!("PEXPIRETIME {key}")],
+            _ => vec![self.read()],
+        }
+    }
+}
