@@ -57,6 +57,11 @@ fn is_caught_by_watchers(planted: Planted, first: u64) {
     is_caught_in(Options { is_short: true, aim: Some(Aim::Watches), ..Options::default() }, planted, first);
 }
 
+/// The same in short worlds whose partitions outlast expiries.
+fn is_caught_offline(planted: Planted, first: u64) {
+    is_caught_in(Options { is_short: true, aim: Some(Aim::Offline), ..Options::default() }, planted, first);
+}
+
 fn short_world(weak_percent: u64) -> Options {
     Options { is_short: true, weak_percent: Some(weak_percent), ..Options::default() }
 }
@@ -386,6 +391,11 @@ fn a_watch_that_is_ready_too_early_is_caught() {
 #[test]
 fn a_listing_without_a_replay_is_caught() {
     is_caught_by_watchers(Planted::ListingWithoutReplay, 1);
+}
+
+#[test]
+fn a_lost_write_without_a_record_is_caught() {
+    is_caught_offline(Planted::LossNotRecorded, 1);
 }
 
 #[test]

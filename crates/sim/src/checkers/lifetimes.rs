@@ -3,7 +3,7 @@
 //!
 //! * A request takes effect at most once, and no element is in a value twice.
 //! * No removed element returns, and a write that has not seen a strong write does not undo it.
-//! * A write counts in no value that began after its own had ended, and expires only with its value.
+//! * A write expires only with its value, and counts in none that began after its own had ended.
 //! * An addition loses only if the log has a write that can win against it.
 //! * A transaction adds all its elements or none.
 //! * Each element that is not added, and each that a late expiry removes, has a record.
@@ -165,7 +165,7 @@ impl Key {
         Change { at, before, after, old, new }
     }
 
-    /// Records the removals of writes that took effect at `time`, and had seen the log up to `seen`.
+    /// Records the removals of writes of this `time`, which had seen the log up to `seen`.
     fn note_removals(&mut self, writes: &[&Write], change: &Change, time: Timestamp, seen: Timestamp) {
         let is_older = |element: &Element| self.added.get(element).is_some_and(|it| it.time < time);
         for write in writes {

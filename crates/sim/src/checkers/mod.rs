@@ -8,7 +8,8 @@
 //! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
 //!   the model in `collections`), `lifetimes`, `users`. Two of them share `used_ids`. At
 //!   bootstrap: `one_cluster`. On every reply: `read_order`.
-//! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, `single_origin`. Last of all, on slow links: `traffic`.
+//! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, `single_origin`. Last of
+//!   all, on slow links: `traffic`.
 //! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`. `commit_times`
 //!   prepares it for them.
 //!

@@ -3,9 +3,9 @@
 //! The safety phase runs with faults enabled. Then all faults are healed and the liveness phase
 //! begins: within `LIVENESS_NS` of virtual time every client must have its replies, all replicas
 //! must converge, and leaders must be balanced. In worlds with weak levels, every node is then read
-//! at every level. Clients then contend for two keys, and their waiting times are checked. Once
-//! the bookkeeping has drained, the nodes' contents and the clients' history are checked, and a disaster may follow
-//! (`disasters`), or on slow links a check of the traffic.
+//! at every level. Clients then contend for two keys, and their waiting times are checked. Once the
+//! bookkeeping has drained, the nodes' contents and the clients' history are checked, and a
+//! disaster may follow (`disasters`), or on slow links a check of the traffic.
 //!
 //! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
 //! * `verdict`: classes of failure and their exit codes.
