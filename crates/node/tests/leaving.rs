@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, text};
 use metadata::state::{Change, ChangeOutcome};
 use node::io::Input;
 use node::planted::Planted;
-use proto::ids::NodeId;
+use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -66,4 +66,26 @@ fn a_node_remembers_its_numbers_when_its_replicas_are_gone() {
 #[test]
 fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
     assert_eq!(newest_number_without_a_replica(Planted::NumbersForgotten), 0);
+}
+
+#[test]
+fn the_origin_of_a_lost_data_dir_is_closed_although_its_replica_has_moved_away() {
+    let mut cluster = Cluster::new(4, 1).upgraded();
+    let (node, shard) = (NodeId(3), GroupId(1));
+    let is_listed = |cluster: &Cluster| {
+        let machine = cluster.cores[0].as_ref().and_then(|core| core.shard_machine(shard));
+        machine.expect("the first node has a replica").origins.iter().any(|origin| origin.node == node)
+    };
+    cluster.call(2, "SET@causal key value");
+    cluster.pass(500);
+    cluster.kill(2);
+    cluster.inputs.push_back((0, Input::Change { change: Change::Drain { node, drains: true } }));
+    cluster.until("the replica has moved", |cluster| {
+        cluster.cores[0].as_ref().is_some_and(|core| !core.routing().replicas(shard).contains(&node))
+    });
+    cluster.empty_data_dir(2);
+    cluster.call(0, "DEL@causal key");
+    assert!(is_listed(&cluster));
+    cluster.start(2);
+    cluster.until("the origin is closed", |cluster| !is_listed(cluster));
 }

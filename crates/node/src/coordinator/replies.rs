@@ -213,8 +213,8 @@ impl Coordinator {
         any
     }
 
-    /// Records an accepted weak write if its ladder began at a strong level. Returns it in that case,
-    /// for the other workers.
+    /// Records an accepted weak write if its ladder began at a strong level. Returns it in that
+    /// case, for the other workers.
     pub(crate) fn note_step_down(
         &mut self,
         incarnation: Incarnation,

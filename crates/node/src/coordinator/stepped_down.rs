@@ -2,8 +2,8 @@
 //!
 //! When a partition heals, a quorum is back before the node's backlog is resolved. A strong read
 //! would then miss a write that the application has just made with the same ladder, on another
-//! connection of its pool. So a read whose ladder ends at a weak level waits for these writes at its
-//! strong steps. If that takes too long, it steps down and sees them there.
+//! connection of its pool. So a read whose ladder ends at a weak level waits for these writes at
+//! its strong steps. If that takes too long, it steps down and sees them there.
 //!
 //! Invariant: there is at most one dot for each shard and reachable origin.
 

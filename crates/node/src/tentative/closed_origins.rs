@@ -2,15 +2,16 @@
 //!
 //! The log records that a replica was rebuilt (`crate::group::rebuild`). From then on, the origins
 //! of its earlier data directories accept no writes. The same applies to all origins of a node that
-//! was forcibly removed. Other holders still propose the writes that they have. The leader asks all
-//! other replicas whether they hold an unresolved write of the origin. Once none does, a log entry
-//! closes the origin in this shard by setting its mark to the maximum, so a later write counts as a
+//! was forcibly removed, and to the earlier origins of a node whose replica moved away before it
+//! was rebuilt. Other holders still propose the writes that they have. The leader asks all other
+//! replicas whether they hold an unresolved write of the origin. Once none does, a log entry closes
+//! the origin in this shard by setting its mark to the maximum, so a later write counts as a
 //! duplicate. Writes that were only on the lost disk never arrive.
 //!
 //! When all its shards have closed an earlier origin, the node itself sends a watermark for all
 //! numbers of that origin.
 //!
-//! The leader asks only after the log has recorded the loss, so each response is later than every
+//! The leader asks only after it has learned of the loss, so each response is later than every
 //! acknowledgement that the lost origin can have counted. Closing therefore never drops a write
 //! that was acknowledged as stored on several nodes.
 
@@ -30,6 +31,20 @@ pub(super) struct Leftovers {
     query: ResendTimer,
     /// For each origin the nodes that hold no unresolved write of it.
     clear: SmallMap<Origin, BTreeSet<NodeId>>,
+    /// The current data directory of each node that has written to this leader without a replica.
+    data_dirs: SmallMap<NodeId, u32>,
+}
+
+impl Leftovers {
+    /// Records that a node uses this origin, and therefore none of its earlier ones.
+    pub(super) fn heard_from(&mut self, origin: Origin) {
+        let known = self.data_dirs.entry(origin.node).or_default();
+        *known = origin.incarnation.max(*known);
+    }
+
+    fn is_replaced(&self, origin: Origin) -> bool {
+        self.data_dirs.get(&origin.node).is_some_and(|current| origin.incarnation < *current)
+    }
 }
 
 impl Tentative {
@@ -42,11 +57,13 @@ impl Tentative {
             (1..rebuild.data_dir)
                 .map(move |data_dir_number| Origin::of_data_dir(replica.node(), data_dir_number))
         });
-        let removed = machine.origins.iter().filter(|origin| ctx.routing.is_former(origin.node));
+        let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
+        let is_removed =
+            |origin: &Origin| ctx.routing.is_former(origin.node) || shard.leftovers.is_replaced(*origin);
+        let removed = machine.origins.iter().filter(is_removed);
         let gone: BTreeSet<Origin> =
             earlier.chain(removed).filter(|origin| marks.of(*origin) < LAST_NUMBER).collect();
         let (now, me) = (ctx.now.mono, ctx.outbox.me());
-        let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         if gone.is_empty() {
             shard.leftovers.clear.clear();
             return;

@@ -85,6 +85,9 @@ impl Tentative {
         if origin.node != from {
             return;
         }
+        if let Some(shard) = self.shards.get_mut(&id) {
+            shard.leftovers.heard_from(origin);
+        }
         let is_old_taken = ctx.config.planted.is(Planted::StaleLeaveUnlists) && listed.is_some();
         let since = if is_old_taken && since.is_some() { listed } else { since };
         if since.is_some() && since == listed {
