@@ -140,8 +140,8 @@ impl KeptValue {
         Some(ValueCopy { item, as_of: self.as_of, includes: self.includes, dots, folded })
     }
 
-    /// Whether another item has all elements of an item. A string counts as one element, which an
-    /// item of the same birth has.
+    /// Whether another item has all elements of an item. Another string must have the same birth,
+    /// and begin with this one.
     pub(crate) fn is_contained_in(item: &Item, other: &Item) -> bool {
         match (&item.value, &other.value) {
             (Value::Set(own), Value::Set(other)) => own.iter().all(|it| other.contains(it.name().as_slice())),
@@ -154,6 +154,9 @@ impl KeptValue {
             (Value::List(own), Value::List(other)) => {
                 let mut rest = other.iter();
                 own.iter().all(|element| rest.any(|it| it == element))
+            }
+            (Value::String(own), Value::String(text)) if !text.as_slice().starts_with(own.as_slice()) => {
+                false
             }
             _ => item.past.born_ms() == other.past.born_ms(),
         }
@@ -183,4 +186,16 @@ impl KeptValue {
 fn has_ended(item: &Item, operation: &Operation) -> bool {
     item.expires_at_ms().is_some_and(|at_ms| at_ms <= operation.time.wall_ms())
         && operation.found().is_none_or(|found| found.born_ms != item.past.born_ms())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_string_that_was_restored_without_an_appended_part_lacks_it() {
+        let string = |text: &str| Item::string(text.as_bytes(), Timestamp::ZERO);
+        assert!(KeptValue::is_contained_in(&string("ab"), &string("abc")));
+        assert!(!KeptValue::is_contained_in(&string("ab"), &string("ac")));
+    }
 }
