@@ -89,6 +89,8 @@ struct Key {
     /// Its newest strong write, and whether it has existed ever since.
     strong: Timestamp,
     exists_since_strong: bool,
+    /// Its newest strong write, even if that changed nothing.
+    strong_attempt: Timestamp,
     /// Whether any write has replaced or removed anything.
     has_removals: bool,
     added: BTreeMap<Element, Addition>,
@@ -190,6 +192,7 @@ impl Key {
 
     fn strong(&mut self, writes: &[&Write], change: &Change, has_new_version: bool) {
         let at = change.at;
+        self.strong_attempt = at;
         self.note_removals(writes, change, at, at);
         self.note_additions(&added_by(writes.iter().copied()), at, at);
         let is_replaced = writes.iter().any(|write| replaces(write));
@@ -254,6 +257,7 @@ impl Key {
             }
             Verdict::Expired => require(lifetime.is_over_at(at.wall_ms()), LIFETIME, "it has not expired"),
             Verdict::Superseded(SupersedeReason::Strong(_)) => {
+                let can_lose = can_lose || self.strong_attempt > operation.seen;
                 require(can_lose, "additions of several origins merge", "the key had no strong write")
             }
             Verdict::Superseded(SupersedeReason::Newer { .. }) => {
