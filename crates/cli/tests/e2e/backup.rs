@@ -4,6 +4,7 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::manual::{ManualCluster, has_voters};
+use crate::support::socket::until;
 use quartet_client::Reply;
 use quartet_client::blocking::{Client, Connection};
 use std::path::{Path, PathBuf};
@@ -94,14 +95,13 @@ fn a_backup_under_load_is_consistent_and_restores_to_a_cluster_of_any_size() {
     let verified = cluster.quartet(&["backup", &to, "--verify"]);
     expect_exit(&verified, 0);
     assert!(stdout(&verified).contains("is intact"), "{}", stdout(&verified));
-    // Nothing has changed between the next two.
-    made(&cluster.quartet(&["backup", &to]));
-    let third = cluster.quartet(&["backup", &to, "--keep", "2"]);
-    assert!(
-        stderr(&third).contains("32 of 32 shards unchanged since the previous backup"),
-        "{}",
-        stderr(&third)
-    );
+    // The shards stop changing once their bookkeeping has followed the load and the node's death.
+    let mut third = cluster.quartet(&["backup", &to]);
+    made(&third);
+    until("two backups are equal", || {
+        third = cluster.quartet(&["backup", &to, "--keep", "2"]);
+        stderr(&third).contains("32 of 32 shards unchanged since the previous backup")
+    });
     assert!(!first.exists() && !second.exists() && made(&third).exists());
 
     let new = ManualCluster::new();
