@@ -64,6 +64,20 @@ impl ShardMachine {
         self.followed.changes.extend(changes);
     }
 
+    /// The value that this write removes if it sets an expiry that has already passed. For a write
+    /// that renews the value, that is an expiry like any other.
+    pub(super) fn value_that_may_expire_late(
+        &self,
+        at: Timestamp,
+        operation: &Operation,
+    ) -> Option<(Bytes, KeptValue)> {
+        let is_late = self.followed.wants_expiries()
+            && operation.lifetime()?.is_over_at(at.wall_ms())
+            && !operation.replaces_value();
+        let key = single_key(&operation.write).filter(|_| is_late)?;
+        Some((Bytes::copy_from_slice(key), KeptValue::before_entry(self, key, at)?))
+    }
+
     /// Records what an entry with a single write did.
     pub(super) fn follow_result(&mut self, entry: &LogEntry, applied: &Applied) {
         let change = match (entry, applied) {

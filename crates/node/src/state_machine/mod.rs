@@ -564,7 +564,9 @@ impl ShardMachine {
         self.keep_departed_ids();
         let before = self.before(&operation.write);
         let later: Vec<_> = operation.writes().skip(1).map(|write| (self.before(write), write)).collect();
+        let endangered = self.value_that_may_expire_late(at, operation);
         let verdict = arbitration::resolve(self, at, operation);
+        self.followed.expired.extend(endangered.filter(|(key, _)| self.state.get(key).is_none()));
         self.notify_written(before, &operation.write, None);
         later.into_iter().for_each(|(before, write)| self.notify_events(before, write, None, false));
         Applied::Tentative { dot: operation.dot, at, verdict }

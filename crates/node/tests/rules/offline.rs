@@ -5,7 +5,7 @@ use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use node::planted::Planted;
 use proto::command::Request;
-use proto::conflict_record::Loss;
+use proto::conflict_record::{ConflictRecord, Loss};
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
 use proto::level::{Ladder, Level};
@@ -143,6 +143,27 @@ fn a_renewed_value_returns_although_the_log_has_expired_it() {
                 && matches!(cluster.call(HOME, "TTL cart"), Reply::Int(40..=60))
         });
     }
+}
+
+#[test]
+fn a_value_that_a_late_expiry_removes_is_recorded_if_another_node_has_renewed_it() {
+    let (cluster, renewer) = (&mut Cluster::new(3, 1).upgraded(), 1);
+    cluster.call(HOME, "HSET cart old 1");
+    cluster.call(HOME, "EXPIRE cart 600");
+    cut_off(cluster);
+    cluster.call(AWAY, "PEXPIRE@eventual cart 100");
+    cluster.kill(AWAY);
+    cluster.part(&[renewer]);
+    cluster.pass(200);
+    cluster.call(renewer, "EXPIRE@eventual cart 900");
+    cluster.start(AWAY);
+    cluster.part(&[renewer]);
+    cluster
+        .until("the expiry is applied", |it| it.cores[AWAY].iter().all(|core| core.held_operations() == 0));
+    assert_eq!(cluster.call(HOME, "EXISTS cart"), Reply::Int(0));
+    heal(cluster);
+    let is_lost = |record: &ConflictRecord| matches!(record.loss, Loss::NotRestored(_));
+    assert!(cluster.conflicts.iter().any(|(at, record)| *at == renewer && is_lost(record)));
 }
 
 #[test]

@@ -45,6 +45,12 @@ impl KeptValue {
         Some(KeptValue::of_item(&shard.arbitration, key, item, shard.state.last()))
     }
 
+    /// A key's committed value before the entry that is being applied at this time.
+    pub(crate) fn before_entry(shard: &ShardMachine, key: &[u8], at: Timestamp) -> Option<KeptValue> {
+        let item = shard.state.get(key)?.clone();
+        Some(KeptValue::of_item(&shard.arbitration, key, item, Timestamp(at.0 - 1)))
+    }
+
     /// A value that was just removed from a state that has no write after `as_of`.
     pub(crate) fn expired(
         arbitration: &Arbitration,
