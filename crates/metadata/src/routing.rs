@@ -136,6 +136,7 @@ impl Routing {
     /// Records a group's leader if the term is newer than the recorded one and the node is a
     /// member. The node need not be a listed replica, because the map may predate the group's last
     /// change. Returns whether the hint was updated.
+    #[inline]
     pub fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) -> bool {
         let is_changed = self.group_leader(group).is_none_or(|(known, _)| known < term)
             && self.members.contains_key(&node)

@@ -468,10 +468,10 @@ impl Core {
         if std::mem::take(&mut group.postponed) {
             self.postponed.insert(id);
         }
-        let published = std::mem::take(&mut group.published);
-        let steps = std::mem::take(&mut group.steps);
-        let wanted = std::mem::take(&mut group.snapshots_wanted);
-        let hashed = std::mem::take(&mut group.hashed);
+        let has_results = !(group.published.is_empty()
+            && group.steps.is_empty()
+            && group.snapshots_wanted.is_empty()
+            && group.hashed.is_empty());
         group.replica().take_lagging(|node| self.bulk.add_lagging(node, id));
         if group.replica_ref().commit_unsent() {
             self.commit_unsent.insert(id);
@@ -485,6 +485,22 @@ impl Core {
                 self.transfers.leadership_lost(id);
             }
         }
+        if has_results {
+            self.hand_over_results(id);
+        }
+        if id == GroupId::METADATA {
+            self.refresh_metadata();
+        }
+        self.compact(id);
+    }
+
+    /// Passes on what a group has produced for other parts of the node.
+    fn hand_over_results(&mut self, id: GroupId) {
+        let group = self.groups.get_mut(&id).expect("just pumped");
+        let published = std::mem::take(&mut group.published);
+        let steps = std::mem::take(&mut group.steps);
+        let wanted = std::mem::take(&mut group.snapshots_wanted);
+        let hashed = std::mem::take(&mut group.hashed);
         for (index, digest) in hashed {
             self.with_digests(|digests, ctx| digests.hashed(ctx, id, index, digest));
         }
@@ -497,10 +513,6 @@ impl Core {
             self.broadcast_to_subscribers(ToSubscribers::Publish(publication), None);
         }
         wanted.into_iter().for_each(|wanted| self.offer_snapshot(id, wanted));
-        if id == GroupId::METADATA {
-            self.refresh_metadata();
-        }
-        self.compact(id);
     }
 
     /// Keeps the in-memory entries within their limit. Active followers that still need an entry

@@ -86,10 +86,12 @@ impl Group {
 
     /// Serves the proven linearizable reads whose other conditions are met. Returns whether a read
     /// has begun to wait for an empty entry, which is then to be proposed.
+    #[inline]
     pub(super) fn answer_reads(&mut self, ctx: &mut GroupContext<'_>) -> bool {
-        if self.leader_state.reads.is_empty() || !ctx.knows_time {
-            return false;
-        }
+        !self.leader_state.reads.is_empty() && ctx.knows_time && self.answer_proven_reads(ctx)
+    }
+
+    fn answer_proven_reads(&mut self, ctx: &mut GroupContext<'_>) -> bool {
         let waits = !ctx.planted.is(Planted::ReadBeforeApplied);
         let applied = if waits { self.applied.0 } else { LogIndex(u64::MAX) };
         let StateMachine::Shard(shard) = &self.machine else { return false };
@@ -165,10 +167,14 @@ impl Group {
 
     /// Serves the sequential reads for which this replica is new enough. For the others it asks the
     /// leader to advance the safe time.
+    #[inline]
     pub(super) fn answer_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
-        if self.safe_reads.is_empty() || !ctx.knows_time {
-            return;
+        if !self.safe_reads.is_empty() && ctx.knows_time {
+            self.answer_waiting_safe_reads(ctx);
         }
+    }
+
+    fn answer_waiting_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
         let StateMachine::Shard(shard) = &self.machine else { return };
         let now = ctx.now.mono;
         let by_clock = ctx.planted.is(Planted::SafeTimeByClock).then(|| ctx.clock.peek(ctx.now.wall_ms));

@@ -101,12 +101,15 @@ impl Expiries {
     }
 
     /// The first expiry after this millisecond.
+    #[inline]
     fn next_ms_after(&self, ms: u64) -> Option<u64> {
         // Nearly always no item is overdue, and the first expiry of all is the next one.
         let first = self.keys.first_key_value().map(|((at, ..), _)| *at)?;
-        if first > ms {
-            return Some(first);
-        }
+        if first > ms { Some(first) } else { self.search_after(ms) }
+    }
+
+    #[cold]
+    fn search_after(&self, ms: u64) -> Option<u64> {
         self.keys.range((ms.checked_add(1)?, 0, 0)..).next().map(|((at, ..), _)| *at)
     }
 

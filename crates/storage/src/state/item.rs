@@ -134,7 +134,7 @@ impl Item {
             | (u8::from(self.past.is_compacted()) * FLAG_COMPACTED)
     }
 
-    #[inline]
+    #[inline(always)]
     fn head(&self, key: &[u8], continues: u8) -> ([u8; MAX_HEAD_BYTES], usize) {
         let mut head = [0; MAX_HEAD_BYTES];
         head[0] = FORMAT;

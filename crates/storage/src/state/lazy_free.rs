@@ -115,6 +115,7 @@ impl LazyFree {
     }
 
     /// Moves the contents of another queue into this one.
+    #[inline]
     pub fn absorb(&mut self, other: &mut LazyFree) {
         self.bytes += std::mem::take(&mut other.bytes);
         if !other.queue.is_empty() {

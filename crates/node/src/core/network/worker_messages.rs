@@ -106,6 +106,7 @@ impl Core {
 
     /// Records the leader of a group. The update goes through the first worker, so that no sibling
     /// receives it before the cluster metadata that lists that node.
+    #[inline]
     pub(in crate::core) fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) {
         if self.routing.learn_leader(group, term, node) {
             self.coordinator.leader_changed();
