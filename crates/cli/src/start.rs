@@ -100,6 +100,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.memory_limit_bytes = arguments.memory_limit;
     config.script_budget = arguments.script_budget;
     config.allow_faults = arguments.allow_faults;
+    config.expects_causal = arguments.expect_causal;
     config.stop_delay = arguments.stop_delay;
     config.wait_if_left = arguments.wait_if_left;
     Ok(config)

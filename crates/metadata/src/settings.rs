@@ -1,7 +1,7 @@
-//! The cluster settings that operators change at run time: the number of replicas, and the time
-//! until a silent node counts as lost.
+//! The cluster settings that operators change at run time: the number of replicas, the time until a
+//! silent node counts as lost, and stable reads.
 //!
-//! Both travel as `Change::Setting`. The number of replicas is stored in the shard map, where it
+//! All travel as `Change::Setting`. The number of replicas is stored in the shard map, where it
 //! has always been, so that there is one place to read it.
 
 use crate::change::{Change, ChangeOutcome, Rejection};
@@ -14,6 +14,36 @@ use std::time::Duration;
 pub const REPLICAS: &str = "replicas";
 /// The time after which the replicas of a silent node are replaced. Stored in milliseconds.
 pub const REPLACE_AFTER: &str = "replace-after";
+/// Whether nodes serve causal requests from a cut that all their shards have reached.
+pub const STABLE_READS: &str = "stable-reads";
+
+/// A value of [`STABLE_READS`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StableReadsMode {
+    /// On while any node's clients make causal requests.
+    #[default]
+    Auto,
+    /// Always on.
+    On,
+    /// Always off.
+    Off,
+}
+
+impl StableReadsMode {
+    /// The value as an operator writes it.
+    pub fn name(self) -> &'static str {
+        match self {
+            StableReadsMode::Auto => "auto",
+            StableReadsMode::On => "on",
+            StableReadsMode::Off => "off",
+        }
+    }
+
+    fn parse(value: &str) -> Option<StableReadsMode> {
+        let all = [StableReadsMode::Auto, StableReadsMode::On, StableReadsMode::Off];
+        all.into_iter().find(|mode| mode.name().eq_ignore_ascii_case(value))
+    }
+}
 
 const SPANS: DurationFormat = DurationFormat {
     bare_ms: Some(1_000),
@@ -39,7 +69,15 @@ pub fn change(name: &str, value: &str) -> Result<Change, String> {
             })?;
             ms.to_string()
         }
-        _ => return Err(format!("unknown setting; the settings are {REPLICAS} and {REPLACE_AFTER}")),
+        STABLE_READS => match StableReadsMode::parse(value) {
+            Some(mode) => mode.name().to_owned(),
+            None => return Err(format!("{STABLE_READS} must be auto, on or off")),
+        },
+        _ => {
+            return Err(format!(
+                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER} and {STABLE_READS}"
+            ));
+        }
     };
     Ok(Change::Setting { name: name.to_owned(), value })
 }
@@ -52,6 +90,11 @@ impl MetadataState {
     /// The time after which a silent node counts as lost, if an operator has set it.
     pub fn replace_after(&self) -> Option<Duration> {
         self.settings.get(REPLACE_AFTER)?.parse().ok().map(Duration::from_millis)
+    }
+
+    /// The setting for stable reads.
+    pub fn stable_reads(&self) -> StableReadsMode {
+        self.settings.get(STABLE_READS).and_then(|value| StableReadsMode::parse(value)).unwrap_or_default()
     }
 
     pub(crate) fn set_replicas(&mut self, value: &str) -> ChangeOutcome {

@@ -51,6 +51,9 @@ pub struct Config {
     /// A leader appends an empty entry once it has seen a time newer than its shard's last entry
     /// for this long. It requests gc floor promises at most this often.
     pub safe_time_interval: Duration,
+    /// Whether causal requests are expected from the start, for example because a port has that
+    /// level as its default. Stable reads then do not wait for the first.
+    pub expects_causal: bool,
     /// Whether this node plans replica moves when it leads the metadata group.
     pub moves_replicas: bool,
     /// Whether this node reports its limits and shard sizes, and plans moves by such reports. The
@@ -110,6 +113,7 @@ impl Config {
             lease: true,
             read_round_timeout: Duration::from_millis(600),
             safe_time_interval: Duration::from_millis(100),
+            expects_causal: false,
             moves_replicas: true,
             reports_usage: true,
             replace_after: Duration::from_secs(300),

@@ -83,8 +83,9 @@ kinds! {
         NotTakenNotLeader "not-taken: not leader" = Message::NotTaken { why: RejectReason::NotLeader { .. }, .. },
         NotTakenGap "not-taken: gap" = Message::NotTaken { why: RejectReason::Gap { .. }, .. },
         NotTakenBusy "not-taken: busy" = Message::NotTaken { why: RejectReason::Busy, .. },
+        NotTakenBehind "not-taken: behind" = Message::NotTaken { why: RejectReason::Behind, .. },
         ReadEverything "forward-read: everything" = Message::ForwardRead { demand: ReadRequirement::Everything { .. } | ReadRequirement::EverythingAt { .. }, .. },
-        ReadUpTo "forward-read: up to a time" = Message::ForwardRead { demand: ReadRequirement::UpTo { .. }, .. },
+        ReadUpTo "forward-read: up to a time" = Message::ForwardRead { demand: ReadRequirement::UpTo { .. } | ReadRequirement::AtCut { .. }, .. },
         ReadSession "forward-read: a session" = Message::ForwardRead { demand: ReadRequirement::Session { .. }, .. },
         ReadNothing "forward-read: whatever is there" = Message::ForwardRead { demand: ReadRequirement::Nothing { .. }, .. },
         ReadAnswer "read-answer" = Message::ReadReply { .. },
@@ -145,5 +146,6 @@ kinds! {
         CopiesWanted "copies-wanted" = Message::CopiesWanted { .. },
         Copies "copies" = Message::Copies { .. },
         ForwardTentativeSteps "forward-tentative-steps" = Message::ForwardTentativeSteps { .. },
+        CausalUse "causal-use" = Message::CausalUse { .. },
     }
 }

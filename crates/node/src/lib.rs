@@ -34,6 +34,7 @@ pub(crate) mod sequencer;
 pub mod shared_log;
 pub mod siblings;
 pub mod small_map;
+pub mod stable;
 pub mod state_machine;
 pub mod subscriber_counts;
 pub(crate) mod subscriptions;

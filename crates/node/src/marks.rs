@@ -179,6 +179,15 @@ marks! {
     SnapshotReadAtStart: "a start read a snapshot",
     PartialFoundAtStart: "startup found a partial snapshot from an interrupted transfer",
     CopyOfMetadataTaken: "a node without a metadata replica fetched the cluster metadata",
+    // stable reads
+    CutPublished: "a node published a new cut",
+    CutRecovered: "a node started with the cut of its earlier process",
+    StableReadsPaused: "a node paused stable reads",
+    ReadFromImage: "a request was served from an earlier version of its key",
+    WriteHiddenByCut: "the cut hid a tentative write",
+    RequestAwaitsCut: "a request waited for the cut",
+    SnapshotAwaitsCut: "a snapshot waited for the cut",
+    RequestCannotCatchUp: "a replica without a quorum returned a request at once",
 }
 
 // Arrays of cells, because marks are also on the paths whose instructions the tests count.

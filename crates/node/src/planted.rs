@@ -283,4 +283,38 @@ planted! {
     HeldWritesNotCounted,
     /// The writes of a weak transaction win or lose one by one.
     TransactionInParts,
+    /// A stable read uses a time before the oldest images of its shard.
+    ReadBelowBase,
+    /// The images of a batch carry the time of each shard's entry instead of the commit time.
+    ImageAtOutcome,
+    /// The cut passes a write whose dots are not stable.
+    CutPassesDots,
+    /// The cut passes the lock of a batch that waits for its outcome.
+    CutPassesLock,
+    /// A worker ignores the cut that its siblings may already use.
+    CutOfOneWorker,
+    /// A restart forgets the cut.
+    CutNotDurable,
+    /// A snapshot replaces the log before the cut has reached it.
+    SnapshotBeforeCut,
+    /// A session joins a version that is later than the time of its read.
+    VersionNotCapped,
+    /// A stable read omits the writes that were resolved after its time.
+    ResolvedWritesOmitted,
+    /// A stable read shows a write whose session was ahead of it.
+    LaterWriteShown,
+    /// A stable read shows a write whose dots are not stable.
+    UnstableWriteShown,
+    /// A stable read hides a write on which its session depends.
+    SessionDotsHidden,
+    /// Dots become a time that the cut has not reached.
+    FoldAheadOfCut,
+    /// A causal write claims to have seen the newest state instead of the cut.
+    SeenAheadOfCut,
+    /// An origin promises a gc floor that its cut has not reached.
+    PromiseAheadOfCut,
+    /// The log replaces dots by a time above its gc floor.
+    WatermarkAboveFloor,
+    /// A sequential read at the cut ignores the unresolved writes of its session.
+    SequentialSkipsWrites,
 }

@@ -143,7 +143,7 @@ impl Alone {
     fn reject(&mut self, id: u64) {
         let (what, why) = (RejectedRequest::Tentative(id), RejectReason::Busy);
         let rejection = Rejection { from: ME, why, now: self.now, outbox: &self.outbox };
-        self.coordinator.not_taken(ShardId(0).group(), START, what, &rejection);
+        self.coordinator.not_taken(ShardId(0).group(), START, what, &rejection, &self.routing);
         self.messages
             .retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
         self.settle();

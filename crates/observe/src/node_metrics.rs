@@ -2,6 +2,7 @@
 
 use node::core::inspect::info_stats::InfoStats;
 use node::resources::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
+use node::stable::StableStatus;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -13,7 +14,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 15] = [
+const GAUGES: [Reading; 19] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -75,6 +76,26 @@ const GAUGES: [Reading; 15] = [
         "oldest_unresolved_write_seconds",
         "How long this node has held its oldest unresolved causal or eventual write; 0 if there is none",
         |_, stats| stats.oldest_unresolved.as_secs(),
+    ),
+    (
+        "stable_reads",
+        "1 if this node serves causal requests from a cut that all its shards have reached, else 0",
+        |status, _| u64::from(status.stable_reads.status == StableStatus::On),
+    ),
+    (
+        "stable_cut_age_milliseconds",
+        "Age of that cut; it also grows while nothing is written",
+        |status, _| status.stable_reads.age_ms,
+    ),
+    (
+        "stable_cut_lag_milliseconds",
+        "How far that cut is behind the newest entry of this node's shards",
+        |status, _| status.stable_reads.lag_ms,
+    ),
+    (
+        "stable_image_bytes",
+        "Memory of the earlier versions of keys that reads at that cut need",
+        |status, _| status.stable_reads.image_bytes,
     ),
 ];
 

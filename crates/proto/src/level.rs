@@ -117,6 +117,12 @@ impl Ladder {
         self.steps().iter().any(|step| step.level < Level::Linearizable)
     }
 
+    /// Whether a step has this level.
+    #[inline]
+    pub fn has(&self, level: Level) -> bool {
+        self.steps().iter().any(|step| step.level == level)
+    }
+
     /// Parses `linearizable;50ms, sequential`: comma-separated steps, each with an optional timeout
     /// in `ms` or `s`. Whitespace is ignored.
     pub fn parse(text: &[u8]) -> Result<Ladder, BadLadder> {

@@ -503,6 +503,9 @@ pub const MAX_FAULT_COMMANDS: usize = 64;
 pub const DEFAULT_FAULT_PAUSE_MS: u64 = 10_000;
 /// The longest such pause, in milliseconds.
 pub const MAX_FAULT_PAUSE_MS: u64 = 60_000;
+/// The earlier versions of keys that a node keeps for stable reads, and at most a tenth of its
+/// memory limit. Beyond that, it serves causal requests from its newest state for a minute.
+pub const MAX_IMAGE_BYTES: u64 = 256 * 1024 * 1024;
 /// The longest `DEBUG SLEEP`, in milliseconds. It is below `MAX_BUSY_MS`.
 pub const MAX_DEBUG_SLEEP_MS: u64 = 10_000;
 

@@ -78,6 +78,8 @@ pub struct Config {
     pub script_budget: u64,
     /// Whether this node accepts fault injection (`QUARTET FAULT`).
     pub allow_faults: bool,
+    /// Whether stable reads are on from the start, even if no port has the causal level.
+    pub expects_causal: bool,
     /// How long the node keeps serving after SIGTERM, while it reports that it is not ready.
     pub stop_delay: Duration,
     /// Whether a node that has left its cluster waits instead of exiting when it is started again.
@@ -140,6 +142,7 @@ impl Config {
             memory_limit_bytes: None,
             script_budget: DEFAULT_SCRIPT_BUDGET,
             allow_faults: false,
+            expects_causal: false,
             stop_delay: Duration::ZERO,
             wait_if_left: false,
         }

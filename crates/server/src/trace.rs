@@ -191,6 +191,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::HeartbeatResponse
             | MessageKind::StateDigests
             | MessageKind::QuotaReport
+            | MessageKind::CausalUse
             | MessageKind::HintPromiseWanted
             | MessageKind::HintPromise
             | MessageKind::GcFloorWanted

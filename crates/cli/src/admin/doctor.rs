@@ -35,6 +35,9 @@ pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
     } else {
         report.findings.iter().try_for_each(|finding| output::print(format_args!("{finding}")))?;
     }
+    if !arguments.json {
+        report.notes.iter().try_for_each(|note| output::print(format_args!("{note}")))?;
+    }
     Ok(if report.findings.is_empty() { Exit::Done } else { Exit::Rejected })
 }
 

@@ -1,5 +1,5 @@
-//! `settings`: shows or changes the replication factor, and the time after which an unreachable
-//! node's replicas are replaced. Also shows the eviction settings, which CONFIG SET changes.
+//! `settings`: shows or changes the replication factor, the time after which an unreachable
+//! node's replicas are replaced, and stable reads. Also shows the eviction settings, which CONFIG SET changes.
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;
@@ -7,7 +7,7 @@ use crate::connect::access::Access;
 use crate::connect::reply::json_of;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use metadata::settings::{REPLACE_AFTER, REPLICAS};
+use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -16,17 +16,20 @@ use std::collections::BTreeMap;
 struct Current {
     replicas: u32,
     replace_after_ms: u64,
+    /// A node of the previous release does not have it.
+    stable_reads: Option<String>,
     #[serde(default)]
     eviction: BTreeMap<String, String>,
 }
 
 pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
-    let Settings { replicas, replace_after, checks, access } = arguments;
+    let Settings { replicas, replace_after, stable_reads, checks, access } = arguments;
     let replace_after_ms = replace_after.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
     let mut now = current(access)?;
     let mut words = vec!["SETTINGS".to_owned()];
     words.extend(replicas.iter().flat_map(|count| [REPLICAS.to_owned(), count.to_string()]));
     words.extend(replace_after_ms.iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
+    words.extend(stable_reads.iter().flat_map(|mode| [STABLE_READS.to_owned(), mode.clone()]));
     if words.len() > 1 {
         let mut change = AdminRequest::new(&words);
         change.check(access, *checks)?;
@@ -36,12 +39,16 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
         change.repeat(access, Some(access.deadline), || {
             now = current(access)?;
             let is_set = replicas.is_none_or(|count| count == now.replicas)
-                && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms);
+                && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms)
+                && (stable_reads.is_none() || *stable_reads == now.stable_reads);
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
     }
     output::print(format_args!("{REPLICAS:<20} {}", now.replicas))?;
     output::print(format_args!("{REPLACE_AFTER:<20} {}", span(now.replace_after_ms)))?;
+    if let Some(mode) = &now.stable_reads {
+        output::print(format_args!("{STABLE_READS:<20} {}", proto::printable::escape(mode)))?;
+    }
     for (name, value) in &now.eviction {
         let value = if value.is_empty() { "(not set)" } else { value };
         output::print(format_args!("{name:<20} {}", proto::printable::escape(value)))?;

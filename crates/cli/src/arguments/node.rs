@@ -166,6 +166,9 @@ pub(crate) struct Start {
     /// Allow any client to cut this node's links and pause it (`quartet fault`); for testing only
     #[arg(long)]
     pub(crate) allow_faults: bool,
+    /// Switch stable reads on without waiting for a causal request (set by `dev`)
+    #[arg(long, hide = true)]
+    pub(crate) expect_causal: bool,
     /// Exit when the parent process, which must have this ID, exits (set by `dev`)
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) exit_with_parent: Option<u32>,

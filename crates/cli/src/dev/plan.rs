@@ -195,8 +195,8 @@ impl Plan {
             arguments.extend(["--join".into(), peers.join(",").into()]);
             arguments.extend(["--bootstrap-expect".into(), self.nodes.to_string().into()]);
         }
-        // Development nodes allow fault injection.
-        arguments.push("--allow-faults".into());
+        // Development nodes allow fault injection, and a first causal request may follow a fault.
+        arguments.extend(["--allow-faults".into(), "--expect-causal".into()]);
         arguments.extend(self.flags.iter().cloned());
         arguments
     }

@@ -114,6 +114,8 @@ pub(crate) enum OrderingClass {
 pub struct Connection {
     /// Everything that the connection's completed requests have written and observed.
     pub session: Session,
+    /// Whether it has made a request with a causal step.
+    pub(crate) is_causal: bool,
     /// The shards of its writes, for WAIT.
     pub(crate) written: ConnectionWrites,
     /// The WAIT in progress.
@@ -202,6 +204,7 @@ impl Connection {
         self.is_quiet()
             && self.waiting.is_empty()
             && self.session.is_empty()
+            && !self.is_causal
             && self.written.is_empty()
             && self.wait.is_none()
     }

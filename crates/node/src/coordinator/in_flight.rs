@@ -247,7 +247,7 @@ impl LadderPosition {
 pub(crate) fn behind() -> Failure {
     Failure::new(
         ErrorKind::Behind,
-        "no reachable replica caught up with the session or the staleness bound before the deadline; nothing was applied: retry, or use a weaker consistency level",
+        "no reachable replica has caught up with the session or the staleness bound; nothing was applied: retry, or use a weaker consistency level",
     )
 }
 

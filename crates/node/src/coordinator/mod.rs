@@ -11,8 +11,8 @@
 //!
 //! `connections` and `pipelining` order the requests of a connection, and `waiting` holds requests
 //! until they can start. `in_flight` tracks a running request's ladder and its session at the
-//! start, `step_down` acts when a step times out, and `stepped_down` keeps the resulting writes
-//! visible. The most common requests take a `short_path` past these.
+//! start, `step_down` acts when a step times out or is `out_of_reach`, and `stepped_down` keeps the resulting writes
+//! visible. `cut_sessions` keeps sessions within the node's cut. The most common requests take a `short_path` past these.
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its
@@ -23,9 +23,11 @@ pub(crate) mod atomic_reads;
 mod blocking;
 mod busy;
 pub mod connections;
+mod cut_sessions;
 pub(crate) mod in_flight;
 #[cfg(debug_assertions)]
 mod invariants;
+mod out_of_reach;
 pub(crate) mod pipelining;
 pub(crate) mod placed_reads;
 pub mod plan;
@@ -49,6 +51,7 @@ use crate::by_id::IdMap;
 use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes, linearizable};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
+use crate::coordinator::cut_sessions::KnownCut;
 use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlight};
 use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
@@ -136,6 +139,7 @@ pub struct Coordinator {
     pub(crate) reads: PendingReads,
     pub(crate) tentative: PendingWeakWrites,
     pub(crate) watermarks: Watermarks,
+    cut: KnownCut,
     pub(crate) stepped_down: SteppedDown,
     pub(crate) waits: Waits,
     /// Clients in blocking commands.
@@ -198,6 +202,7 @@ impl Coordinator {
             reads: PendingReads::default(),
             tentative: PendingWeakWrites::default(),
             watermarks: Watermarks::default(),
+            cut: KnownCut::default(),
             stepped_down: SteppedDown::default(),
             waits: Waits::default(),
             blocked: BlockedClients::default(),
@@ -485,9 +490,11 @@ impl Coordinator {
 
     /// Sends these parts of a read, at the request's current ladder step.
     pub(crate) fn begin_reads(&mut self, flight_id: u64, parts: Range<usize>) {
-        let Some(flight) = self.in_flight.get_mut(&flight_id) else { return impossible() };
-        let level = flight.ladder_position.level();
-        self.watermarks.fold_session(&mut flight.session);
+        let Some(flight) = self.in_flight.get(&flight_id) else { return impossible() };
+        let (level, limit) = (flight.ladder_position.level(), self.fold_limit_of(flight_id));
+        let uses_cut = self.uses_cut(flight.connection, level);
+        let flight = &mut self.in_flight[&flight_id];
+        self.watermarks.fold_session_until(&mut flight.session, limit);
         let ends_weak = flight.ladder_position.steps().last().is_some_and(|step| step.level.is_weak());
         for (number, part) in flight.parts.iter_mut().enumerate().take(parts.end).skip(parts.start) {
             let PartOperation::Read { read, after_write, id } = &mut part.what else { continue };
@@ -502,6 +509,10 @@ impl Coordinator {
             };
             let demand = match level {
                 Level::Linearizable => linearizable(flight.atomic_read.as_deref(), *after_write, &awaited()),
+                Level::Sequential if uses_cut => {
+                    let session = Session { hlc: flight.session.hlc, dots: awaited() };
+                    ReadRequirement::AtCut { session, max_staleness_ms }
+                }
                 Level::Sequential => {
                     ReadRequirement::UpTo { at: flight.session.hlc, dots: awaited(), max_staleness_ms }
                 }

@@ -7,6 +7,7 @@
 //! that replica.
 
 use crate::by_id::IdMap;
+use crate::coordinator::out_of_reach::Refusals;
 use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -50,6 +51,7 @@ struct PendingRead {
     only: Option<NodeId>,
     target: Option<NodeId>,
     timer: ResendTimer,
+    refusals: Refusals,
 }
 
 /// The pending reads of this node's clients.
@@ -72,7 +74,17 @@ impl PendingReads {
         deadline: Mono,
     ) -> u64 {
         let (only, target, timer) = (None, None, ResendTimer::default());
-        self.insert(PendingRead { part, group, read, demand, deadline, only, target, timer })
+        self.insert(PendingRead {
+            part,
+            group,
+            read,
+            demand,
+            deadline,
+            only,
+            target,
+            timer,
+            refusals: Refusals::default(),
+        })
     }
 
     /// Queues a read that only `node` may serve.
@@ -86,7 +98,17 @@ impl PendingReads {
         deadline: Mono,
     ) -> u64 {
         let (only, target, timer) = (Some(node), None, ResendTimer::default());
-        self.insert(PendingRead { part, group, read, demand, deadline, only, target, timer })
+        self.insert(PendingRead {
+            part,
+            group,
+            read,
+            demand,
+            deadline,
+            only,
+            target,
+            timer,
+            refusals: Refusals::default(),
+        })
     }
 
     fn insert(&mut self, read: PendingRead) -> u64 {
@@ -215,6 +237,20 @@ impl PendingReads {
         if let Some(read) = self.reads.get_mut(&id) {
             read.deadline = deadline;
         }
+    }
+
+    /// Records that a replica cannot catch up with a read. Returns the waiting part if no other
+    /// replica is left to ask.
+    pub(super) fn refused(
+        &mut self,
+        from: NodeId,
+        id: u64,
+        routing: &Routing,
+        outbox: &Outbox,
+    ) -> Option<PartId> {
+        let read =
+            self.reads.get_mut(&id).filter(|read| read.only.is_none() && !read.demand.is_linearizable())?;
+        read.refusals.add(from, read.group, routing, outbox).then_some(read.part)
     }
 
     /// Handles a node's rejection of a read.

@@ -30,7 +30,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::level::Level;
 use proto::outcome::{Achieved, Lookups, Outcome, State};
-use proto::peer::RejectedRequest;
+use proto::peer::{RejectReason, RejectedRequest};
 use proto::reply::Reply;
 use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::session::Session;
@@ -115,7 +115,7 @@ impl Coordinator {
         wants_token.then(|| {
             let mut session =
                 self.connections.get(&id).map(|known| known.session.clone()).unwrap_or_default();
-            self.watermarks.fold_session(&mut session);
+            self.watermarks.fold_session_until(&mut session, self.fold_limit());
             self.key.seal(&session)
         })
     }
@@ -284,10 +284,24 @@ impl Coordinator {
         incarnation: Incarnation,
         what: RejectedRequest,
         rejection: &Rejection<'_>,
+        routing: &Routing,
     ) {
-        let Rejection { from, now, .. } = *rejection;
+        let Rejection { from, now, why, outbox } = *rejection;
         if incarnation != self.incarnation {
             return;
+        }
+        let hopeless = match (why, what) {
+            (RejectReason::Behind, RejectedRequest::Read(id)) => {
+                self.reads.refused(from, id, routing, outbox)
+            }
+            (RejectReason::Behind, RejectedRequest::Tentative(id)) => {
+                self.tentative.refused(from, id, routing, outbox)
+            }
+            _ => None,
+        };
+        if let Some(part) = hopeless {
+            self.promote(part.flight);
+            return self.give_up(part, now);
         }
         match what {
             RejectedRequest::Read(id) => self.reads.rejected(from, id, now),
@@ -346,6 +360,7 @@ impl Coordinator {
     /// Completes a request whose parts all have an outcome, or holds it until the observed dots fit
     /// in its session.
     pub(crate) fn finish(&mut self, id: u64) {
+        let limit = self.fold_limit_of(id);
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         self.deadlines.remove(&(flight.until, id));
         let level = flight.ladder_position.level();
@@ -354,7 +369,10 @@ impl Coordinator {
             connection.filter(|_| !flight.has_own_session).map(|connection| &mut connection.session);
         let before = connection_session.as_deref().unwrap_or(&flight.session);
         let mut session = flight.session_after(before);
-        self.watermarks.fold_session(&mut session);
+        self.watermarks.fold_session_until(&mut session, limit);
+        if session.is_too_wide() {
+            self.watermarks.fold_session(&mut session);
+        }
         if session.is_too_wide() {
             flight.until = flight.deadline;
             self.deadlines.insert((flight.until, id));

@@ -2,7 +2,7 @@
 //! fails.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::in_flight::{Observed, PartOperation, behind};
+use crate::coordinator::in_flight::{Observed, PartOperation, RequestInFlight, behind};
 use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
@@ -50,22 +50,27 @@ impl Coordinator {
         }
     }
 
-    /// Moves a request to its next ladder step and resends all parts, because a reply has a single
-    /// level. If any node may have a part of a write, the request stays at its step until the
-    /// deadline.
-    fn step_down(&mut self, id: u64, now: Mono) {
-        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let channels = &mut self.channels;
-        let is_free = flight.parts.iter().all(|part| match part.what {
+    /// Whether no node may have a part of a request's writes.
+    pub(super) fn can_withdraw(&self, flight: &RequestInFlight) -> bool {
+        flight.parts.iter().all(|part| match part.what {
             PartOperation::Read { .. } | PartOperation::Postponed(_) => true,
             PartOperation::Write(number) => {
                 part.outcome.is_none()
-                    && channels.get(&part.group).is_some_and(|channel| channel.can_withdraw(number))
+                    && self.channels.get(&part.group).is_some_and(|channel| channel.can_withdraw(number))
             }
             PartOperation::Tentative(id) => part.outcome.is_none() && self.tentative.can_withdraw(id),
             // Later writes may already be applied.
             PartOperation::Placed(_) => false,
-        });
+        })
+    }
+
+    /// Moves a request to its next ladder step and resends all parts, because a reply has a single
+    /// level. If any node may have a part of a write, the request stays at its step until the
+    /// deadline.
+    pub(super) fn step_down(&mut self, id: u64, now: Mono) {
+        let is_free = self.in_flight.get(&id).is_some_and(|flight| self.can_withdraw(flight));
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
+        let channels = &mut self.channels;
         let Some(until) = flight.ladder_position.clone().next(now).filter(|_| is_free) else {
             reached(Mark::LadderIsHeld);
             flight.until = flight.deadline;

@@ -19,6 +19,7 @@
 //! in the order in which the clients sent them.
 
 use crate::coordinator::in_flight::behind;
+use crate::coordinator::out_of_reach::Refusals;
 use crate::coordinator::reads::next_replica;
 use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
@@ -74,6 +75,7 @@ struct Entry {
     rejected_by: Option<NodeId>,
     /// Whether a replica has reported that it cannot catch up with the session in time.
     is_behind: bool,
+    refusals: Refusals,
     send_at: Mono,
 }
 
@@ -92,7 +94,14 @@ pub(crate) struct PendingWeakWrites {
 impl PendingWeakWrites {
     /// Queues a write for the next `send` and returns its number.
     pub(crate) fn ask(&mut self, asked: WeakWrite) -> u64 {
-        self.insert(Entry { asked, holder: None, rejected_by: None, is_behind: false, send_at: Mono(0) })
+        self.insert(Entry {
+            asked,
+            holder: None,
+            rejected_by: None,
+            is_behind: false,
+            refusals: Refusals::default(),
+            send_at: Mono(0),
+        })
     }
 
     fn insert(&mut self, entry: Entry) -> u64 {
@@ -209,6 +218,23 @@ impl PendingWeakWrites {
         (entry.is_behind, entry.send_at) = (true, entry.asked.until);
         let (part, group) = (entry.asked.part, entry.asked.group);
         Some((part, group, self.insert(entry)))
+    }
+
+    /// Records that the replica that has a write cannot catch up with its session. If no other
+    /// replica is left to ask, takes the write back and returns the waiting part.
+    pub(super) fn refused(
+        &mut self,
+        from: NodeId,
+        id: u64,
+        routing: &Routing,
+        outbox: &Outbox,
+    ) -> Option<PartId> {
+        let entry = self.entries.get_mut(&id).filter(|entry| entry.holder == Some(from))?;
+        entry.is_behind = true;
+        entry.refusals.add(from, entry.asked.group, routing, outbox).then(|| {
+            entry.holder = None;
+            entry.asked.part
+        })
     }
 
     /// Removes the entry with this number, if `from` has the write.

@@ -155,6 +155,7 @@ impl Coordinator {
 
     /// Starts the queued requests of a connection that are ready.
     pub(crate) fn advance(&mut self, id: ConnectionId, now: Mono, routing: &Routing) {
+        let limit = self.fold_limit();
         loop {
             if self.is_blocked(id) {
                 return;
@@ -232,9 +233,9 @@ impl Coordinator {
             {
                 let body = &connection.waiting[0].body;
                 planned.unfolded =
-                    session_of(body, &connection.session, &Watermarks::default(), &self.key).ok();
+                    session_of(body, &connection.session, (&Watermarks::default(), None), &self.key).ok();
             }
-            match readiness(connection, &mut planned, now, &self.watermarks, &self.key) {
+            match readiness(connection, &mut planned, now, (&self.watermarks, limit), &self.key) {
                 Readiness::Rejected(failure) => self.reject_first(id, failure),
                 Readiness::Waits(until) => {
                     reached(Mark::SessionAwaitsDecision);
@@ -323,14 +324,15 @@ fn readiness(
     connection: &mut Connection,
     planned: &mut RequestPlan,
     now: Mono,
-    watermarks: &Watermarks,
+    (watermarks, limit): (&Watermarks, Option<Timestamp>),
     key: &TokenKey,
 ) -> Readiness {
-    watermarks.fold_session(&mut connection.session);
+    watermarks.fold_session_until(&mut connection.session, limit);
     let Some(QueuedRequest { body, .. }) = connection.waiting.front() else {
         return Readiness::Ready(Session::default());
     };
-    let session = match session_of(body, &connection.session, watermarks, key) {
+    let limit = limit.filter(|_| !matches!(body.command, Command::Changes(_)));
+    let mut session = match session_of(body, &connection.session, (watermarks, limit), key) {
         Ok(session) => session,
         Err(failure) => return Readiness::Rejected(failure),
     };
@@ -342,7 +344,11 @@ fn readiness(
                 None => return Readiness::Rejected(planned.blocker.take().unwrap_or_else(no_quorum)),
             },
         };
-        planned.blocker = blocker(&session, planned.ordering, planned.ladder_position.level());
+        let level = planned.ladder_position.level();
+        if blocker(&session, planned.ordering, level).is_some() {
+            watermarks.fold_session(&mut session);
+        }
+        planned.blocker = blocker(&session, planned.ordering, level);
         if planned.blocker.is_none() {
             return Readiness::Ready(session);
         }
@@ -357,7 +363,7 @@ fn readiness(
 fn session_of(
     body: &Request,
     connection: &Session,
-    watermarks: &Watermarks,
+    (watermarks, limit): (&Watermarks, Option<Timestamp>),
     key: &TokenKey,
 ) -> Result<Session, Failure> {
     let open = |token| key.open_all(token).map_err(|bad| invalid(bad.to_string()));
@@ -368,9 +374,9 @@ fn session_of(
             both.join(connection);
             both
         }
-        (InSession::Connection, _) => return Ok(connection.clone()),
+        (InSession::Connection, _) => connection.clone(),
     };
-    watermarks.fold_session(&mut session);
+    watermarks.fold_session_until(&mut session, limit);
     Ok(session)
 }
 

@@ -407,7 +407,7 @@ impl WriteChannel {
         }
         let first_unsent = match why {
             RejectReason::NotLeader { .. } => 0,
-            RejectReason::Busy => self.sent.min(at),
+            RejectReason::Busy | RejectReason::Behind => self.sent.min(at),
             RejectReason::Gap { after } => {
                 self.before_pending = after.min(self.acknowledged);
                 let from_here = self.pending.iter().position(|pending| pending.number > after).unwrap_or(0);

@@ -10,6 +10,7 @@ use crate::group::state_digests::{DigestContext, Digests};
 use crate::group::{Group, GroupContext};
 use crate::resources::disk_health::{DiskContext, DiskHealth};
 use crate::sequencer::{Sequencer, SequencerContext};
+use crate::stable::{StableContext, StableReads};
 use crate::tentative::{Groups, Tentative, TentativeContext};
 use proto::ids::GroupId;
 
@@ -31,7 +32,7 @@ impl Core {
             lease: self.lease,
             expired_at_once: self.config.expired_at_once,
             config: &self.config,
-            shards: self.routing.map().shards.len(),
+            routing: &self.routing,
             conflict_records: &mut self.conflict_records,
             effort: &mut self.effort,
             memory: &mut self.memory,
@@ -111,12 +112,35 @@ impl Core {
             rebuilding: &self.rebuilding,
             dirty: &mut self.dirty,
             snapshots: &self.snapshots,
+            stable: &mut self.stable,
             learnt: Vec::new(),
         };
         let result = body(&mut self.tentative, &mut ctx);
         for watermark in ctx.learnt {
             self.coordinator.folded(watermark, self.now.mono, &self.routing);
         }
+        result
+    }
+
+    /// Runs `body` on the stable reads with their context, then passes the cut to the coordinator.
+    pub(super) fn with_stable<R>(
+        &mut self,
+        body: impl FnOnce(&mut StableReads, &mut StableContext<'_>) -> R,
+    ) -> R {
+        let mut ctx = StableContext {
+            now: self.now,
+            routing: &self.routing,
+            groups: &mut self.groups,
+            dirty: &mut self.dirty,
+            tentative: &mut self.tentative,
+            log: &mut self.log,
+            outbox: &mut self.outbox,
+            takes_entries: !self.disk_health.is_out(),
+            memory_limit_bytes: self.memory.limit_bytes(),
+            planted: self.config.planted,
+        };
+        let result = body(&mut self.stable, &mut ctx);
+        self.coordinator.follow_cut(self.stable.cut().map(|cut| cut.time), self.stable.is_isolated());
         result
     }
 

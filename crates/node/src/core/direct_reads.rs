@@ -9,7 +9,7 @@
 //!
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
 //! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a locked key, a
-//! large reply.
+//! change after the node's cut, a large reply.
 //!
 //! `tests/fast_paths.rs` compares the two paths. They differ in two harmless ways. A direct read
 //! draws no seed, so later commands make other random choices. And it does not update the
@@ -24,15 +24,17 @@ use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
-use crate::state_machine::query;
 use crate::state_machine::types::effort::effort;
+use crate::state_machine::{ShardMachine, query};
+use bytes::Bytes;
 use proto::command::{Command, InSession, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::Level;
-use proto::ops::{KeyRead, Read};
+use proto::ops::{KeyRead, Read, ReadScope, scope_of};
 use proto::outcome::{Achieved, Certificate, Outcome, State};
 use proto::peer::Message;
+use proto::session::Session;
 use proto::tentative::Dots;
 
 impl Core {
@@ -48,6 +50,10 @@ impl Core {
     pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
         if self.eviction.is_on() && body.touches {
             self.with_eviction(|eviction, ctx| eviction.record_command(&body.command, ctx));
+        }
+        if body.ladder.has(Level::Causal) {
+            self.stable.note_request(self.now.mono, &mut self.outbox);
+            self.coordinator.note_causal(connection);
         }
         if self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
             self.take_slow_path(connection, request, body);
@@ -114,7 +120,8 @@ impl Core {
             && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
             && (read.after_write == 0
                 || shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write);
-        let direct = DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO };
+        let direct =
+            DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
         is_plain.then(|| self.read_directly(direct, &read.read))?
     }
 
@@ -143,13 +150,15 @@ impl Core {
         if !is_plain || self.sibling_reads.hold_back(connection) {
             return None;
         }
-        Some((DirectRead { group, level, session: self.coordinator.time_if_free(connection, group)? }, read))
+        let (session, uses_cut) =
+            (self.coordinator.time_if_free(connection, group)?, self.coordinator.uses_cut(connection, level));
+        Some((DirectRead { group, level, session, uses_cut }, read))
     }
 
     /// Reads from this worker's replica, if that requires no waiting.
     pub(super) fn read_directly(
         &self,
-        DirectRead { group: id, level, session }: DirectRead,
+        DirectRead { group: id, level, session, uses_cut }: DirectRead,
         read: &Read,
     ) -> Option<DirectReadResult> {
         let group = self.groups.get(&id)?;
@@ -163,8 +172,8 @@ impl Core {
         if !may_answer || !self.time.is_known_for_logs() || shard.is_locked(read) {
             return None;
         }
-        let safe = shard.state.last();
-        let now_ms = self.clock.peek(self.now.wall_ms).max(safe).wall_ms();
+        let now_ms = self.clock.peek(self.now.wall_ms).max(shard.state.last()).wall_ms();
+        let safe = if uses_cut { self.time_at_cut((id, shard), session, read)? } else { shard.state.last() };
         if matches!(level, Level::Sequential | Level::Causal) && safe < session
             || query::needs_empty_entry(&shard.state, now_ms, read)
             || effort(&shard.state, read) > SMALL_EFFORT
@@ -174,7 +183,9 @@ impl Core {
         let answered = Some(query::serve_within_limit(shard, now_ms, read))
             .filter(|answered| answered.dots.is_empty())?;
         reached(Mark::ReadAnsweredDirectly);
-        let session = if level == Level::Eventual { session } else { session.max(answered.seen) };
+        let is_capped = uses_cut && !self.config.planted.is(Planted::VersionNotCapped);
+        let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
+        let session = if level == Level::Eventual { session } else { session.max(seen) };
         let as_of = if level == Level::Sequential { session } else { safe };
         let age_ms =
             if level == Level::Linearizable { 0 } else { self.now.wall_ms.saturating_sub(safe.wall_ms()) };
@@ -188,6 +199,23 @@ impl Core {
             age_ms,
             lookups: answered.lookups,
         })
+    }
+
+    /// The time at which a session reads from the node's cut, if the keys have not changed since.
+    fn time_at_cut(
+        &self,
+        (id, shard): (GroupId, &ShardMachine),
+        session: Timestamp,
+        read: &Read,
+    ) -> Option<Timestamp> {
+        let cut = self.stable.cut_for(&Session::at(session))?;
+        let time = cut.time.max(session).max(shard.base()).max(self.tentative.promised(id));
+        let has_changed = |key: &Bytes| shard.has_changed_after(key, time);
+        let is_unchanged = match scope_of(read) {
+            ReadScope::Keys(keys) => !keys.iter().any(has_changed),
+            ReadScope::Pair(..) | ReadScope::KeySpace => false,
+        };
+        (is_unchanged && time <= shard.state.last()).then_some(time)
     }
 
     pub(super) fn answer_directly(

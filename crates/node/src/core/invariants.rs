@@ -49,6 +49,7 @@ impl Core {
         self.sequencer.check_invariants();
         self.lender.check_invariants();
         self.tentative.check_invariants();
+        self.stable.check_invariants(&self.groups);
         self.watch_sources.check_invariants();
         self.eviction.check_invariants();
         self.subscriptions.check_invariants();

@@ -22,7 +22,7 @@
 //! 2. `timers`: request deadlines, ticks and announcements that are due.
 //! 3. `settle`: rounds until there is no more progress. In each, the coordinator sends request
 //!    parts, and the core handles loopback messages, pumps the dirty groups and collects replies.
-//!    Bulk data comes last (`network::bulk`).
+//!    Bulk data comes last (`network::bulk`). Then the node's cut advances (`stable`).
 //! 4. `broadcast_commit`: leaders send the commit index to their followers, if nothing in flight
 //!    would carry it.
 //! 5. `seal`: the core closes one WAL batch for all groups, if none is in flight and the group
@@ -82,6 +82,7 @@ use crate::sequencer::lending::Lender;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
+use crate::stable::StableReads;
 use crate::state_machine::StateMachine;
 use crate::subscriber_counts::{CountExchange, SubscriberCounts};
 use crate::subscriptions::Subscriptions;
@@ -167,6 +168,7 @@ pub struct Core {
     lender: Lender,
     delayed_outcomes: DelayedOutcomes,
     tentative: Tentative,
+    stable: StableReads,
     scripts: Option<Box<dyn Interpreter>>,
     subscriptions: Subscriptions,
     subscriber_counts: SubscriberCounts,
@@ -302,6 +304,9 @@ impl Core {
             if self.eviction.is_on() && self.with_eviction(Eviction::advance) {
                 self.settle();
             }
+            if self.stable.has_work() {
+                self.advance_cut();
+            }
             if !self.commit_unsent.is_empty() && self.is_idle() {
                 self.broadcast_commit();
             }
@@ -415,6 +420,16 @@ impl Core {
             && let Some(ops) = self.log.owned_mut().maintenance()
         {
             self.job(Lane::Bulk, ops, Purpose::LogMaintenance);
+        }
+    }
+
+    /// Advances the node's cut, and handles what that asks of the local leaders.
+    fn advance_cut(&mut self) {
+        if self.with_stable(StableReads::advance) {
+            self.batching.hurry();
+        }
+        if self.outbox.has_loopback() || !self.dirty.is_empty() {
+            self.settle();
         }
     }
 

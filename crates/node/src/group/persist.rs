@@ -69,11 +69,12 @@ impl Group {
     }
 
     /// Logs the applied index as committed, unless the WAL already says so. Usually the commit
-    /// index is logged only with the next entries, so a restart can apply fewer.
-    pub(crate) fn log_applied(&mut self, log: &mut SharedLog) {
+    /// index is logged only with the next entries, so a restart can apply fewer. Returns
+    /// `false` if a snapshot that is being installed prevents this.
+    pub(crate) fn log_applied(&mut self, log: &mut SharedLog) -> bool {
         let commit = self.applied.0;
         if commit <= self.logged_applied {
-            return;
+            return true;
         }
         let newest =
             self.unpersisted.iter().rev().find_map(|work| work.hard_state).unwrap_or(self.durable_hard_state);
@@ -82,6 +83,7 @@ impl Group {
             log.push(Record::HardState { group: self.id, state: HardState { commit, ..newest } });
             self.logged_applied = commit;
         }
+        commit <= self.logged_applied.max(newest.commit)
     }
 
     /// Does the part of the library's work that need not wait. Returns the proven read rounds.

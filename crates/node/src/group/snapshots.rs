@@ -17,6 +17,7 @@ use crate::group::Group;
 use crate::group::snapshot_pace::PIECES_PER_TICK;
 use crate::shared_log::SharedLog;
 use crate::small_map::SmallMap;
+use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
@@ -39,6 +40,8 @@ struct InProgress {
     point: SnapshotPoint,
     writer: SnapshotWriter,
     data_bytes: u64,
+    /// The time of its last entry.
+    last: Timestamp,
     /// Whether its next piece waits for a tick.
     is_paused: bool,
     paced_pieces: u64,
@@ -142,9 +145,16 @@ impl Snapshots {
         let point = group.point();
         let frozen = group.machine.freeze();
         let writer = SnapshotWriter::new(id, point.clone(), frozen.slots, frozen.tables);
-        let data_bytes = group.machine.bytes();
-        self.in_progress =
-            Some(InProgress { group: id, point, writer, data_bytes, is_paused: false, paced_pieces: 0 });
+        let (data_bytes, last) = (group.machine.bytes(), group.machine.last());
+        self.in_progress = Some(InProgress {
+            group: id,
+            point,
+            writer,
+            data_bytes,
+            last,
+            is_paused: false,
+            paced_pieces: 0,
+        });
         true
     }
 
@@ -154,6 +164,15 @@ impl Snapshots {
             in_progress.paced_pieces += 1;
             in_progress.is_paused =
                 in_progress.paced_pieces.is_multiple_of(PIECES_PER_TICK) && !in_progress.writer.has_ended();
+            in_progress.is_paused
+        })
+    }
+
+    /// The file is complete. Pauses if it has a shard's entries after the node's cut, because a
+    /// restart rebuilds the images from the log. Returns whether it does.
+    pub fn await_cut(&mut self, cut: Timestamp) -> bool {
+        self.in_progress.as_mut().is_some_and(|in_progress| {
+            in_progress.is_paused = in_progress.group != GroupId::METADATA && in_progress.last > cut;
             in_progress.is_paused
         })
     }

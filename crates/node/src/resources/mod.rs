@@ -4,6 +4,7 @@
 //!
 //! Components import these types from here and never import from `core`.
 
+mod absences;
 pub(crate) mod changed_keys;
 pub mod disk_health;
 pub mod memory;

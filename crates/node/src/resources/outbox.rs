@@ -8,12 +8,14 @@
 //!
 //! A sender of bulk data first asks for room in the peer's window (`send_window`).
 
+use super::absences::Absences;
 use super::round_trips::RoundTrips;
 use super::send_window::SendWindow;
 use crate::io::Output;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
 use crate::small_map::SmallMap;
+use metadata::routing::Routing;
 use proto::changed_keys::ChangedKeysStep;
 use proto::frame::{Frame, FrameBuilder, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, ReplicaId};
@@ -59,6 +61,7 @@ pub struct Outbox {
     direct: SmallMap<NodeId, Vec<Message>>,
     loopback: VecDeque<Message>,
     routes: Routes,
+    absences: Absences,
     /// For each peer that was sent a frame.
     windows: SmallMap<NodeId, SendWindow>,
     /// Bytes of bulk data that were sent since the node started.
@@ -155,6 +158,31 @@ impl Outbox {
     /// request cannot be retried another way.
     pub fn may_hand_to(&self, node: NodeId) -> bool {
         self.reaches(node) && !self.routes.silent.contains(&node)
+    }
+
+    /// Notes which of these members are unreachable. Called once per tick.
+    pub(crate) fn follow_absences(&mut self, members: impl Iterator<Item = NodeId>, now: Mono) {
+        let unreachable: Vec<NodeId> = members.filter(|node| !self.may_hand_to(*node)).collect();
+        self.absences.update(&unreachable, now);
+    }
+
+    /// Whether a member has been unreachable for so long that no request should wait for it.
+    pub(crate) fn is_absent(&self, node: NodeId) -> bool {
+        self.absences.has(node) && !self.may_hand_to(node)
+    }
+
+    /// Whether any member may be absent.
+    pub(crate) fn has_absences(&self) -> bool {
+        !self.absences.is_empty()
+    }
+
+    /// Whether so many replicas of a group are absent that the local one cannot advance. Nodes of
+    /// the previous protocol would not understand the rejection that follows from this.
+    pub(crate) fn is_cut_off_from(&self, routing: &Routing, id: GroupId) -> bool {
+        let present = || routing.replicas(id).iter().filter(|node| !self.is_absent(**node)).count();
+        self.has_absences()
+            && self.version >= Versions::STABLE_READS
+            && present() < routing.committed_copies(id)
     }
 
     /// The peers that can be reached.
@@ -477,6 +505,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             | Message::HintPromiseWanted { .. }
             | Message::HintPromise { .. }
             | Message::ChangeQuota { .. }
+            | Message::CausalUse { .. }
             | Message::GcFloorWanted { .. }
             | Message::GcFloorPromise { .. }
             | Message::HintsTaken { .. }

@@ -1,5 +1,6 @@
 //! The data that `quartet status` shows, built for each request.
 
+use crate::stable::StableReport;
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, Term};
 use proto::quota::Quota;
 use serde::Serialize;
@@ -51,6 +52,8 @@ pub struct Status {
     pub bookkeeping_budget_bytes: u64,
     /// The bookkeeping of all local replicas, which is also part of `data_bytes`.
     pub bookkeeping: BookkeepingStatus,
+    /// Whether it serves causal requests from a cut.
+    pub stable_reads: StableReport,
     /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
     /// Whether the node expects to stay below that limit by evicting keys.

@@ -14,6 +14,8 @@ pub(crate) struct DirectRead {
     pub(crate) level: Level,
     /// The time of its session, which has no dots.
     pub(crate) session: Timestamp,
+    /// Whether it is served from the node's cut.
+    pub(crate) uses_cut: bool,
 }
 
 /// The result of a fast-path read.

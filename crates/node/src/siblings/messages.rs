@@ -12,6 +12,7 @@ use crate::sequencer::lending::LendingMessage;
 use crate::shared_log::LogStats;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
 use crate::small_map::SmallMap;
+use crate::stable::StableMessage;
 use crate::subscriptions::Requester;
 use crate::tentative::OriginShare;
 use metadata::state::MetadataState;
@@ -86,6 +87,8 @@ pub(crate) enum WorkerMessage {
     Eviction(EvictionState),
     /// A write of this shard has stepped down its ladder.
     SteppedDown(GroupId, Dot),
+    /// About the node's cut.
+    Stable(StableMessage),
     /// A backup needs a point-in-time snapshot at this time.
     KeepPointInTime(Timestamp),
     /// The backup no longer needs the snapshot.

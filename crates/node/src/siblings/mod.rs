@@ -90,6 +90,7 @@ impl Layout {
             Message::Announce(_)
             | Message::Usage(_)
             | Message::QuotaReport { .. }
+            | Message::CausalUse { .. }
             | Message::PendingWatermark(_)
             | Message::StateDigests { .. }
             | Message::Links { .. }

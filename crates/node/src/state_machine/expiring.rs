@@ -31,6 +31,11 @@ impl ShardMachine {
     }
 
     fn expire_fields(&mut self, most: usize) {
+        if self.takes_images() {
+            for key in self.state.keys_with_due_fields(most) {
+                self.keep_expiring(key.as_slice(), self.state.stored(key.as_slice()).cloned());
+            }
+        }
         for hash in self.state.sweep_fields(most) {
             arbitration::note_expired_fields(&mut self.arbitration, &hash);
             self.notify_expired_fields(&hash.key);
@@ -75,6 +80,9 @@ impl ShardMachine {
                 ))
             };
             self.followed.expired.extend(expired.iter().filter_map(kept));
+        }
+        if self.takes_images() {
+            expired.iter().for_each(|expired| self.keep_expiring(&expired.key, expired.item.clone()));
         }
         arbitration::note_expired(&mut self.arbitration, expired);
     }

@@ -251,6 +251,7 @@ impl StateMachine {
                 let planted = shard.arbitration.planted;
                 shard.arbitration = decoded.arbitration;
                 shard.arbitration.planted = planted;
+                shard.rebase();
                 true
             }
             StateMachine::Metadata(metadata) => {

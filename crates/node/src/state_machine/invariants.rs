@@ -13,6 +13,7 @@ impl ShardMachine {
         if let Some(history) = &self.history {
             history.check_invariants(self.state.last());
         }
+        self.images.iter().for_each(|images| images.check_invariants());
         assert!(self.safe_time() <= self.state.last(), "the safe time is ahead of the log");
         assert!(
             self.two_phase.prepared().is_none() || self.batches.prepared().is_none(),

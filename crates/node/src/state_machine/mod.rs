@@ -27,12 +27,15 @@ pub(crate) mod followed;
 mod frozen;
 pub(crate) mod growth;
 pub(crate) mod history;
+pub(crate) mod images;
+mod imaging;
 #[cfg(debug_assertions)]
 mod invariants;
 mod key_events;
 mod key_ownership;
 pub(crate) mod origin_filters;
 pub mod origins;
+mod past;
 pub mod query;
 pub mod rebuilds;
 mod reload;
@@ -44,6 +47,8 @@ pub mod types;
 mod written;
 
 pub use frozen::Frozen;
+pub use past::Committed;
+pub(crate) use past::PastState;
 
 use crate::planted::Planted;
 use crate::state_machine::access_table::AccessTable;
@@ -182,6 +187,8 @@ pub struct ShardMachine {
     conflict_records: Vec<ConflictRecord>,
     /// What the holder of its unresolved writes must learn. Not replicated.
     followed: Followed,
+    /// The earlier versions of its keys, while stable reads are on. Not replicated.
+    images: Option<Box<images::Images>>,
     /// The nodes that received its replicas at bootstrap. Not replicated.
     initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
@@ -226,6 +233,7 @@ impl StateMachine {
             written_at: Timestamp::ZERO,
             conflict_records: Vec::new(),
             followed: Followed::default(),
+            images: None,
             two_phase: TwoPhase::default(),
             batches: Batches::default(),
             history: None,
@@ -310,6 +318,10 @@ impl StateMachine {
         }
         match self {
             StateMachine::Shard(shard) => {
+                let before = match entry.as_deref() {
+                    Some(entry) if shard.images.is_some() => shard.images_before(entry, at),
+                    _ => None,
+                };
                 shard.expire(at, entry.as_deref());
                 if shard.history.is_some() || matches!(entry, Some(LogEntry::RecordChanges { .. })) {
                     shard.update_recordings(at, entry.as_deref());
@@ -404,6 +416,9 @@ impl StateMachine {
                 };
                 if let Some(entry) = entry.as_deref().filter(|_| shard.followed.wants_writes()) {
                     shard.follow_result(entry, &applied);
+                }
+                if let (Some(before), Some(entry)) = (before, entry.as_deref()) {
+                    shard.keep_images(before, entry, &applied);
                 }
                 shard.enforce_quota();
                 if shard.arbitration.planted.is(Planted::TombstonesDropped) {

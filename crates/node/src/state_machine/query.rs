@@ -8,7 +8,7 @@
 //! empty entry ([`needs_empty_entry`]). Otherwise a client could see a key after its expiry.
 
 use crate::planted::Planted;
-use crate::state_machine::ShardMachine;
+use crate::state_machine::Committed;
 use crate::state_machine::arbitration::Conflict;
 use crate::state_machine::types::{
     bitmaps, hashes, keys, lists, selections, sets, sorted_sets, streams, strings, work,
@@ -41,15 +41,16 @@ pub struct ReadResult {
 
 /// Serves a read from a shard's committed state, with the reader's resulting dependencies. `now_ms`
 /// is as in [`read`].
-pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> ReadResult {
-    let mut answered = read(&shard.state, now_ms, what);
+pub fn answer<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what: &Read) -> ReadResult {
+    let shard = shard.into();
+    let mut answered = read(shard.state, now_ms, what);
     if shard.arbitration.planted.is(Planted::AbsentIsVersionZero)
         && matches!(scope_of(what), ReadScope::Keys([key]) if shard.state.get(key).is_none())
     {
         answered.seen = Timestamp::ZERO;
     }
     if let Read::Key(KeyRead::Conflicts { key }) = what {
-        let of_key = shard.arbitration.conflicts().filter(|conflict| conflict.is_of(key));
+        let of_key = shard.shard.arbitration.conflicts().filter(|conflict| conflict.is_of(key));
         answered.reply = Reply::Array(of_key.map(Conflict::shown).collect());
     }
     let mut join = |key: &Bytes| {
@@ -61,20 +62,21 @@ pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> ReadResult {
             join(first);
             join(second);
         }
-        ReadScope::KeySpace => answered.dots = shard.arbitration.all_dots(),
+        ReadScope::KeySpace => answered.dots = shard.shard.arbitration.all_dots(),
     }
     answered
 }
 
 /// Serves a read that is not part of a log entry, enforcing the work limit.
-pub fn serve_within_limit(shard: &ShardMachine, now_ms: u64, what: &Read) -> ReadResult {
-    if let (Some(accesses), Read::Key(KeyRead::Object { key, subcommand })) = (&shard.accesses, what)
+pub fn serve_within_limit<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what: &Read) -> ReadResult {
+    let shard = shard.into();
+    if let (Some(accesses), Read::Key(KeyRead::Object { key, subcommand })) = (&shard.shard.accesses, what)
         && let Some(reply) =
             shard.state.get(key).and_then(|item| accesses.object(subcommand, key, item, now_ms))
     {
         return ReadResult { reply, ..answer(shard, now_ms, what) };
     }
-    let Some(reply) = work::rejection(work::of_read(&shard.state, what)) else {
+    let Some(reply) = work::rejection(work::of_read(shard.state, what)) else {
         return answer(shard, now_ms, what);
     };
     let (version, seen) = (Timestamp::ZERO, Timestamp::ZERO);

@@ -38,7 +38,7 @@ impl ShardMachine {
                     "ERR the answers of this transaction have more than {MAX_COLLECTION_REPLY_BYTES} bytes already; read this on its own"
                 )),
                 Step::Read(read) => {
-                    let answered = query::answer(self, at.wall_ms(), read);
+                    let answered = query::answer(&*self, at.wall_ms(), read);
                     dots.join(&answered.dots);
                     version = answered.version;
                     answered.reply

@@ -8,6 +8,9 @@
 //! older than the value that the overlay hides. The session also joins the time at which the shard
 //! listed the origin, so the next replica lists it too (`state_machine::origins`).
 //!
+//! With stable reads, a causal write has seen only what its lens shows. It would lose to a strong
+//! write that the cut hides, so it first waits briefly for the cut to pass that write.
+//!
 //! An origin does not accept a write if the shard does not list the origin, if that would break its
 //! promise (`gc_floor`), or if there is no room. Such a write consumes no number, nor does a
 //! command that returns an error or has nothing to log.
@@ -16,16 +19,19 @@
 //! guarantees, it is also accepted as a further attempt. That has no effect, but its copies are
 //! counted.
 
+use super::at_cut::Scene;
 use super::drafts::Draft;
 use super::estimates::{Estimate, combine_replies};
+use super::overlays::Viewer;
 use super::weak_action::WeakAction;
-use super::weak_requests::{MissingDependency, Weak, WeakRequest, not_taken};
+use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
 use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use crate::state_machine::ShardMachine;
+use crate::stable::Lens;
+use crate::state_machine::Committed;
 use crate::state_machine::apply::single_key;
 use crate::state_machine::arbitration::strong_time;
 use proto::error::Failure;
@@ -67,10 +73,34 @@ impl From<Failure> for NotAccepted {
     }
 }
 
+/// What a write has seen of its key's committed state.
+#[derive(Clone, Copy)]
+struct Basis {
+    /// It has seen all strong writes up to this time.
+    seen: Timestamp,
+    /// The newest strong write that it hides and could lose to. The writer's session joins it.
+    hidden: Timestamp,
+}
+
+impl Basis {
+    fn of(draft: &Draft, committed: Committed<'_>, lens: Option<&Lens>) -> Basis {
+        let strong = || single_key(&draft.write).map_or(Timestamp::ZERO, |key| strong_time(committed, key));
+        let hidden = if can_lose(draft) { strong() } else { Timestamp::ZERO };
+        match lens {
+            Some(lens) if committed.arbitration.planted.is(Planted::SeenAheadOfCut) => {
+                Basis { seen: committed.shard.state.last(), hidden: lens.cap(hidden) }
+            }
+            // The part of a batch is applied after its commit time.
+            Some(lens) => Basis { seen: lens.time().max(strong()), hidden: lens.cap(hidden) },
+            None => Basis { seen: committed.time, hidden },
+        }
+    }
+}
+
 /// A write that the origin will accept. Its reply is sent once it is durable.
 struct Accepted {
     /// What is logged, for each key that needs anything.
-    drafts: Vec<Draft>,
+    drafts: Vec<(Draft, Basis)>,
     /// The writer's session, with everything that the write has seen.
     session: Option<Session>,
     reply: Reply,
@@ -88,13 +118,14 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &WeakRequest,
+        turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
         let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
             Some(stored) => Ok(stored),
-            None => self.estimate(ctx, id, request, parts),
+            None => self.estimate(ctx, id, (request, turn), parts),
         });
         match looked_at {
-            Ok(accepted) => self.append_writes(ctx, id, request, accepted),
+            Ok(accepted) => self.append_writes(ctx, id, (request, turn.lens), accepted),
             Err(NotAccepted::Lacks(lack)) => return Err(lack),
             Err(NotAccepted::Rejected(outcome)) => reject(ctx, request, outcome),
             Err(NotAccepted::Over) => {}
@@ -134,7 +165,7 @@ impl Tentative {
                 session
                     .iter_mut()
                     .for_each(|session| session.see(certificate.version.max(certificate.as_of)));
-                let drafts = match action {
+                let drafts: Vec<Draft> = match action {
                     WeakAction::Command(write) if ctx.routing.protocol() < Versions::LIFETIMES => {
                         let writes = write.clone().into_tentative(ctx.now.wall_ms).unwrap_or_default();
                         writes
@@ -144,6 +175,11 @@ impl Tentative {
                     }
                     _ => action.key().map(Draft::of_repeat).into_iter().collect(),
                 };
+                let with_basis = |draft| {
+                    let basis = Basis::of(&draft, machine.into(), None);
+                    (draft, basis)
+                };
+                let drafts = drafts.into_iter().map(with_basis).collect();
                 Some(Accepted { drafts, session, reply, version: certificate.version, is_tentative: false })
             }
             Some(known) => return Err(NotAccepted::Rejected(known)),
@@ -176,7 +212,7 @@ impl Tentative {
         &mut self,
         ctx: &TentativeContext<'_>,
         id: GroupId,
-        request: &WeakRequest,
+        (request, turn): (&WeakRequest, Turn<'_>),
         parts: Vec<WeakAction>,
     ) -> Result<Accepted, NotAccepted> {
         let (Some(machine), Weak::Write { client, .. }) = (ctx.groups.shard(id), &request.what) else {
@@ -185,14 +221,27 @@ impl Tentative {
         let mut session = request.session.clone();
         let (mut replies, mut drafts, mut version) =
             (Vec::with_capacity(parts.len()), Vec::new(), Timestamp::ZERO);
-        let mut is_tentative = false;
+        let (mut is_tentative, mut awaited) = (false, Session::default());
         for part in parts {
             let (Some(key), Some(shard)) = (part.key().cloned(), self.shards.get_mut(&id)) else {
                 return Err(NotAccepted::Over);
             };
             let reads = part.reply_depends_on_state();
-            let (overlays, source) = shard.views(ctx, machine, self.origin);
-            let mut estimate = overlays.estimate(source, &key, part, client.as_ref())?;
+            let mut views = shard.views(ctx, machine, self.origin);
+            let past = views.past_of(turn.lens, &[&key], reads.then_some(Viewer::Writer))?;
+            let scene = Scene { lens: turn.lens, past: past.as_ref() };
+            let mut estimate = views.estimate(scene, &key, part, client.as_ref())?;
+            let basis =
+                estimate.draft.as_ref().map(|it| Basis::of(it, scene.committed(views.source), turn.lens));
+            if turn.may_wait && past.is_some() {
+                if ctx.stable.waits_for_changes() {
+                    awaited.join(&estimate.hidden);
+                }
+                let strong = strong_time(machine, &key);
+                if estimate.draft.as_ref().is_some_and(can_lose) && basis.is_some_and(|it| it.seen < strong) {
+                    awaited.see(strong);
+                }
+            }
             if let Some(session) = session.as_mut().filter(|_| reads) {
                 if estimate.lacks_copy {
                     return Err(MissingDependency::Operations.into());
@@ -201,17 +250,18 @@ impl Tentative {
                 // reply is sent only after they are.
                 let own = Dot { origin: self.origin, number: self.newest };
                 let safe = Some(machine.safe_time_for_key(&key));
-                self.check_dependencies(id, machine, own, safe, &mut estimate.seen, &mut estimate.dots)?;
+                let result = (&mut estimate.seen, &mut estimate.dots);
+                self.check_dependencies((id, machine), turn.lens, own, safe, result)?;
                 session.see(estimate.seen);
                 session.dots.join(&estimate.dots);
             }
-            if estimate.reply.is_error() {
+            if estimate.reply.is_error() && awaited.is_empty() {
                 let Estimate { reply, version, is_tentative, .. } = estimate;
                 return Ok(Accepted { drafts: Vec::new(), session, reply, version, is_tentative });
             }
             is_tentative |= estimate.is_tentative;
-            if let (Some(session), Some(draft)) = (&mut session, &estimate.draft) {
-                session.see(hidden_strong_time(machine, draft));
+            if let (Some(session), Some(basis)) = (&mut session, basis) {
+                session.see(basis.hidden);
             }
             if let Some(draft) = estimate.draft.as_ref().filter(|draft| draft.extra_bytes > 0)
                 && ctx.memory.rejects_weak_write(Some(draft.extra_bytes as u64))
@@ -220,7 +270,10 @@ impl Tentative {
             }
             version = version.max(estimate.version);
             replies.push(estimate.reply);
-            drafts.extend(estimate.draft);
+            drafts.extend(estimate.draft.zip(basis));
+        }
+        if !awaited.is_empty() {
+            return Err(MissingDependency::Cut(awaited).into());
         }
         Ok(Accepted { drafts, session, reply: combine_replies(replies), version, is_tentative })
     }
@@ -230,7 +283,7 @@ impl Tentative {
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
-        request: &WeakRequest,
+        (request, lens): (&WeakRequest, Option<&Lens>),
         accepted: Accepted,
     ) {
         let Accepted { drafts, mut session, reply, version, is_tentative } = accepted;
@@ -246,21 +299,22 @@ impl Tentative {
         // origin.
         let is_seen = !ctx.config.planted.is(Planted::ListingUnseen);
         let listed = machine.listed_by(origin).filter(|_| is_seen).unwrap_or_default();
+        let listed = lens.map_or(listed, |lens| listed.min(lens.time()));
         if let Some(session) = &mut session {
             session.see(listed);
         }
         let mut last = None;
-        for draft in drafts {
-            let seen = hidden_strong_time(machine, &draft).max(listed);
+        for (draft, Basis { seen, hidden }) in drafts {
+            let hidden = hidden.max(listed);
             self.newest = self.layout.number_after(self.newest);
             let dot = Dot { origin, number: self.newest };
             let mut operation = SharedOperation::from(Operation {
                 dot,
                 predecessor: shard.holdings.newest_of(origin, marks),
                 time: ctx.clock.next_operation(ctx.now.wall_ms),
-                seen: machine.state.last(),
+                seen,
                 held: shard.holdings.newest(origin, marks),
-                dep_hlc: session.as_ref().map_or(seen, |session| session.hlc.max(seen)),
+                dep_hlc: session.as_ref().map_or(hidden, |session| session.hlc.max(hidden)),
                 dots: session.as_ref().map(|session| session.dots.clone()).unwrap_or_default(),
                 client: client.clone(),
                 details: (ctx.routing.protocol() >= Versions::LIFETIMES).then(|| Box::new(draft.details)),
@@ -280,7 +334,9 @@ impl Tentative {
             last = Some(dot);
         }
         shard.count(ctx.memory, ctx.config.planted);
-        let outcome = Outcome::Done { reply, certificate: certificate(ctx, machine, version) };
+        let as_of = lens.map_or(machine.state.last(), Lens::time);
+        let outcome =
+            Outcome::Done { reply, certificate: Certificate { version, as_of, served_by: ctx.outbox.me() } };
         let has_marker = is_tentative && ctx.routing.protocol() >= Versions::LIFETIMES;
         let dot = last.or(has_marker.then_some(Dot { origin, number: NOTHING_LOGGED }));
         let answer = answer(request.incarnation, request.id, outcome, session.unwrap_or_default(), dot);
@@ -317,16 +373,10 @@ pub(super) fn reject(ctx: &mut TentativeContext<'_>, request: &WeakRequest, outc
     ctx.outbox.answer(request.coordinator, answer(request.incarnation, request.id, outcome, session, None));
 }
 
-fn certificate(ctx: &TentativeContext<'_>, machine: &ShardMachine, version: Timestamp) -> Certificate {
-    Certificate { version, as_of: machine.state.last(), served_by: ctx.outbox.me() }
-}
-
-/// The newest strong write that this write hides and could lose to. The writer's session joins it.
-fn hidden_strong_time(machine: &ShardMachine, draft: &Draft) -> Timestamp {
+/// Whether a write loses to a strong write of its key that it has not seen.
+fn can_lose(draft: &Draft) -> bool {
     let hides = |write: &Write| {
         !write.is_effect() && !matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_)))
     };
-    let hidden = single_key(&draft.write)
-        .filter(|_| hides(&draft.write) || draft.details.later_writes.iter().any(hides));
-    hidden.map_or(Timestamp::ZERO, |key| strong_time(machine, key))
+    hides(&draft.write) || draft.details.later_writes.iter().any(hides)
 }

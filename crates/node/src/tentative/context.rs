@@ -21,6 +21,7 @@ use crate::group::snapshots::Snapshots;
 use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
+use crate::stable::StableReads;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::followed::Followed;
 use metadata::routing::Routing;
@@ -64,6 +65,8 @@ pub(crate) struct TentativeContext<'a> {
     pub(crate) dirty: &'a mut GroupSet,
     /// The durable snapshots of this node. The journal may drop what they contain.
     pub(crate) snapshots: &'a Snapshots,
+    /// The node's cut.
+    pub(crate) stable: &'a mut StableReads,
     /// New watermarks, for the coordinator.
     pub(crate) learnt: Vec<Watermark>,
 }

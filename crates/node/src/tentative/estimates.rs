@@ -1,13 +1,15 @@
 //! Estimates the reply to a causal or eventual write of one key, and drafts what is logged for it.
 
+use super::at_cut::{Scene, Views};
 use super::drafts::{Draft, Trial};
-use super::overlays::{Overlays, Source, Viewer};
+use super::overlays::Viewer;
 use super::weak_action::WeakAction;
 use super::weak_requests::MissingDependency;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::reply::Reply;
+use proto::session::Session;
 use proto::tentative::Dots;
 use storage::state::ShardState;
 
@@ -21,55 +23,58 @@ pub(super) struct Estimate {
     /// The newest commit timestamp that the write observed, and the unresolved writes that it saw.
     pub(super) seen: Timestamp,
     pub(super) dots: Dots,
+    /// What a cut must cover to show all that this node has of the key.
+    pub(super) hidden: Session,
     /// Whether the visible value lacks a part that only another node has.
     pub(super) lacks_copy: bool,
     /// Whether the reply reflects unresolved writes of the key.
     pub(super) is_tentative: bool,
 }
 
-impl Overlays {
+impl Views<'_> {
     /// Tries an action from `WeakAction::split`. It counts as the newest write of its key.
     pub(super) fn estimate(
         &mut self,
-        source: Source<'_>,
+        scene: Scene<'_>,
         key: &Bytes,
         action: WeakAction,
         client: Option<&ClientRequestId>,
     ) -> Result<Estimate, MissingDependency> {
-        let version = source.machine.state.version_of(key);
-        let (mut seen, mut dots, mut lacks_copy) = (version, Dots::NONE, false);
-        let is_tentative = action.reply_depends_on_state()
-            && source.holdings.has_key_after(key, source.machine.arbitration.marks());
+        let (source, committed) = (self.source, scene.committed(self.source));
+        let version = committed.state.version_of(key);
+        let mut estimate = Estimate {
+            reply: Reply::OK,
+            draft: None,
+            version,
+            seen: version,
+            dots: Dots::NONE,
+            hidden: Session::default(),
+            lacks_copy: false,
+            is_tentative: false,
+        };
         let state = match action {
             WeakAction::Command(write) if write.as_plain_set().is_some() => {
-                let draft = Some(Draft::of_plain_set(write));
-                return Ok(Estimate {
-                    reply: Reply::OK,
-                    draft,
-                    version,
-                    seen,
-                    dots,
-                    lacks_copy,
-                    is_tentative,
-                });
+                return Ok(Estimate { draft: Some(Draft::of_plain_set(write)), ..estimate });
             }
             _ if !action.reply_depends_on_state() => {
                 ShardState::sparse(Timestamp::from_wall_ms(source.now_ms))
             }
             _ => {
-                let view = self.take(source, key, Viewer::Writer)?;
+                let view = self.take(scene, key, Viewer::Writer)?;
+                estimate.is_tentative = view.shows_writes()
+                    || source.holdings.has_key_after(key, source.machine.arbitration.marks());
+                scene.join_hidden(source, key, &view, &mut estimate.hidden);
                 // Only one attempt of a write takes effect, so the reply must not count earlier
                 // ones.
                 let repeated = client.filter(|id| view.has_id(id));
-                let without =
-                    repeated.map(|id| self.build(source, key, Viewer::Writer, Some(id))).transpose();
+                let without = repeated.map(|id| self.without(scene, key, id)).transpose();
                 let state = without.map(|without| {
                     let view = without.as_ref().unwrap_or(&view);
-                    view.join_dependencies(source.machine, &mut dots, &mut seen);
-                    lacks_copy = view.lacks_copy();
+                    view.join_dependencies(committed, &mut estimate.dots, &mut estimate.seen);
+                    estimate.lacks_copy = view.lacks_copy();
                     view.scratch()
                 });
-                self.put_back(key, Viewer::Writer, view);
+                self.put_back(scene, key, Viewer::Writer, view);
                 state?
             }
         };
@@ -78,8 +83,7 @@ impl Overlays {
             WeakAction::Command(write) => trial.write(write),
             WeakAction::Transaction(steps) => trial.transaction(steps),
         };
-        let draft = trial.finish(client.map(|_| &reply));
-        Ok(Estimate { reply, draft, version, seen, dots, lacks_copy, is_tentative })
+        Ok(Estimate { draft: trial.finish(client.map(|_| &reply)), reply, ..estimate })
     }
 }
 

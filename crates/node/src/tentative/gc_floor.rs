@@ -3,9 +3,10 @@
 //!
 //! While its shard keeps deletions or winners, or its clients write, a leader requests a promise
 //! from every listed origin. An origin promises its safe time, or the lowest `seen` of its
-//! unresolved writes if that is lower. It appends the promise to its journal before sending it.
+//! unresolved writes or its node's cut if that is lower. It appends the promise to its journal before sending it.
 //! From then on it accepts no write while its safe time is below the promise. The promises go into
-//! the log, with the newest watermark of each origin, and the lowest is the gc floor.
+//! the log, and the lowest is the gc floor. With them goes each origin's newest watermark up to that
+//! floor. A later one would put the readers of a key ahead of their node's cut.
 //!
 //! An origin that cannot reply holds back the gc floor until it is closed. This includes the origin
 //! of a lost data directory, because other nodes may hold its unresolved writes. The others'
@@ -14,6 +15,7 @@
 //! Until a shard has a quota, its log gets only the lowest promise, and only when all have replied.
 
 use super::journal::JournalEntry;
+use super::watermarks::Watermarks;
 use super::{Pending, Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -84,7 +86,8 @@ impl Tentative {
             return self.resume_leaving(ctx, id);
         };
         let Some(Shard { holdings, gc_floor, .. }) = self.shards.get_mut(&id) else { return };
-        let promise = holdings.least_seen(origin).map_or(last, |seen| seen.min(last));
+        let promise =
+            holdings.least_seen(origin).map_or(last, |seen| seen.min(last)).min(ctx.stable.highest_promise());
         gc_floor.asker = Some(from);
         if promise <= holdings.promised {
             // The existing promise is sufficient. If it is not durable yet, it is sent once it is.
@@ -147,8 +150,7 @@ impl Tentative {
         let asked = machine.origins.iter().filter(|origin| !of_replicas || is_newest(origin));
         let all: Option<Vec<Timestamp>> = asked.map(promised).collect();
         let Some(gc_floor) = all.and_then(|all| all.into_iter().min()) else { return };
-        let watermarks: Vec<Watermark> = self.watermarks.newest().collect();
-        let folded = watermarks.iter().map(|watermark| watermark.number).sum();
+        let (watermarks, folded) = watermarks_for(gc_floor, &self.watermarks, ctx.config.planted);
         shard.gc_floor.promises.clear();
         // The entry itself advances the shard's time, and with it the next promise. Without this
         // condition, a shard with a dot that no watermark covers would never become idle.
@@ -171,12 +173,12 @@ impl Tentative {
         if promises.is_empty() || machine.quota().is_none() {
             return;
         }
-        let watermarks: Vec<Watermark> = self.watermarks.newest().collect();
-        let folded = watermarks.iter().map(|watermark| watermark.number).sum();
+        let gc_floor = machine.floor_with(&promises);
+        let (watermarks, folded) = watermarks_for(gc_floor, &self.watermarks, ctx.config.planted);
         // The entry itself advances the shard's time, and with it the next promises. Without these
         // conditions, a shard would never become idle.
         if passes_write(machine, &promises)
-            || machine.arbitration.would_forget(machine.floor_with(&promises))
+            || machine.arbitration.would_forget(gc_floor)
             || machine.arbitration.wants_floor()
                 && folded != shard.gc_floor.folded
                 && machine.arbitration.has_dots()
@@ -187,6 +189,14 @@ impl Tentative {
             ctx.dirty.insert(id);
         }
     }
+}
+
+/// The watermarks for an entry with this gc floor, and the sum of their numbers.
+fn watermarks_for(gc_floor: Timestamp, known: &Watermarks, planted: Planted) -> (Vec<Watermark>, u64) {
+    let limit = if planted.is(Planted::WatermarkAboveFloor) { Timestamp(u64::MAX) } else { gc_floor };
+    let watermarks: Vec<Watermark> = known.newest_by(limit).collect();
+    let sum = watermarks.iter().map(|watermark| watermark.number).sum();
+    (watermarks, sum)
 }
 
 /// Whether one of these promises advances a recorded one that is older than a client's write.

@@ -22,6 +22,7 @@
 //! never becomes one.
 
 use super::accept::reject;
+use super::at_cut::{Scene, Views};
 use super::drafts::Draft;
 use super::estimates::combine_replies;
 use super::journal::{Journal, JournalEntry};
@@ -224,8 +225,9 @@ impl Tentative {
             let machine = nothing.as_shard().expect("it was created as a shard");
             let source =
                 Source { machine, holdings, kept: &kept, own: self.hints.origin, now: ctx.now.mono, now_ms };
+            let mut views = Views { source, newest: overlays, stable: &mut Default::default() };
             let estimate =
-                overlays.estimate(source, &key, part, client).map_err(|_| Outcome::Failed(busy()))?;
+                views.estimate(Scene::default(), &key, part, client).map_err(|_| Outcome::Failed(busy()))?;
             if estimate.reply.is_error() {
                 return Err(Outcome::Done { reply: estimate.reply, certificate });
             }

@@ -1,8 +1,9 @@
 //! Keeps what a holder derives from its unresolved writes in step with the replica's state, and
 //! counts their memory as data.
 
+use super::at_cut::Views;
 use super::kept_values::{Keeper, KeptValues};
-use super::overlays::{Overlays, Source};
+use super::overlays::Source;
 use super::{Shard, Tentative, TentativeContext};
 use crate::planted::Planted;
 use crate::resources::memory::Memory;
@@ -16,6 +17,7 @@ impl Shard {
     fn memory_bytes(&self) -> u64 {
         (self.holdings.memory_bytes() + self.kept.bytes() + self.copies.bytes()) as u64
             + self.overlays.bytes()
+            + self.stable_views.bytes()
     }
 
     /// Updates the node's count of memory after a change here.
@@ -35,9 +37,10 @@ impl Shard {
         ctx: &TentativeContext<'_>,
         machine: &'a ShardMachine,
         own: Origin,
-    ) -> (&'a mut Overlays, Source<'a>) {
-        let Shard { holdings, kept, overlays, .. } = self;
-        (overlays, Source { machine, holdings, kept, own, now: ctx.now.mono, now_ms: ctx.now_ms(machine) })
+    ) -> Views<'a> {
+        let Shard { holdings, kept, overlays: newest, stable_views: stable, .. } = self;
+        let source = Source { machine, holdings, kept, own, now: ctx.now.mono, now_ms: ctx.now_ms(machine) };
+        Views { source, newest, stable }
     }
 }
 
@@ -110,6 +113,7 @@ impl Tentative {
             if shard.holdings.is_empty() || ctx.groups.shard(*id).is_none() {
                 shard.overlays.clear();
             }
+            shard.stable_views.follow_cut(ctx.stable.cut().map(|cut| cut.time));
             if shard.holdings.is_empty() {
                 shard.kept = Default::default();
             }

@@ -34,6 +34,7 @@ impl Tentative {
             shard.holdings.check_invariants(*id, &self.journal);
             shard.kept.check_invariants(&shard.holdings);
             shard.overlays.check_invariants();
+            shard.stable_views.check_invariants();
             let mut number = 0;
             while let Some(held) = shard.holdings.next(self.origin, number) {
                 number = held.operation.dot.number;

@@ -13,7 +13,8 @@
 //! * a hint, until an entry records that it is resolved, since this node has no state of its shard;
 //! * such an entry, until the next one for its shard;
 //! * the newest number of this origin, until the next such entry, since the replicas whose states
-//!   contained it are gone.
+//!   contained it are gone;
+//! * the node's cut, until the next one.
 //!
 //! If a live entry pins the log's oldest segment for long, the node appends it again. If it is a
 //! resolved write, the shard takes a snapshot instead.
@@ -25,6 +26,7 @@ use crate::by_id::IdMap;
 use crate::marks::{Mark, reached};
 use crate::shared_log::SharedLog;
 use crate::small_map::SmallMap;
+use crate::stable::Cut;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
@@ -69,6 +71,8 @@ pub enum JournalEntry {
     },
     /// A key with the encoded value that this origin has renewed (`kept_values`).
     Value(GroupId, Bytes, Bytes),
+    /// The cut from which the node serves causal requests, if it does (`node::stable`).
+    Cut(Option<Cut>),
 }
 
 impl JournalEntry {
@@ -80,7 +84,7 @@ impl JournalEntry {
             | JournalEntry::Hint(id, _)
             | JournalEntry::Value(id, ..)
             | JournalEntry::Handed(id, _) => Some(*id),
-            JournalEntry::Numbers { .. } => None,
+            JournalEntry::Numbers { .. } | JournalEntry::Cut(_) => None,
         }
     }
 
@@ -89,7 +93,7 @@ impl JournalEntry {
         let number = match self {
             JournalEntry::Operation(_, operation) | JournalEntry::Hint(_, operation) => operation.dot.number,
             JournalEntry::Handed(_, number) | JournalEntry::Numbers { newest: number, .. } => *number,
-            JournalEntry::Promise(..) | JournalEntry::Value(..) => 0,
+            JournalEntry::Promise(..) | JournalEntry::Value(..) | JournalEntry::Cut(_) => 0,
         };
         // The mark of a closed origin is already `LAST_NUMBER`, so only an overflow is excluded.
         number < u64::MAX / 2 && self.shard().is_none_or(|id| id.0 <= MAX_SHARDS)
@@ -102,7 +106,10 @@ impl JournalEntry {
                 operation.weight_bytes()
             }
             JournalEntry::Value(_, key, value) => key.len() + value.len(),
-            JournalEntry::Promise(..) | JournalEntry::Handed(..) | JournalEntry::Numbers { .. } => 32,
+            JournalEntry::Promise(..)
+            | JournalEntry::Handed(..)
+            | JournalEntry::Numbers { .. }
+            | JournalEntry::Cut(_) => 32,
         }
     }
 }
@@ -115,6 +122,7 @@ enum Live {
     Promise(GroupId),
     Handed(GroupId),
     Numbers,
+    Cut,
     Value(Box<(GroupId, Bytes)>),
 }
 
@@ -129,6 +137,7 @@ pub struct Journal {
     promises: SmallMap<GroupId, LogIndex>,
     handed: SmallMap<GroupId, LogIndex>,
     numbers: Option<LogIndex>,
+    cut: Option<(LogIndex, Option<Cut>)>,
     values: BTreeMap<(GroupId, Bytes), LogIndex>,
 }
 
@@ -215,6 +224,12 @@ impl Journal {
                 }
                 self.live.insert(self.newest, Live::Numbers);
             }
+            JournalEntry::Cut(cut) => {
+                if let Some((old, _)) = self.cut.replace((self.newest, cut.clone())) {
+                    self.live.remove(&old);
+                }
+                self.live.insert(self.newest, Live::Cut);
+            }
             JournalEntry::Value(group, key, _) => {
                 let place = (*group, Bytes::copy_from_slice(key));
                 if let Some(old) = self.values.insert(place.clone(), self.newest) {
@@ -270,7 +285,7 @@ impl Journal {
         self.promises.remove(&group);
         self.live.retain(|_, live| match live {
             Live::Resolved(of, _) | Live::Promise(of) => *of != group,
-            Live::Unresolved(..) | Live::Handed(_) | Live::Numbers | Live::Value(_) => true,
+            Live::Unresolved(..) | Live::Handed(_) | Live::Numbers | Live::Cut | Live::Value(_) => true,
         });
     }
 
@@ -306,6 +321,7 @@ impl Journal {
             Live::Promise(group) => Oldest::Promise(group),
             Live::Handed(group) => Oldest::Handed(group),
             Live::Numbers => Oldest::Numbers,
+            Live::Cut => Oldest::Cut,
             Live::Value(ref place) => Oldest::Value(place.0, place.1.clone()),
         })
     }
@@ -324,6 +340,8 @@ pub enum Oldest {
     Handed(GroupId),
     /// This origin's newest number.
     Numbers,
+    /// The node's cut.
+    Cut,
     /// The kept value of this key.
     Value(GroupId, Bytes),
 }
@@ -395,9 +413,20 @@ impl Tentative {
             }
             Oldest::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
             Oldest::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },
+            Oldest::Cut => JournalEntry::Cut(self.recorded_cut().cloned()),
             Oldest::Value(group, key) => self.shards.get(&group)?.kept.journal_entry(group, &key)?,
             Oldest::Shard(_) => return None,
         })
+    }
+
+    /// The newest cut in the journal.
+    pub(crate) fn recorded_cut(&self) -> Option<&Cut> {
+        self.journal.cut.as_ref()?.1.as_ref()
+    }
+
+    /// Appends the node's cut, and returns its index.
+    pub(crate) fn record_cut(&mut self, log: &mut SharedLog, cut: Option<Cut>) -> LogIndex {
+        self.journal.push(log, &JournalEntry::Cut(cut))
     }
 
     /// The shard whose snapshot would release the journal's oldest entry, if there is one.
@@ -430,14 +459,18 @@ impl Journal {
                 Live::Promise(group) => self.promises.get(group),
                 Live::Handed(group) => self.handed.get(group),
                 Live::Numbers => self.numbers.as_ref(),
+                Live::Cut => self.cut.as_ref().map(|(index, _)| index),
                 Live::Value(place) => self.values.get(place),
                 Live::Resolved(..) => continue,
             };
             assert!(place == Some(index), "an entry of the journal would never be released");
             indexed += 1;
         }
-        let others =
-            self.promises.len() + self.handed.len() + self.values.len() + usize::from(self.numbers.is_some());
+        let others = self.promises.len()
+            + self.handed.len()
+            + self.values.len()
+            + usize::from(self.numbers.is_some())
+            + usize::from(self.cut.is_some());
         assert_eq!(self.places.len() + others, indexed, "the journal has released an entry that it needs");
         assert_eq!(self.places.len(), held, "the journal keeps a write that the node does not hold");
     }

@@ -348,6 +348,11 @@ impl KeptValues {
         base.value.into_copy(operation)
     }
 
+    /// The kept value of a key.
+    pub(super) fn get(&self, key: &Bytes) -> Option<&KeptValue> {
+        self.by_key.get(key).map(|kept| &kept.value)
+    }
+
     /// Whether a copy has everything that a write's origin saw.
     pub(super) fn is_complete(copy: &ValueCopy<Item>, operation: &Operation) -> bool {
         copy.as_of >= operation.seen

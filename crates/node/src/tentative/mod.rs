@@ -11,6 +11,7 @@
 //! replica of a shard stores eventual writes as hints (`hints`).
 //!
 //! * `estimates` and `drafts` try a client's write on its key's view, which `overlays` caches.
+//! * `at_cut` and `stable_views` show a request only the node's cut; `coverage` reports for it.
 //! * `renewals`, `kept_values` and `copies` carry values and their writes through expiry in the
 //!   log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
@@ -30,9 +31,11 @@
 //! * This origin's numbers increase, are never reused and are sent in order.
 
 mod accept;
+mod at_cut;
 mod closed_origins;
 mod context;
 mod copies;
+mod coverage;
 mod drafts;
 mod estimates;
 mod gc_floor;
@@ -53,10 +56,12 @@ mod renewals;
 mod replicate;
 mod retransmit;
 mod shared_origin;
+mod stable_views;
 mod streams;
 mod unresolved;
 pub(crate) mod watermarks;
 mod weak_action;
+mod weak_reads;
 mod weak_requests;
 
 pub(crate) use accept::NOTHING_LOGGED;
@@ -157,6 +162,7 @@ pub struct Shard {
     /// leader.
     kept: kept_values::KeptValues,
     overlays: overlays::Overlays,
+    stable_views: stable_views::StableViews,
     copies: copies::Copies,
     /// The memory of all these, as last added to the node's.
     counted_bytes: u64,
@@ -256,6 +262,7 @@ impl Tentative {
                         .ok_or(format!("cannot decode entry {at} of the tentative journal"))?;
                     tentative.shards.get_or_insert_with(group, Default::default).kept.recover(key, value);
                 }
+                JournalEntry::Cut(_) => {}
                 JournalEntry::Hint(group, operation) => {
                     clock = clock.max(operation.time);
                     tentative.hints.recover(group, operation, at);

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A view of this many writes is cached.
-const CACHED_WRITES: usize = 8;
+pub(super) const CACHED_WRITES: usize = 8;
 /// A view of more writes follows the log.
 const FOLLOWING_WRITES: usize = 256;
 /// After a view of more writes is built, the next such view waits for `PAUSE_PER_WRITE` for each.
@@ -64,7 +64,7 @@ impl Source<'_> {
         }
     }
 
-    fn unsure(&self, viewer: Viewer) -> Option<Origin> {
+    pub(super) fn unsure(&self, viewer: Viewer) -> Option<Origin> {
         (viewer == Viewer::Writer).then_some(self.own)
     }
 
@@ -73,8 +73,27 @@ impl Source<'_> {
         let mut after = view.included().clone();
         after.join(self.machine.arbitration.marks());
         let newer = self.holdings.visible(key, &after, self.unsure(viewer));
-        newer.into_iter().all(|held| view.extend(self.machine, held, &|it| self.supply(it)))
+        newer.into_iter().all(|held| view.extend(self.machine.into(), held, &|it| self.supply(it)))
             && view.advance(self.now_ms)
+    }
+}
+
+/// Until when no very large view is built.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Pace(Mono);
+
+impl Pace {
+    /// Fails if it is too early to build a view of this key.
+    pub(super) fn check(self, source: Source<'_>, key: &Bytes) -> Result<(), MissingDependency> {
+        let must_wait = source.now < self.0 && source.holdings.has_more_of_key(key, PACED_WRITES);
+        if must_wait { Err(MissingDependency::Overlay) } else { Ok(()) }
+    }
+
+    /// Records that a view of this many writes was built.
+    pub(super) fn built(&mut self, now: Mono, writes: usize) {
+        if writes > PACED_WRITES {
+            self.0 = now + PAUSE_PER_WRITE * writes as u32;
+        }
     }
 }
 
@@ -86,7 +105,7 @@ pub(super) struct Overlays {
     bytes: u64,
     /// The number of views that follow the log.
     following: usize,
-    paused_until: Mono,
+    pace: Pace,
 }
 
 impl Overlays {
@@ -118,16 +137,14 @@ impl Overlays {
         viewer: Viewer,
         except: Option<&ClientRequestId>,
     ) -> Result<Box<KeyView>, MissingDependency> {
-        if source.now < self.paused_until && source.holdings.has_more_of_key(key, PACED_WRITES) {
-            return Err(MissingDependency::Overlay);
-        }
+        self.pace.check(source, key)?;
         let mut writes =
             source.holdings.visible(key, source.machine.arbitration.marks(), source.unsure(viewer));
         writes.retain(|held| except.is_none() || held.operation.client.as_ref() != except);
-        if writes.len() > PACED_WRITES {
-            self.paused_until = source.now + PAUSE_PER_WRITE * writes.len() as u32;
-        }
-        Ok(Box::new(KeyView::new(source.machine, key, source.now_ms, &writes, &|it| source.supply(it))))
+        self.pace.built(source.now, writes.len());
+        Ok(Box::new(KeyView::new(source.machine.into(), key, source.now_ms, &writes, &|it| {
+            source.supply(it)
+        })))
     }
 
     /// Caches a view from `take`, if that is worth its memory.
@@ -168,7 +185,7 @@ impl Overlays {
         for (key, change) in &followed.changes {
             for viewer in [Viewer::Reader, Viewer::Writer] {
                 if let Some(mut view) = self.remove(&(key.clone(), viewer))
-                    && view.follow(machine, change)
+                    && view.follow(machine.into(), change)
                     && view.len() > FOLLOWING_WRITES
                 {
                     self.put_back(key, viewer, view);
@@ -179,7 +196,7 @@ impl Overlays {
 
     pub(super) fn clear(&mut self) {
         if !self.views.is_empty() {
-            *self = Overlays { as_of: self.as_of, paused_until: self.paused_until, ..Overlays::default() };
+            *self = Overlays { as_of: self.as_of, pace: self.pace, ..Overlays::default() };
         }
     }
 

@@ -149,8 +149,7 @@ impl Tentative {
                 ctx.outbox.post_to_all(|| WorkerMessage::Watermark(watermark));
             }
             // Requests that wait for a dot of this origin can continue.
-            let waits = self.shards.iter().filter(|(_, shard)| !shard.waiting.is_empty());
-            ctx.dirty.extend(waits.map(|(id, _)| *id));
+            ctx.dirty.extend(self.shards_with_waiting_requests());
         }
     }
 

@@ -265,7 +265,13 @@ impl Unresolved {
             .collect()
     }
 
-    /// The same, including the writes that are not durable yet.
+    /// The part of that which holds for a state with these `marks`.
+    pub(super) fn complete(&self, marks: &Dots) -> Dots {
+        let whole = self.by_origin.iter().filter(|(origin, writes)| marks.of(**origin) >= writes.bridged);
+        whole.map(|(origin, writes)| Dot { origin: *origin, number: writes.covered }).collect()
+    }
+
+    /// The same as `all_covered`, including the writes that are not durable yet.
     pub fn all_reached(&self) -> Dots {
         self.origins().map(|origin| Dot { origin, number: self.reached(origin) }).collect()
     }
@@ -341,11 +347,22 @@ impl Unresolved {
     /// The durable writes of a key that these dots do not cover, in the order of their stamps.
     /// Those of the origin `unsure` count even if they are not durable yet.
     pub(crate) fn visible(&self, key: &Bytes, after: &Dots, unsure: Option<Origin>) -> Vec<Held<'_>> {
+        self.visible_up_to(key, after, unsure, |_| u64::MAX)
+    }
+
+    /// The same, up to a number for each origin.
+    pub(super) fn visible_up_to(
+        &self,
+        key: &Bytes,
+        after: &Dots,
+        unsure: Option<Origin>,
+        last_of: impl Fn(Origin) -> u64,
+    ) -> Vec<Held<'_>> {
         if self.count == 0 {
             return Vec::new();
         }
         self.in_order(self.origins().flat_map(|origin| {
-            let writes = self.of_origin(key, origin, after.of(origin), u64::MAX);
+            let writes = self.of_origin(key, origin, after.of(origin), last_of(origin));
             writes.take_while(move |held| held.is_durable || unsure == Some(origin))
         }))
     }
@@ -363,7 +380,11 @@ impl Unresolved {
     }
 
     /// The newest write of a key from each origin, unless these dots cover it.
-    fn newest_after<'a>(&'a self, key: &'a Bytes, after: &'a Dots) -> impl Iterator<Item = &'a Operation> {
+    pub(super) fn newest_after<'a>(
+        &'a self,
+        key: &'a Bytes,
+        after: &'a Dots,
+    ) -> impl Iterator<Item = &'a Operation> {
         let newest = |origin| self.of_origin(key, origin, after.of(origin), u64::MAX).next_back();
         self.origins().filter_map(newest).map(|held| &*held.operation)
     }

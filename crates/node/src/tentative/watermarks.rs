@@ -46,6 +46,11 @@ impl Watermarks {
         self.0.values().filter_map(|watermarks| watermarks.last()).copied()
     }
 
+    /// The newest watermark of each origin whose time is no later than this.
+    pub(crate) fn newest_by(&self, at: Timestamp) -> impl Iterator<Item = Watermark> + '_ {
+        self.0.values().filter_map(move |watermarks| watermarks.iter().rfind(|it| it.at <= at)).copied()
+    }
+
     /// The time that replaces a dot, if a watermark covers it.
     fn time_of(&self, dot: &Dot) -> Option<Timestamp> {
         let watermarks = self.0.get(&dot.origin)?;
@@ -60,8 +65,13 @@ impl Watermarks {
 
     /// Removes the dots that a watermark covers. Returns the time that replaces them.
     pub fn fold(&self, dots: &mut Dots) -> Timestamp {
+        self.fold_until(dots, None)
+    }
+
+    /// The same, but keeps the dots whose time would be later than the node's `cut`, if it has one.
+    pub(crate) fn fold_until(&self, dots: &mut Dots, cut: Option<Timestamp>) -> Timestamp {
         let mut latest = Timestamp::ZERO;
-        dots.retain(|dot| match self.time_of(dot) {
+        dots.retain(|dot| match self.time_of(dot).filter(|at| cut.is_none_or(|cut| *at <= cut)) {
             Some(at) => {
                 latest = latest.max(at);
                 false
@@ -71,10 +81,15 @@ impl Watermarks {
         latest
     }
 
-    /// The same for a session.
+    /// Like `fold`, for a session.
     pub fn fold_session(&self, session: &mut Session) {
+        self.fold_session_until(session, None);
+    }
+
+    /// Like `fold_until`, for a session.
+    pub(crate) fn fold_session_until(&self, session: &mut Session, cut: Option<Timestamp>) {
         if !session.dots.is_empty() {
-            let at = self.fold(&mut session.dots);
+            let at = self.fold_until(&mut session.dots, cut);
             session.see(at);
         }
     }

@@ -1,6 +1,5 @@
 //! Causal and eventual requests at this replica. Each waits until its session's dependencies are
-//! present. The replica then serves a read from the committed state plus the overlay, or accepts a
-//! write.
+//! present. The replica then serves a read (`weak_reads`), or accepts a write (`accept`).
 //!
 //! *Eventual* requests have no dependencies. *Causal* requests wait until the safe time has reached
 //! the session's time and the replica has all writes of this shard that the session's dots cover.
@@ -11,18 +10,21 @@
 //! wait if the overlay contains only assignments of whole keys, because such a result depends on
 //! nothing else.
 //!
+//! With stable reads, the causal requests of this node's clients see the shard through a lens
+//! (`at_cut`). Each may wait once, briefly, for the cut to advance.
+//!
 //! While requests wait, the replica keeps requesting a later safe time (an empty entry) from the
-//! leader, and missing writes from the other replicas.
+//! leader, and missing writes from the other replicas. If it cannot reach them, it returns the
+//! requests at once.
 //!
 //! Invariant: no reply comes from a state that lacks a dependency of its session.
 
-use super::overlays::Viewer;
 use super::weak_action::WeakAction;
-use super::{Shard, Tentative, TentativeContext};
+use super::{Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::stable::Lens;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::arbitration::overlay;
 use crate::state_machine::query;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
@@ -30,7 +32,7 @@ use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
 use proto::log_entry::ClientRequestId;
 use proto::ops::{KeyRead, Read};
-use proto::outcome::{Certificate, Outcome};
+use proto::outcome::Outcome;
 use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
@@ -39,6 +41,9 @@ use std::time::Duration;
 
 /// How long a causal read waits for a log entry that expires a key.
 const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long a request waits for the cut, and at most half of its time. After that its coordinator
+/// would ask another replica.
+const CUT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long an eventual write waits for the outcome of a batch.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 
@@ -66,6 +71,8 @@ pub struct WeakRequest {
 pub enum Weak {
     /// A read.
     Read(Read),
+    /// A sequential read of a session that uses the node's cut.
+    SequentialRead(Read),
     /// A write to accept.
     Write {
         /// The command or the transaction.
@@ -80,8 +87,10 @@ pub enum Weak {
 #[derive(Debug)]
 struct WaitingRequest {
     request: WeakRequest,
-    /// When it stops waiting for an expiry, once it has encountered one.
-    expiry_until: Option<Mono>,
+    /// When it stops waiting for an expiry or for the cut, once it has begun to.
+    patience: Option<Mono>,
+    /// What the cut must cover to end that wait.
+    awaited: Option<Session>,
     /// For an eventual write: the first batch whose lock it has met, and until when it waits for
     /// it.
     lock: Option<(BatchId, Mono)>,
@@ -98,7 +107,7 @@ pub struct Waiting {
 }
 
 /// The reason why a request waits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum MissingDependency {
     /// The safe time must reach this.
     Time(Timestamp),
@@ -106,10 +115,24 @@ pub(super) enum MissingDependency {
     Operations,
     /// An entry at this time would expire a key. The request waits only briefly.
     Expiry(Timestamp),
+    /// The node's cut hides something that the request should see, until it covers this. The
+    /// request waits only briefly.
+    Cut(Session),
+    /// Another worker has not yet released a write of this origin.
+    Release,
     /// This node has just started and does not have the cluster time yet.
     Clocks,
     /// The key has very many unresolved writes, and it is too early to replay them again.
     Overlay,
+}
+
+/// The circumstances of one attempt to serve a request.
+#[derive(Clone, Copy)]
+pub(super) struct Turn<'a> {
+    /// What the request may see, if it is served from the node's cut.
+    pub(super) lens: Option<&'a Lens>,
+    /// Whether it may still wait for something that it can do without.
+    pub(super) may_wait: bool,
 }
 
 impl WaitingRequest {
@@ -167,7 +190,12 @@ impl Tentative {
             None => RejectReason::NotLeader { leader: NodeId(0) },
             Some(shard) if shard.waiting.requests.len() >= MAX_WAITING_TENTATIVE => RejectReason::Busy,
             Some(shard) => {
-                shard.waiting.requests.push(WaitingRequest { request, expiry_until: None, lock: None });
+                shard.waiting.requests.push(WaitingRequest {
+                    request,
+                    patience: None,
+                    awaited: None,
+                    lock: None,
+                });
                 ctx.dirty.insert(id);
                 return;
             }
@@ -183,7 +211,7 @@ impl Tentative {
         };
         let requests = std::mem::take(&mut shard.waiting.requests);
         let (mut wanted, mut lacks, mut still) = (Timestamp::ZERO, false, Vec::new());
-        let mut holds_writes = false;
+        let (mut holds_writes, mut holds_causal_writes) = (false, false);
         for mut waiting in requests {
             if now >= waiting.request.deadline {
                 still.push(waiting);
@@ -195,13 +223,37 @@ impl Tentative {
             holds_writes |= ctx.memory.delays_weak_writes()
                 && matches!(&waiting.request.what, Weak::Write { action, .. } if action.growth_bytes().is_some());
             // Pipelined writes must keep their order.
-            if holds_writes && matches!(waiting.request.what, Weak::Write { .. }) {
+            let is_write = matches!(waiting.request.what, Weak::Write { .. });
+            if is_write && (holds_writes || holds_causal_writes && waiting.request.session.is_some()) {
                 still.push(waiting);
                 continue;
             }
-            let expiry_over = waiting.expiry_until.is_some_and(|until| now >= until);
-            match self.attempt(ctx, id, &mut waiting.request, expiry_over) {
+            let is_patient = waiting.patience.is_none_or(|until| now < until);
+            let can_advance = ctx.stable.cut().is_some() && !ctx.stable.is_isolated();
+            if waiting.awaited.as_ref().is_some_and(|it| is_patient && can_advance && !ctx.stable.covers(it))
+            {
+                holds_causal_writes |= is_write;
+                still.push(waiting);
+                continue;
+            }
+            // A sequential read cannot do without what it waits for, which may take a second cut.
+            let may_wait_again = matches!(waiting.request.what, Weak::SequentialRead(_));
+            let may_wait = is_patient && (waiting.awaited.is_none() || may_wait_again);
+            match self.attempt(ctx, id, &mut waiting.request, may_wait) {
                 Ok(()) => continue,
+                Err(missing) if is_out_of_reach(ctx, id, &waiting.request, &missing) => {
+                    reached(Mark::RequestCannotCatchUp);
+                    not_taken(ctx, id, &waiting.request, RejectReason::Behind);
+                    continue;
+                }
+                Err(MissingDependency::Cut(target)) => {
+                    reached(Mark::RequestAwaitsCut);
+                    let timeout = CUT_TIMEOUT.min((waiting.request.deadline - now) / 2);
+                    ctx.stable.hurry(&target, *waiting.patience.get_or_insert(now + timeout));
+                    waiting.awaited = Some(target);
+                    holds_causal_writes |= is_write;
+                }
+                Err(MissingDependency::Release) => {}
                 Err(MissingDependency::Time(at)) => {
                     reached(Mark::WeakAwaitsTime);
                     wanted = wanted.max(at);
@@ -211,12 +263,10 @@ impl Tentative {
                     lacks = true;
                 }
                 Err(MissingDependency::Clocks) => reached(Mark::WeakAwaitsClocks),
-                Err(MissingDependency::Overlay) => {
-                    holds_writes |= matches!(waiting.request.what, Weak::Write { .. })
-                }
+                Err(MissingDependency::Overlay) => holds_writes |= is_write,
                 Err(MissingDependency::Expiry(at)) => {
                     reached(Mark::WeakAwaitsExpiry);
-                    waiting.expiry_until.get_or_insert(now + EXPIRY_TIMEOUT);
+                    waiting.patience.get_or_insert(now + EXPIRY_TIMEOUT);
                     wanted = wanted.max(at);
                 }
             }
@@ -256,110 +306,95 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &mut WeakRequest,
-        expiry_over: bool,
+        may_wait: bool,
     ) -> Result<(), MissingDependency> {
         let Some(machine) = ctx.groups.shard(id) else {
             not_taken(ctx, id, request, RejectReason::NotLeader { leader: NodeId(0) });
             return Ok(());
         };
         let safe = match &request.what {
-            Weak::Read(read) => machine.safe_time_for_read(read),
+            Weak::Read(read) | Weak::SequentialRead(read) => machine.safe_time_for_read(read),
             Weak::Write { action: WeakAction::Command(write), .. } => machine.safe_time_for_write(write),
             Weak::Write { action, .. } => {
                 action.key().map_or(machine.safe_time(), |key| machine.safe_time_for_key(key))
             }
         };
-        if let Some(session) = &mut request.session {
-            self.watermarks.fold_session(session);
-            let waits = matches!(request.what, Weak::Read(_))
+        let lens = self.lens_for(ctx, (id, machine), request, may_wait);
+        if let Some(session) = &request.session {
+            let waits = !matches!(request.what, Weak::Write { .. })
                 || !ctx.config.planted.is(Planted::CausalWriteDoesNotWait);
-            if waits && safe < session.hlc {
-                return Err(MissingDependency::Time(session.hlc));
+            let time = lens.as_ref().map_or(session.hlc, Lens::time);
+            if waits && safe < time {
+                return Err(MissingDependency::Time(time));
             }
-            let may_have = !is_wait_query(&request.what) || lists_origins_of(machine, &session.dots);
-            if waits && !(may_have && self.has_all(id, &session.dots, machine, self.own())) {
+            if is_wait_query(&request.what) && !lists_origins_of(machine, &session.dots) {
                 return Err(MissingDependency::Operations);
+            }
+            if waits {
+                self.check_writes((id, machine), lens.as_ref(), self.own(), &session.dots)?;
             }
         }
         if safe < request.bound {
             return Err(MissingDependency::Time(request.bound));
         }
+        let turn =
+            Turn { lens: lens.as_ref(), may_wait: may_wait && !(lens.is_some() && ctx.stable.is_isolated()) };
         match &request.what {
-            Weak::Read(_) => self.weak_read(ctx, id, request, expiry_over),
+            Weak::Read(read) => self.weak_read(ctx, id, (request, read), turn),
+            Weak::SequentialRead(read) => self.sequential_read(ctx, id, (request, read), turn),
             Weak::Write { action, .. } if !ctx.time.is_known() && action.depends_on_clock() => {
                 Err(MissingDependency::Clocks)
             }
-            Weak::Write { .. } => self.take(ctx, id, request),
+            Weak::Write { .. } => self.take(ctx, id, request, turn),
         }
     }
 
-    fn weak_read(
-        &mut self,
-        ctx: &mut TentativeContext<'_>,
-        id: GroupId,
+    /// Replaces the dots of a request's session by times, as far as that does not put it ahead of
+    /// the node's cut. Returns its lens, if it is served from the cut.
+    fn lens_for(
+        &self,
+        ctx: &TentativeContext<'_>,
+        (id, machine): (GroupId, &ShardMachine),
         request: &mut WeakRequest,
-        expiry_over: bool,
-    ) -> Result<(), MissingDependency> {
-        let Weak::Read(read) = &request.what else { return Ok(()) };
-        let Some(machine) = ctx.groups.shard(id) else { return Ok(()) };
-        let safe = machine.safe_time_for_read(read);
-        if request.session.is_some() && machine.shows_later_version(read) {
-            return Err(MissingDependency::Time(machine.state.last()));
-        }
-        let Some(shard) = self.shards.get_mut(&id) else { return Ok(()) };
-        let (overlays, source) = shard.views(ctx, machine, self.origin);
-        let mut keys = query::keys_of(read).filter(|_| !source.holdings.is_empty()).unwrap_or_default();
-        keys.retain(|key| source.holdings.has_key_after(key, machine.arbitration.marks()));
-        keys.sort_unstable();
-        keys.dedup();
-        let mut views = Vec::with_capacity(keys.len());
-        let taken = keys
-            .iter()
-            .try_for_each(|key| overlays.take(source, key, Viewer::Reader).map(|view| views.push(view)));
-        let borrowed: Vec<_> = keys.iter().copied().zip(views.iter().map(|view| &**view)).collect();
-        let shown = taken.map(|()| overlay::read_views(machine, &borrowed, source.now_ms, read));
-        let is_ahead = views.iter().any(|view| view.is_ahead_of(machine));
-        let (is_plain, lacks_copy) =
-            (views.iter().all(|it| it.only_assigns()), views.iter().any(|it| it.lacks_copy()));
-        keys.iter().zip(views).for_each(|(key, view)| overlays.put_back(key, Viewer::Reader, view));
-        let (mut shown, now_ms) = (shown?, source.now_ms);
-        // The session can then join the time of the expiry, so that no other replica shows the key
-        // again.
-        let reaches_leader = || {
-            ctx.groups.view(id).is_some_and(|view| {
-                view.serves || view.leader.0 != 0 && !view.leads && ctx.outbox.may_hand_to(view.leader.node())
-            })
+        may_wait: bool,
+    ) -> Option<Lens> {
+        let uses_cut = match &request.what {
+            // It has waited in vain, so the newest state serves it better.
+            Weak::SequentialRead(_) if !may_wait && !ctx.stable.is_isolated() => false,
+            Weak::Read(Read::Key(KeyRead::Versions { .. })) => false,
+            what => request.coordinator.node() == ctx.outbox.me() && !is_wait_query(what),
         };
-        if request.session.is_some()
-            && !expiry_over
-            && safe.wall_ms() < now_ms
-            && (is_ahead || query::needs_empty_entry(&machine.state, now_ms, read))
-            && reaches_leader()
-        {
-            return Err(MissingDependency::Expiry(Timestamp::from_wall_ms(now_ms)));
-        }
-        if request.session.is_some() {
-            if lacks_copy {
-                return Err(MissingDependency::Operations);
-            }
-            let own = self.own();
-            let needed = Some(safe).filter(|_| !is_plain);
-            self.check_dependencies(id, machine, own, needed, &mut shown.seen, &mut shown.dots)?;
-        }
-        let certificate = Certificate { version: shown.version, as_of: safe, served_by: ctx.outbox.me() };
-        let message = Message::ReadReply {
-            incarnation: request.incarnation,
-            id: request.id,
-            outcome: Outcome::Done { reply: shown.reply, certificate },
-            seen: shown.seen,
-            dots: shown.dots,
-            state: shown.state,
-            age_ms: ctx.now.wall_ms.saturating_sub(safe.wall_ms()),
-            lookups: shown.lookups,
+        let session = request.session.as_mut()?;
+        let Some(cut) = ctx.stable.cut_for(session).filter(|_| uses_cut) else {
+            self.watermarks.fold_session(session);
+            return None;
         };
-        ctx.outbox.answer(request.coordinator, message);
-        Ok(())
+        // Only a watermark can vouch for such dots, and the session is ahead of the cut anyway.
+        let limit = Some(cut.time).filter(|_| !ctx.stable.has_unstable_dots(session));
+        self.watermarks.fold_session_until(session, limit);
+        session.see(request.bound);
+        ctx.stable.lens(session, machine.base().max(self.promised(id)))
     }
+}
+
+/// Whether a request lacks something that only nodes have which this one cannot reach.
+fn is_out_of_reach(
+    ctx: &TentativeContext<'_>,
+    id: GroupId,
+    request: &WeakRequest,
+    missing: &MissingDependency,
+) -> bool {
+    let is_alone = || {
+        ctx.routing.replicas(id).iter().all(|node| *node == ctx.outbox.me() || ctx.outbox.is_absent(*node))
+    };
+    ctx.outbox.is_cut_off_from(ctx.routing, id)
+        && ctx.groups.view(id).is_some_and(|view| view.applied >= view.committed)
+        && !is_wait_query(&request.what)
+        && match missing {
+            MissingDependency::Time(_) => true,
+            MissingDependency::Operations => matches!(request.what, Weak::SequentialRead(_)) || is_alone(),
+            _ => false,
+        }
 }
 
 /// Returns a request, unprocessed, to its coordinator, which tries another replica.
@@ -370,7 +405,7 @@ pub(super) fn not_taken(
     why: RejectReason,
 ) {
     let what = match request.what {
-        Weak::Read(_) => RejectedRequest::Read(request.id),
+        Weak::Read(_) | Weak::SequentialRead(_) => RejectedRequest::Read(request.id),
         Weak::Write { .. } => RejectedRequest::Tentative(request.id),
     };
     let incarnation = request.incarnation;
@@ -393,12 +428,28 @@ fn lists_origins_of(machine: &ShardMachine, dots: &Dots) -> bool {
 }
 
 impl Tentative {
-    /// Whether no write of this shard that these dots cover is missing here. `own` is this node's
+    /// Checks that no write of a shard that these dots cover is missing here. `own` is this node's
     /// origin with the newest of its numbers that counts.
-    pub(super) fn has_all(&self, id: GroupId, dots: &Dots, machine: &ShardMachine, own: Dot) -> bool {
+    fn check_writes(
+        &self,
+        (id, machine): (GroupId, &ShardMachine),
+        lens: Option<&Lens>,
+        own: Dot,
+        dots: &Dots,
+    ) -> Result<(), MissingDependency> {
+        if dots.is_empty() {
+            return Ok(());
+        }
         let (marks, origins) = (machine.arbitration.marks(), &machine.origins);
-        let has = |shard: &Shard| shard.holdings.has_all(dots, marks, origins, own);
-        dots.is_empty() || self.shards.get(&id).is_some_and(has)
+        let unstable = lens.map(|lens| lens.unstable(dots));
+        let dots = unstable.as_ref().unwrap_or(dots);
+        let has_all =
+            |own| self.shards.get(&id).is_some_and(|it| it.holdings.has_all(dots, marks, origins, own));
+        match has_all(own) {
+            true => Ok(()),
+            false if has_all(Dot { number: u64::MAX, ..own }) => Err(MissingDependency::Release),
+            false => Err(MissingDependency::Operations),
+        }
     }
 
     /// Whether a key of this read has an unresolved write. A read of the key space shows committed
@@ -415,18 +466,18 @@ impl Tentative {
     /// keys; `None` if the result depends on nothing else.
     pub(super) fn check_dependencies(
         &self,
-        id: GroupId,
-        machine: &ShardMachine,
+        shard: (GroupId, &ShardMachine),
+        lens: Option<&Lens>,
         own: Dot,
         safe: Option<Timestamp>,
-        seen: &mut Timestamp,
-        dots: &mut Dots,
+        (seen, dots): (&mut Timestamp, &mut Dots),
     ) -> Result<(), MissingDependency> {
-        *seen = self.watermarks.fold(dots).max(*seen);
+        let folded = self.watermarks.fold_until(dots, lens.map(Lens::time));
+        *seen = lens.map_or(*seen, |lens| lens.cap(*seen)).max(folded);
         let Some(safe) = safe else { return Ok(()) };
         if *seen > safe {
             return Err(MissingDependency::Time(*seen));
         }
-        if self.has_all(id, dots, machine, own) { Ok(()) } else { Err(MissingDependency::Operations) }
+        self.check_writes(shard, lens, own, dots)
     }
 }

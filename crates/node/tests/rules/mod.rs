@@ -1,4 +1,4 @@
-//! One story for each rule of cross-shard requests, blocking commands and weak writes. Each must
+//! One story for each rule of cross-shard requests, blocking commands, weak writes and stable reads. Each must
 //! pass, and with the feature `planted` it must fail with the bug that breaks the rule.
 //!
 //! Three nodes lead the shards of `b`, `c` and `a`. The shard of `b` is the home shard.
@@ -8,6 +8,7 @@ mod blocked_clients;
 mod large_values;
 mod locks;
 mod offline;
+mod stable;
 mod stored_transactions;
 
 use crate::cluster::Cluster;

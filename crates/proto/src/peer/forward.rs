@@ -50,6 +50,14 @@ pub enum ReadRequirement {
         /// Another part may show expiries up to this time, so this one must too.
         at: Timestamp,
     },
+    /// Sequential, from the cut of the coordinator's node if the replica is there
+    /// (`Versions::STABLE_READS`).
+    AtCut {
+        /// The session.
+        session: Session,
+        /// As above.
+        max_staleness_ms: Option<u64>,
+    },
 }
 
 impl ReadRequirement {
@@ -102,4 +110,7 @@ pub enum RejectReason {
     /// The node cannot accept it now, for example because too much is in flight. The coordinator
     /// retries shortly.
     Busy,
+    /// The replica lacks what the session or the staleness bound needs, and cannot reach the nodes
+    /// that have it (`Versions::STABLE_READS`).
+    Behind,
 }

@@ -528,4 +528,9 @@ pub enum Message {
         /// The commands.
         steps: Vec<Step>,
     },
+    /// The sender's clients make causal requests (`Versions::STABLE_READS`).
+    CausalUse {
+        /// The time since the last one.
+        age_ms: u64,
+    },
 }

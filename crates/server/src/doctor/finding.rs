@@ -14,6 +14,9 @@ pub struct Report {
     pub node: u64,
     /// The problems, the most severe first. Empty if the cluster is healthy.
     pub findings: Vec<Finding>,
+    /// Limits of a cluster that may be healthy. They do not change the exit code of `quartet doctor`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Finding>,
 }
 
 /// One problem.
@@ -50,7 +53,7 @@ pub enum Severity {
     Critical,
     /// Fault tolerance is reduced or unknown, or a resource is running out.
     Warning,
-    /// Expected during maintenance.
+    /// Expected during maintenance, or a consequence of the configuration.
     Info,
 }
 
@@ -120,6 +123,7 @@ kinds! {
     AuditLogFailing "audit_log_failing" Warning,
     MovesPaused "moves_paused" Warning,
     MixedVersions "mixed_versions" Info,
+    CausalUnprotected "causal_unprotected" Info,
 }
 
 impl Kind {

@@ -5,7 +5,7 @@
 //! does not reach all others, so both give the same findings.
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
-//! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `security`: the checks.
+//! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `security`: the checks.
 //! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
@@ -17,6 +17,7 @@ mod groups;
 mod nodes;
 mod request_ids;
 mod security;
+mod stable_reads;
 mod status;
 mod survey;
 mod weak_writes;
@@ -38,7 +39,7 @@ impl Survey {
         request_ids::check(self, &mut findings);
         weak_writes::check(self, &mut findings);
         findings.sort_by_key(|finding| finding.severity);
-        Report { node: self.first().node, findings }
+        Report { node: self.first().node, findings, notes: stable_reads::check(self) }
     }
 }
 
@@ -49,7 +50,7 @@ impl Report {
     }
 
     fn has(&self, kind: Kind) -> bool {
-        self.findings.iter().any(|finding| finding.kind == kind.name())
+        self.findings.iter().chain(&self.notes).any(|finding| finding.kind == kind.name())
     }
 }
 

@@ -41,6 +41,8 @@ pub(super) struct Status {
     pub bookkeeping: Bookkeeping,
     #[serde(default)]
     pub conflict_file: ConflictFile,
+    #[serde(default)]
+    pub stable_reads: StableReads,
     pub memory_limit_bytes: Option<u64>,
     #[serde(default)]
     pub can_evict: bool,
@@ -63,6 +65,12 @@ pub(super) struct FalseMatchRates {
     pub origins: f64,
     pub hints: f64,
     pub clients: f64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct StableReads {
+    pub status: String,
+    pub is_used: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

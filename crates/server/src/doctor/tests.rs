@@ -454,6 +454,22 @@ fn false_matches_and_missing_conflict_records_are_reported() {
 }
 
 #[test]
+fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
+    let notes = |status: &str, is_used: bool| {
+        let stable_reads = json!({ "status": status, "is_used": is_used });
+        let cluster = Cluster::of(3).at(2, |status| status["stable_reads"] = stable_reads);
+        cluster.finds(&[]);
+        cluster.survey().report().notes.iter().map(Finding::to_string).collect::<String>()
+    };
+    assert_eq!([notes("on", true), notes("lacks-shards", false)], ["", ""]);
+    assert_contains(
+        &notes("lacks-shards", true),
+        "at node 2 can fail with BEHIND in a partition, because some shards",
+    );
+    assert_contains(&notes("off", true), "--stable-reads auto");
+}
+
+#[test]
 fn the_documentation_lists_every_kind_with_its_severity() {
     let page = include_str!("../../../../docs/operations/doctor.md");
     for kind in Kind::ALL {

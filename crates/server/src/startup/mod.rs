@@ -31,6 +31,7 @@ use metadata::{Address, Member};
 use node::core::Core;
 use node::core::inspect::info_stats::InfoStats;
 use proto::ids::{Incarnation, NodeId};
+use proto::level::Level;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use storage::identity::{self, Identity};
@@ -232,6 +233,8 @@ fn start_cores(
         .filter_map(|(node, member)| Some((NodeId(node), *runtime.bootstrap_versions.get(&member.id)?)))
         .collect();
     settings.memory_limit_bytes = config.memory_limit_bytes;
+    let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);
+    settings.expects_causal = config.expects_causal || defaults.any(|ladder| ladder.has(Level::Causal));
     settings.cores = config.wanted_cores(settings.bootstrap_set.shards);
     Core::start_all(&settings, disk, runtime.clock.now()).map_err(|error| ServerError::new(error.to_string()))
 }

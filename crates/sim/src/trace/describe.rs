@@ -118,6 +118,7 @@ fn message(message: &Message) -> String {
         | Message::Ping { .. }
         | Message::Pong { .. }
         | Message::QuotaReport { .. }
+        | Message::CausalUse { .. }
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeMetadata { .. }

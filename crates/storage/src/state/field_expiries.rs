@@ -46,6 +46,11 @@ impl ShardState {
         self.remove_fields(&self.field_expiries.due_by(self.last, limit), self.last, limit)
     }
 
+    /// The keys that [`ShardState::sweep_fields`] would examine.
+    pub fn keys_with_due_fields(&self, limit: usize) -> Vec<Blob> {
+        self.field_expiries.due_by(self.last, limit)
+    }
+
     /// Removes the expired fields of one key.
     pub fn sweep_fields_of(&mut self, key: &[u8]) {
         if self.get(key).and_then(Item::field_expiry_ms).is_some_and(|at_ms| at_ms <= self.last.wall_ms()) {

@@ -447,8 +447,7 @@ impl ShardState {
     /// delete.
     pub fn note_absence(&mut self, key: &[u8], at: Timestamp) {
         if self.get(key).is_none() {
-            let index = self.index(slot_of(key));
-            Arc::make_mut(&mut self.slots[index]).note_deletion(at);
+            self.note_deletion(key, at);
         }
     }
 
@@ -474,8 +473,7 @@ impl ShardState {
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
         (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
         for &key in keys {
-            let index = excerpt.index(slot_of(key));
-            Arc::make_mut(&mut excerpt.slots[index]).note_deletion(self.newest_deletion(slot_of(key)));
+            excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));
             if let Some(item) = self.get(key) {
                 excerpt.put_with_past(key, item.clone());
             }
@@ -501,6 +499,17 @@ impl ShardState {
     /// still include the keys that have expired since the last entry.
     pub fn listing_at(&self, at: Timestamp) -> ShardState {
         ShardState { last: at.max(self.last), ..self.overlay() }
+    }
+
+    /// Makes a key absent without a trace, in a copy that is turned back to an earlier time.
+    pub fn discard(&mut self, key: &[u8]) {
+        self.take_out(key, Timestamp::ZERO);
+    }
+
+    /// Records a deletion at this time in a key's slot.
+    pub fn note_deletion(&mut self, key: &[u8], at: Timestamp) {
+        let index = self.index(slot_of(key));
+        Arc::make_mut(&mut self.slots[index]).note_deletion(at);
     }
 
     /// Like [`ShardState::overlay`], without the items and fields that expire by this time.

@@ -53,7 +53,7 @@ impl Value {
     }
 
     /// The number of elements of a collection. A string has none.
-    pub(super) fn elements(&self) -> usize {
+    pub fn elements(&self) -> usize {
         match self {
             Value::String(_) => 0,
             Value::Set(set) => set.len(),

@@ -47,6 +47,7 @@ use crate::sequencer::lending::Lender;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
 use crate::small_map::SmallMap;
+use crate::stable::{Cut, StableReads};
 use crate::state_machine::StateMachine;
 use crate::subscriber_counts::{CountExchange, SubscriberCounts};
 use crate::subscriptions::Subscriptions;
@@ -148,6 +149,8 @@ struct RecoveredCore {
     marks: BTreeMap<GroupId, LogIndex>,
     replicas: Replicas,
     tentative: Tentative,
+    /// The cut from which the node last served causal requests.
+    cut: Option<Cut>,
     clock: Clock,
 }
 
@@ -180,8 +183,8 @@ impl Core {
     }
 
     fn assemble(config: Config, found: RecoveredCore, now: Now) -> Core {
-        let RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, clock } = found;
-        let Replicas { groups, rebuilding, force_recovered, partials } = replicas;
+        let RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, cut, clock } = found;
+        let Replicas { mut groups, rebuilding, force_recovered, partials } = replicas;
         let (me, incarnation) = (config.identity.node, config.identity.incarnation);
         let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
         let mut outbox = Outbox::of_core(me, layout);
@@ -192,8 +195,11 @@ impl Core {
         coordinator.fast_paths = config.fast_paths;
         coordinator.shards = layout.shards;
         let snapshots = Snapshots::new(marks.into_iter().collect(), &groups, now.mono);
+        let worker = (layout, tentative.own().origin);
+        let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);
         let mut core = Core {
             tentative,
+            stable,
             me,
             now,
             time: ClusterTime::new(me, incarnation, now),
@@ -267,6 +273,8 @@ impl Core {
             config,
         };
         core.configure_eviction();
+        core.stable.configure(&core.metadata, core.config.expects_causal);
+        core.coordinator.follow_cut(core.stable.cut().map(|cut| cut.time), core.stable.is_isolated());
         core.coordinator.await_protocol(core.awaits_protocol(), now.mono, &core.routing);
         core
     }
@@ -366,14 +374,17 @@ impl RecoveredCore {
             tentatives.push(tentative);
         }
         Tentative::join(&mut tentatives, layout);
+        // A forced recovery can lose entries that the cut has passed.
+        let is_intact = cores.iter().all(|core| core.force_recovered.is_empty());
+        let cut = tentatives[0].recorded_cut().filter(|_| is_intact).cloned();
         let others = layout.siblings().map(|me| Layout { me, ..layout });
         let mut logs: Vec<_> = others.map(|layout| (layout, SharedLog::remote(&log, layout))).collect();
         logs.insert(0, (layout, SharedLog::owned(log, journals)));
         let metadata = copy.unwrap_or((LogIndex(0), genesis));
         let found =
             logs.into_iter().zip(cores).zip(tentatives).map(|(((layout, log), replicas), tentative)| {
-                let (metadata, marks) = (metadata.clone(), marks.clone());
-                RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, clock }
+                let (metadata, marks, cut) = (metadata.clone(), marks.clone(), cut.clone());
+                RecoveredCore { data_dir, layout, log, metadata, marks, replicas, tentative, cut, clock }
             });
         Ok(found.collect())
     }

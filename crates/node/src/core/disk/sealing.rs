@@ -149,6 +149,9 @@ impl Core {
         }
         finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
         self.with_tentative(|tentative, ctx| tentative.journal_synced(ctx, journal));
+        if self.stable.is_on() {
+            self.with_stable(|stable, ctx| stable.journal_synced(ctx, journal));
+        }
         self.housekeeping(retire);
     }
 }

@@ -14,6 +14,7 @@ use crate::group::snapshot_pace::{LogPressure, is_bloated};
 use crate::group::snapshot_transfer::{Offer, Piece, WantedSnapshot};
 use crate::group::snapshots::UrgentSnapshots;
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use crate::tentative::JOURNAL;
 use bytes::Bytes;
 use proto::ids::{GroupId, NodeId, ReplicaId};
@@ -75,17 +76,28 @@ impl Core {
 
     /// Handles a completed write of a piece of a local snapshot.
     pub(in crate::core) fn own_piece_written(&mut self) {
-        // A snapshot that arrives for the same group waits for this one.
-        let is_awaited = self.snapshots.group_being_written().is_some_and(|id| self.transfers.receives(id));
-        if is_awaited || self.log_pressure() == LogPressure::High || !self.snapshots.pause() {
+        if self.is_snapshot_urgent() || !self.snapshots.pause() {
             self.own_snapshot_piece();
         }
+    }
+
+    /// Whether the snapshot in progress may not pause. One that arrives for the same group waits
+    /// for it.
+    fn is_snapshot_urgent(&self) -> bool {
+        self.snapshots.group_being_written().is_some_and(|id| self.transfers.receives(id))
+            || self.log_pressure() == LogPressure::High
     }
 
     /// Writes the next piece of the snapshot.
     fn own_snapshot_piece(&mut self) {
         if let Some(ops) = self.snapshots.next_piece() {
             self.job(Lane::Bulk, ops, Purpose::OwnSnapshot);
+        } else if let Some(cut) =
+            self.stable.cut().filter(|_| !self.config.planted.is(Planted::SnapshotBeforeCut))
+            && !self.is_snapshot_urgent()
+            && self.snapshots.await_cut(cut.time)
+        {
+            reached(Mark::SnapshotAwaitsCut);
         } else if let Some((group, index)) = self.snapshots.finished(&mut self.log) {
             self.events.push(Event::SnapshotWritten { group, index });
         }

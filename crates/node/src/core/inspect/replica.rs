@@ -40,10 +40,10 @@ impl ReplicaKey<'_> {
 
     /// Reads the value with the unresolved writes applied.
     pub fn visible(&self, read: &Read) -> Reply {
-        let view = KeyView::new(self.machine, self.key, self.now_ms, &self.unresolved, &|operation| {
+        let view = KeyView::new(self.machine.into(), self.key, self.now_ms, &self.unresolved, &|operation| {
             self.shard.map_or(Supply::Nothing, |shard| shard.own_copy(self.machine, operation))
         });
-        overlay::read_views(self.machine, &[(self.key, &view)], self.now_ms, read).reply
+        overlay::read_views(self.machine.into(), &[(self.key, &view)], self.now_ms, read).reply
     }
 
     /// The key's unresolved writes, the oldest first: the ID, the time, and the command.

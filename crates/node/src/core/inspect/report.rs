@@ -15,6 +15,7 @@ use crate::resources::status::{
     BookkeepingStatus, GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus,
     RequestIdStatus, ShardStatus, Status,
 };
+use crate::stable::{Cut, StableReport};
 use crate::state_machine::ShardMachine;
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;
@@ -177,6 +178,16 @@ impl Core {
         self.memory.held_bytes()
     }
 
+    /// The node's stable reads. Only the first worker knows all of this.
+    pub fn stable_reads(&self) -> StableReport {
+        self.stable.status(self.now)
+    }
+
+    /// The cut from which this worker serves causal requests, if it does.
+    pub fn cut(&self) -> Option<&Cut> {
+        self.stable.cut()
+    }
+
     /// The bookkeeping of all local replicas.
     pub(super) fn bookkeeping(&self) -> BookkeepingStatus {
         self.groups
@@ -255,6 +266,7 @@ impl Core {
             unresolved_bytes: self.unresolved_bytes(),
             bookkeeping_budget_bytes: budget_bytes(&self.config, self.memory.limit_bytes()),
             bookkeeping: self.bookkeeping(),
+            stable_reads: self.stable_reads(),
             memory_limit_bytes: self.memory.limit_bytes(),
             can_evict: self.memory.can_evict(),
             keys: self.keys(),

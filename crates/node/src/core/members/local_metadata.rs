@@ -92,6 +92,7 @@ impl Core {
             self.key_events = key_events(&state);
             self.metadata = state;
             self.configure_eviction();
+            self.stable.configure(&self.metadata, self.config.expects_causal);
             self.coordinator.await_protocol(self.awaits_protocol(), self.now.mono, &self.routing);
             if self.layout.is_first() {
                 self.housekeeping(metadata_copy::store_ops(index, &self.metadata.encode()));

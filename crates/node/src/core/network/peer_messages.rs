@@ -27,6 +27,7 @@ use proto::frame::{Addresses, Frame};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::limits::MAX_DEADLINE_MS;
+use proto::ops::Read;
 use proto::outcome::Outcome;
 use proto::peer::{
     Announce, ConsensusKind, ConsensusMessage, Message, ReadRequirement, RejectReason, RejectedRequest,
@@ -137,7 +138,7 @@ impl Core {
             }
             Message::NotTaken { group, incarnation, what, why } => {
                 let rejection = Rejection { from, why, now, outbox: &self.outbox };
-                self.coordinator.not_taken(group, incarnation, what, &rejection);
+                self.coordinator.not_taken(group, incarnation, what, &rejection, &self.routing);
             }
             Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read } => {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
@@ -164,6 +165,9 @@ impl Core {
             }
             Message::HintPromise { group, promise } => {
                 self.with_tentative(|tentative, ctx| tentative.hint_promised(ctx, from, group, promise));
+            }
+            Message::CausalUse { age_ms } => {
+                self.stable.note_use_elsewhere(now, Duration::from_millis(age_ms))
             }
             Message::QuotaReport { budget_bytes, shards } => {
                 self.quotas.reported(now, from, budget_bytes, &shards, &self.routing);
@@ -420,9 +424,14 @@ impl Core {
                 self.forwarded_read(id, PendingRead { after_write, dots, min_expiry_time_ms, ..read });
             }
             ReadRequirement::Session { session, max_staleness_ms } => {
-                self.weak_read(id, read, Some(session), max_staleness_ms);
+                self.weak_read(id, (read, Weak::Read), Some(session), max_staleness_ms);
             }
-            ReadRequirement::Nothing { max_staleness_ms } => self.weak_read(id, read, None, max_staleness_ms),
+            ReadRequirement::AtCut { session, max_staleness_ms } => {
+                self.weak_read(id, (read, Weak::SequentialRead), Some(session), max_staleness_ms);
+            }
+            ReadRequirement::Nothing { max_staleness_ms } => {
+                self.weak_read(id, (read, Weak::Read), None, max_staleness_ms)
+            }
             ReadRequirement::UpTo { at, dots, max_staleness_ms } => {
                 self.safe_read(id, PendingRead { dots, ..read }, at, max_staleness_ms);
             }
@@ -463,11 +472,11 @@ impl Core {
         max_staleness_ms.map(|ms| Timestamp::from_wall_ms(self.now.wall_ms.saturating_sub(ms)))
     }
 
-    /// A causal or eventual read.
+    /// A read that is served beside the tentative writes. `kind` wraps it.
     fn weak_read(
         &mut self,
         id: GroupId,
-        read: PendingRead,
+        (read, kind): (PendingRead, fn(Read) -> Weak),
         session: Option<Session>,
         max_staleness_ms: Option<u64>,
     ) {
@@ -478,7 +487,7 @@ impl Core {
             deadline: read.deadline,
             session,
             bound: self.oldest(max_staleness_ms).unwrap_or_default(),
-            what: Weak::Read(read.read),
+            what: kind(read.read),
         };
         self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, id, request));
     }

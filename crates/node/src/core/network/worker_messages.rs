@@ -51,6 +51,9 @@ impl Core {
                     self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
                 }
                 WorkerMessage::SteppedDown(group, dot) => self.coordinator.note_stepped_down(group, dot),
+                WorkerMessage::Stable(message) => {
+                    self.with_stable(|stable, ctx| stable.receive(ctx, from, message))
+                }
                 WorkerMessage::Eviction(state) => self.memory.set_eviction_elsewhere(from, state),
                 WorkerMessage::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
                 WorkerMessage::KeepPointInTime(at) => self.keep_point_in_time(at),

@@ -13,8 +13,8 @@ use super::later_history::LaterHistory;
 use super::marks::KeyHistory;
 use super::overlay::Held;
 use super::rules::{Context, rule};
-use crate::state_machine::ShardMachine;
 use crate::state_machine::origin_filters::OriginFilters;
+use crate::state_machine::{Committed, ShardMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
@@ -49,6 +49,20 @@ impl KeptValue {
     pub(crate) fn before_entry(shard: &ShardMachine, key: &[u8], at: Timestamp) -> Option<KeptValue> {
         let item = shard.state.get(key)?.clone();
         Some(KeptValue::of_item(&shard.arbitration, key, item, Timestamp(at.0 - 1)))
+    }
+
+    /// A key's value in an earlier state, which has the tentative writes that `includes` covers.
+    pub(crate) fn earlier(committed: Committed<'_>, key: &[u8], includes: Dots) -> KeptValue {
+        let as_of = committed.time.max(super::strong_time(committed, key));
+        match committed.state.stored(key) {
+            Some(item) => {
+                KeptValue { includes, ..KeptValue::of_item(committed.arbitration, key, item.clone(), as_of) }
+            }
+            None => {
+                let (history, zero) = (KeyHistory::default(), Timestamp::ZERO);
+                KeptValue { item: None, history, gc_floor: zero, horizon: zero, as_of, includes }
+            }
+        }
     }
 
     /// A value that was just removed from a state that has no write after `as_of`.

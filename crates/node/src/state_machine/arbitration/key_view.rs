@@ -12,17 +12,18 @@
 
 use super::expiry_rules::Supply;
 use super::overlay::Held;
-use super::resolving::{Attempt, attempt_of};
+use super::resolving::{Attempt, attempt_at};
 use super::rules::{Context, rule};
 use super::{Arbitration, Verdict};
 use crate::planted::Planted;
 use crate::state_machine::followed::KeyChange;
-use crate::state_machine::{ShardMachine, apply};
+use crate::state_machine::{Committed, apply};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::ClientRequestId;
 use proto::ops::{KeyWrite, SetExpiry, StringWrite, WeakSemantics, Write};
+use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation, Stamp};
 use std::collections::BTreeSet;
 use storage::state::{Item, ShardState};
@@ -59,6 +60,8 @@ pub(crate) struct KeyView {
     /// The time of the sessions whose writes are visible. `None` if no write is.
     shown: Option<Timestamp>,
     lacks_copy: bool,
+    /// The sessions in which its writes were made, joined.
+    needs: Session,
     /// How many committed changes it has followed.
     followed: usize,
 }
@@ -70,7 +73,7 @@ fn hash_of(id: &ClientRequestId) -> u64 {
 impl KeyView {
     /// The view at this time of these writes, which are in the order of their stamps.
     pub(crate) fn new(
-        shard: &ShardMachine,
+        shard: Committed<'_>,
         key: &Bytes,
         now_ms: u64,
         writes: &[Held<'_>],
@@ -94,6 +97,7 @@ impl KeyView {
             ended_ms: None,
             shown: None,
             lacks_copy: false,
+            needs: Session::default(),
             followed: 0,
         };
         // An expired key whose item is still there gets the history that it would have after the
@@ -122,7 +126,7 @@ impl KeyView {
 
     /// Adds a write that arrived later. It fails if the order of the stamps would give another
     /// result.
-    pub(crate) fn extend(&mut self, shard: &ShardMachine, held: Held<'_>, supply: Supplier<'_>) -> bool {
+    pub(crate) fn extend(&mut self, shard: Committed<'_>, held: Held<'_>, supply: Supplier<'_>) -> bool {
         let fits = self.fits(held.operation) && self.advance(held.operation.time.wall_ms());
         if fits {
             self.add(shard, held, supply);
@@ -134,14 +138,16 @@ impl KeyView {
         Some(operation.stamp()) > if operation.replaces_value() { self.newest } else { self.replaced }
     }
 
-    fn add(&mut self, shard: &ShardMachine, held: Held<'_>, supply: Supplier<'_>) {
+    fn add(&mut self, shard: Committed<'_>, held: Held<'_>, supply: Supplier<'_>) {
         let operation = held.operation;
         let holds_all =
             |dot: Dot| dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin);
         let is_latest = self.included.iter().all(holds_all);
         self.included.add(operation.dot);
         self.len += 1;
-        let takes_effect = match attempt_of(shard, operation) {
+        self.needs.see(operation.dep_hlc);
+        self.needs.dots.join(&operation.dots);
+        let takes_effect = match attempt_at(shard, operation) {
             Attempt::First => operation.client.as_ref().is_none_or(|id| self.ids.insert(hash_of(id))),
             Attempt::Untracked => true,
             Attempt::Duplicate | Attempt::ProbablyDuplicate => false,
@@ -173,7 +179,7 @@ impl KeyView {
 
     fn resolve(
         &mut self,
-        shard: &ShardMachine,
+        shard: Committed<'_>,
         Held { operation, lifetime }: Held<'_>,
         supply: Supplier<'_>,
     ) -> Verdict {
@@ -187,7 +193,7 @@ impl KeyView {
             }
             answer => answer,
         };
-        let scene = (&mut self.state, &mut self.history, &shard.filters);
+        let scene = (&mut self.state, &mut self.history, &shard.shard.filters);
         let resolution = rule(scene, place, operation, lifetime, copy);
         if resolution.replaces {
             (self.replaced, self.shown, self.lacks_copy) = (self.newest, None, false);
@@ -202,7 +208,7 @@ impl KeyView {
     ///
     /// The log may order concurrent effects differently. So that this cannot last, the call fails
     /// once the view has followed more changes than building it again would replay.
-    pub(crate) fn follow(&mut self, shard: &ShardMachine, change: &KeyChange) -> bool {
+    pub(crate) fn follow(&mut self, shard: Committed<'_>, change: &KeyChange) -> bool {
         self.followed += 1;
         let is_followed = match change {
             KeyChange::Resolved(operation, _)
@@ -250,6 +256,11 @@ impl KeyView {
         &self.included
     }
 
+    /// The sessions in which its writes were made, joined.
+    pub(crate) fn needs(&self) -> &Session {
+        &self.needs
+    }
+
     /// The number of unresolved writes that it has.
     pub(crate) fn len(&self) -> usize {
         self.len
@@ -275,15 +286,15 @@ impl KeyView {
         self.lacks_copy
     }
 
-    /// Whether the lifetime of a write has ended after the log's last entry.
-    pub(crate) fn is_ahead_of(&self, shard: &ShardMachine) -> bool {
-        self.ended_ms.is_some_and(|at_ms| at_ms > shard.state.last().wall_ms())
+    /// Whether the lifetime of a write has ended after the time of the committed state.
+    pub(crate) fn is_ahead_of(&self, shard: Committed<'_>) -> bool {
+        self.ended_ms.is_some_and(|at_ms| at_ms > shard.time.wall_ms())
     }
 
     /// Joins everything on which the key's readers depend, apart from its committed version: the
     /// dots of the writes that made the visible value, the times of their sessions, and an expiry
     /// that the log has reached.
-    pub(crate) fn join_dependencies(&self, shard: &ShardMachine, dots: &mut Dots, seen: &mut Timestamp) {
+    pub(crate) fn join_dependencies(&self, shard: Committed<'_>, dots: &mut Dots, seen: &mut Timestamp) {
         self.history.join_dependencies(&self.key, dots, seen);
         if self.followed > 0 {
             shard.arbitration.join_dependencies(&self.key, dots, seen);

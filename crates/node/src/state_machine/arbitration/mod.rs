@@ -49,6 +49,7 @@ pub mod overlay;
 mod pairs;
 mod resolving;
 mod rules;
+mod saved;
 mod slot_marks;
 mod strong;
 mod watched;
@@ -59,12 +60,13 @@ pub(crate) use elements::is_there;
 pub(crate) use expiry_rules::{Forecast, Supply};
 pub(crate) use kept_value::KeptValue;
 pub(crate) use key_view::KeyView;
-pub(crate) use resolving::{REPLY_IS_VALUE, forecast, resolve};
+pub(crate) use resolving::{REPLY_IS_VALUE, attached_copy, forecast, is_first_attempt, resolve};
+pub(crate) use saved::SavedHistory;
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
 
 use crate::planted::Planted;
-use crate::state_machine::ShardMachine;
+use crate::state_machine::Committed;
 use bytes::Bytes;
 use conflicts::Conflicts;
 use later_history::LaterHistory;
@@ -376,32 +378,13 @@ impl Arbitration {
             false => KeyHistory::new(version),
         }
     }
-
-    /// A copy of the part that concerns this key, for speculative writes.
-    fn excerpt(&self, key: &[u8]) -> Arbitration {
-        let mut excerpt = Arbitration {
-            gc_floor: self.gc_floor,
-            flushed: self.flushed,
-            compacted: self.compacted,
-            flushed_databases: self.flushed_databases.clone(),
-            watermarks: self.watermarks.clone(),
-            planted: self.planted,
-            ..Arbitration::default()
-        };
-        if let Some(mark) = self.keys.get(key) {
-            excerpt.keys.put(key, mark.clone());
-        }
-        if let Some((dots, folded)) = self.slots.of(key) {
-            excerpt.slots.keep(key, dots, folded);
-        }
-        excerpt
-    }
 }
 
 /// The newest recorded strong write of a key. The session of an assignment joins it.
-pub fn strong_time(shard: &ShardMachine, key: &[u8]) -> Timestamp {
+pub fn strong_time<'a>(shard: impl Into<Committed<'a>>, key: &[u8]) -> Timestamp {
+    let shard = shard.into();
     let of = |history: &KeyHistory| history.strong.max(history.later.forgotten);
-    let implied = || of(&shard.arbitration.implied_history(&shard.state, key));
+    let implied = || of(&shard.arbitration.implied_history(shard.state, key));
     shard.arbitration.keys.get(key).map_or_else(implied, of)
 }
 

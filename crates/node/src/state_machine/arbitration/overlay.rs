@@ -10,7 +10,7 @@ use super::expiry_rules::Supply;
 use super::key_view::KeyView;
 use crate::planted::Planted;
 use crate::state_machine::types::work;
-use crate::state_machine::{ShardMachine, query};
+use crate::state_machine::{Committed, ShardMachine, query};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::lifetime::Lifetime;
@@ -56,17 +56,17 @@ pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: 
         let mut writes: Vec<_> =
             of_key.map(|operation| Held { operation, lifetime: operation.lifetime() }).collect();
         writes.sort_unstable_by_key(|held| held.operation.stamp());
-        (!writes.is_empty()).then(|| KeyView::new(shard, key, now_ms, &writes, &|_| Supply::Nothing))
+        (!writes.is_empty()).then(|| KeyView::new(shard.into(), key, now_ms, &writes, &|_| Supply::Nothing))
     };
     let keys: BTreeSet<&Bytes> = query::keys_of(read).into_iter().flatten().collect();
     let views: Vec<_> = keys.into_iter().filter_map(|key| Some((key, view(key)?))).collect();
-    read_views(shard, &views.iter().map(|(key, view)| (*key, view)).collect::<Vec<_>>(), now_ms, read)
+    read_views(shard.into(), &views.iter().map(|(key, view)| (*key, view)).collect::<Vec<_>>(), now_ms, read)
 }
 
 /// Serves a read from the committed state and the views of some of its keys, sorted by key.
 /// `now_ms` is the replica's clock, no earlier than the state's last entry.
 pub(crate) fn read_views(
-    shard: &ShardMachine,
+    shard: Committed<'_>,
     views: &[(&Bytes, &KeyView)],
     now_ms: u64,
     read: &Read,
@@ -75,7 +75,7 @@ pub(crate) fn read_views(
         query::serve_within_limit(shard, now_ms, read);
     let mut result = OverlayRead { reply, version, seen, dots, state: State::Committed, lookups };
     let shows_writes = views.iter().any(|(_, view)| view.shows_writes());
-    let has_expiries = query::needs_empty_entry(&shard.state, now_ms, read)
+    let has_expiries = query::needs_empty_entry(shard.state, now_ms, read)
         && !shard.arbitration.planted.is(Planted::WeakReadBySafeTime);
     // A watch must compare with the committed version.
     if !shows_writes && (!has_expiries || matches!(read, Read::Key(KeyRead::Versions { .. }))) {
@@ -109,7 +109,7 @@ fn has_view(views: &[(&Bytes, &KeyView)], key: &Bytes) -> bool {
 
 /// A state with these keys as a weak read sees them at this time.
 fn visible(
-    shard: &ShardMachine,
+    shard: Committed<'_>,
     keys: &[&Bytes],
     views: &[(&Bytes, &KeyView)],
     now: Timestamp,

@@ -10,8 +10,8 @@ use super::expiry_rules::{self, Forecast, Supply};
 use super::rules::{Context, Resolution, rule};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use crate::state_machine::ShardMachine;
 use crate::state_machine::dedup::IdState;
+use crate::state_machine::{Committed, ShardMachine};
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
@@ -51,6 +51,20 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
             false => Attempt::First,
         },
     }
+}
+
+/// The same as of an earlier time.
+pub(super) fn attempt_at(committed: Committed<'_>, operation: &Operation) -> Attempt {
+    let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
+    match (&operation.client, committed.shard.images()) {
+        (Some(id), Some(images)) if !is_repeat && images.consumed_after(id, committed.time) => Attempt::First,
+        _ => attempt_of(committed.shard, operation),
+    }
+}
+
+/// Whether resolving this write would consume its request ID.
+pub(crate) fn is_first_attempt(shard: &ShardMachine, operation: &Operation) -> bool {
+    attempt_of(shard, operation) == Attempt::First
 }
 
 /// What the log would do with a write that has this lifetime, if it came next, at this time.
@@ -141,7 +155,8 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
     verdict
 }
 
-fn attached_copy(operation: &Operation) -> Supply {
+/// The copy that a write has in the log.
+pub(crate) fn attached_copy(operation: &Operation) -> Supply {
     match operation.details.as_ref().and_then(|details| details.copy.as_ref()) {
         None => Supply::Missing,
         Some(Supplied::Nothing) => Supply::Nothing,

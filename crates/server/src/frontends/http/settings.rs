@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use metadata::settings::{REPLACE_AFTER, REPLICAS};
+use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -22,6 +22,9 @@ pub(super) struct NewSettings {
     /// The time after which an unreachable node counts as lost, in milliseconds; at least 1000.
     #[serde(default)]
     replace_after_ms: Option<u64>,
+    /// Whether nodes serve causal requests from a cut of all their shards: `auto`, `on` or `off`.
+    #[serde(default)]
+    stable_reads: Option<String>,
     /// Make the change even if it would lose a quorum.
     #[serde(default)]
     allow_unsafe: bool,
@@ -32,7 +35,7 @@ pub(super) struct NewSettings {
 
 /// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
-    (status = 200, description = "`replicas`, `replace_after_ms` and `eviction`", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads` and `eviction`", body = serde_json::Value, content_type = "application/json"),
     (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
@@ -58,12 +61,17 @@ pub(super) async fn change_settings(
     body: Body,
 ) -> Result<Response, Problem> {
     let body = read(body).await?;
-    let NewSettings { replicas, replace_after_ms, allow_unsafe, dry_run } = parse(&body, "{\"replicas\":5}")?;
+    let NewSettings { replicas, replace_after_ms, stable_reads, allow_unsafe, dry_run } =
+        parse(&body, "{\"replicas\":5}")?;
     let mut words = vec!["SETTINGS".to_owned()];
     words.extend(replicas.into_iter().flat_map(|count| [REPLICAS.to_owned(), count.to_string()]));
     words.extend(replace_after_ms.into_iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
+    words.extend(stable_reads.into_iter().flat_map(|mode| [STABLE_READS.to_owned(), mode]));
     if words.len() == 1 {
-        return Err(Problem::bad_request("bad_order", "set `replicas`, `replace_after_ms`, or both"));
+        return Err(Problem::bad_request(
+            "bad_order",
+            "set `replicas`, `replace_after_ms` or `stable_reads`",
+        ));
     }
     order(&caller, words, allow_unsafe, dry_run).await
 }

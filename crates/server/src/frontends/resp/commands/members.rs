@@ -50,6 +50,7 @@ pub(crate) fn settings(core: &Core) -> serde_json::Value {
     serde_json::json!({
         "replicas": core.metadata().map.replication_factor,
         "replace_after_ms": u64::try_from(core.replace_after().as_millis()).unwrap_or(u64::MAX),
+        "stable_reads": core.metadata().stable_reads().name(),
         "eviction": super::cluster_settings::of_eviction(core),
     })
 }

@@ -1,0 +1,517 @@
+//! Stable reads: a node serves its clients' causal requests from a *cut* that all its shards have
+//! reached (`docs/internals/protocol.md`, *Stable reads*).
+//!
+//! Shards stop at different times in a partition. A session that had read the newest state of one
+//! could not use the others. A session that sees only the cut can use all of them, for as long as
+//! the partition lasts.
+//!
+//! Each worker reports how far its shards are, and the first worker combines the reports
+//! (`publisher`). `switch` decides whether the node does this at all. A request sees its shard
+//! through a lens (`cut`). The shards keep the earlier versions of their keys
+//! (`state_machine::images`), and `tentative::at_cut` serves the requests.
+//!
+//! Invariants:
+//! * While a worker serves from a cut, each of its shards has all images after that cut's time.
+//! * No session has seen more of a cut than every worker knows as announced.
+
+mod cut;
+mod publisher;
+mod switch;
+
+pub use cut::Cut;
+pub(crate) use cut::Lens;
+pub use switch::StableStatus;
+
+use crate::by_group::{GroupMap, GroupSet};
+use crate::group::Group;
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::resources::outbox::Outbox;
+use crate::shared_log::SharedLog;
+use crate::siblings::Layout;
+use crate::siblings::messages::WorkerMessage;
+use crate::tentative::Tentative;
+use cut::{are_within, meet};
+use metadata::routing::Routing;
+use metadata::state::MetadataState;
+use proto::hlc::Timestamp;
+use proto::ids::{CoreId, GroupId, LogIndex};
+use proto::level::Level;
+use proto::peer::Message;
+use proto::session::Session;
+use proto::tentative::{Dots, Origin};
+use proto::time::{Mono, Now};
+use publisher::Publisher;
+use std::time::Duration;
+
+/// How often a worker tells the first that its clients make causal requests.
+const USE_REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// A cluster is local if no round trip is longer.
+const LOCAL_ROUND_TRIP: Duration = Duration::from_millis(10);
+/// A worker is busy once more keys than this have changed while requests waited for the cut, and
+/// until fewer change in one tick.
+const BUSY_CHANGES: u64 = 4;
+
+/// The parts of the node that stable reads can access.
+pub(crate) struct StableContext<'a> {
+    pub(crate) now: Now,
+    pub(crate) routing: &'a Routing,
+    pub(crate) groups: &'a mut GroupMap<Group>,
+    pub(crate) dirty: &'a mut GroupSet,
+    pub(crate) tentative: &'a mut Tentative,
+    pub(crate) log: &'a mut SharedLog,
+    pub(crate) outbox: &'a mut Outbox,
+    /// Whether the log has room for more than votes.
+    pub(crate) takes_entries: bool,
+    pub(crate) memory_limit_bytes: Option<u64>,
+    pub(crate) planted: Planted,
+}
+
+/// The node's state, which the first worker maintains for all.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Publication {
+    /// How often stable reads were switched on.
+    epoch: u64,
+    status: StableStatus,
+    /// Whether requests use the cut: it has once reached the bases of all shards.
+    is_serving: bool,
+    cut: Cut,
+    /// The next cut, which other workers may already use.
+    announced: Cut,
+}
+
+impl Publication {
+    fn keeps_images(&self) -> bool {
+        matches!(self.status, StableStatus::On | StableStatus::Starting)
+    }
+}
+
+/// How far the shards of one worker are.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ShardsReport {
+    /// Their states are final up to this time, and depend only on stable dots.
+    time: Timestamp,
+    /// None of them lacks a write that these dots cover. `None` if the worker has no shard.
+    covered: Option<Dots>,
+    /// All can be read from this time on.
+    base: Timestamp,
+    /// The time of their newest entry.
+    newest: Timestamp,
+    image_bytes: u64,
+}
+
+/// A message about stable reads between two workers.
+#[derive(Debug)]
+pub(crate) enum StableMessage {
+    /// To the first worker: a client of the sender has made a causal request.
+    Used,
+    /// To the first worker: the sender's report in this epoch.
+    Report(u64, ShardsReport),
+    /// From the first worker.
+    State(Publication),
+    /// Requests wait for a cut that covers this session, at most until this time.
+    Wanted(Session, Mono),
+}
+
+/// Requests wait for the cut.
+#[derive(Debug)]
+struct Hurry {
+    target: Session,
+    until: Mono,
+    /// The time for which the shards' leaders were last asked.
+    asked: Timestamp,
+    /// The number of images at its start.
+    changes: u64,
+}
+
+/// What a node reports about its stable reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+pub struct StableReport {
+    /// Whether it keeps the promise, or why not.
+    pub status: StableStatus,
+    /// Whether its clients have made a causal request in the last hour.
+    pub is_used: bool,
+    /// How far the cut is behind the newest entry of any shard.
+    pub lag_ms: u64,
+    /// The age of the cut by the node's clock. It also grows while nothing is written.
+    pub age_ms: u64,
+    /// The memory of the images.
+    pub image_bytes: u64,
+}
+
+/// One worker's state of stable reads.
+#[derive(Debug)]
+pub(crate) struct StableReads {
+    layout: Layout,
+    own: Origin,
+    seed: u64,
+    planted: Planted,
+    state: Publication,
+    /// Only the first worker has one.
+    publisher: Option<Publisher>,
+    /// The last report, and whether the next flush makes another.
+    reported: Option<ShardsReport>,
+    is_due: bool,
+    hurry: Option<Hurry>,
+    /// Whether the siblings have yet to learn of `hurry`.
+    has_new_target: bool,
+    /// Whether some shard lacks a quorum here, so that waiting cannot advance the cut.
+    is_isolated: bool,
+    is_local: bool,
+    is_busy: bool,
+    /// The number of images at the last tick.
+    changes: u64,
+    next_use_report: Mono,
+}
+
+fn shards(groups: &mut GroupMap<Group>) -> impl Iterator<Item = &mut Group> {
+    groups.values_mut().filter(|group| group.id() != GroupId::METADATA)
+}
+
+fn changes_in(groups: &GroupMap<Group>) -> u64 {
+    groups.values().filter_map(|group| Some(group.machine.as_shard()?.images()?.taken())).sum()
+}
+
+impl StableReads {
+    /// Continues from the cut that the journal has `recorded`. Call it before the groups apply
+    /// their logs, which rebuilds the images.
+    pub(crate) fn recover(
+        (layout, own): (Layout, Origin),
+        (seed, planted): (u64, Planted),
+        recorded: Option<Cut>,
+        groups: &mut GroupMap<Group>,
+        now: Mono,
+    ) -> StableReads {
+        let mut stable = StableReads {
+            layout,
+            own,
+            seed,
+            planted,
+            state: Publication::default(),
+            publisher: layout.is_first().then(|| Publisher::new(layout.count())),
+            reported: None,
+            is_due: false,
+            hurry: None,
+            has_new_target: false,
+            is_isolated: true,
+            is_local: false,
+            is_busy: false,
+            changes: 0,
+            next_use_report: now,
+        };
+        if let Some(cut) = recorded {
+            reached(Mark::CutRecovered);
+            let (status, announced) = (StableStatus::Starting, cut.clone());
+            stable.state = Publication { epoch: 1, status, is_serving: true, cut, announced };
+            stable.update_images(groups);
+            stable.publisher.iter_mut().for_each(|publisher| publisher.note_use(now, Duration::ZERO));
+        }
+        stable
+    }
+
+    /// Applies the cluster's setting. `expects_causal` is that of the node's configuration.
+    pub(crate) fn configure(&mut self, metadata: &MetadataState, expects_causal: bool) {
+        if let Some(publisher) = &mut self.publisher {
+            let expects_use = expects_causal || metadata.users.start_with(Level::Causal);
+            publisher.configure(metadata.stable_reads(), expects_use);
+        }
+    }
+
+    /// The cut from which this worker serves requests, if it does.
+    #[inline]
+    pub(crate) fn cut(&self) -> Option<&Cut> {
+        self.state.is_serving.then_some(&self.state.cut)
+    }
+
+    /// The highest gc floor that this origin may promise, because it can still accept writes that
+    /// have seen only the cut.
+    pub(crate) fn highest_promise(&self) -> Timestamp {
+        let is_limited = self.state.keeps_images() && !self.planted.is(Planted::PromiseAheadOfCut);
+        if is_limited { self.state.cut.time } else { Timestamp(u64::MAX) }
+    }
+
+    /// Whether some shard lacks a quorum here.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.is_isolated
+    }
+
+    /// Whether a request should wait for a change that the cut hides, so that a simple program sees
+    /// its writes on all its connections. That is cheap only on a quiet local cluster.
+    pub(crate) fn waits_for_changes(&self) -> bool {
+        self.is_local && !self.is_busy && !self.is_isolated
+    }
+
+    /// Whether the cut covers a session. Not if requests no longer use the cut.
+    pub(crate) fn covers(&self, session: &Session) -> bool {
+        self.cut().is_some_and(|cut| cut.covers(session, self.own))
+    }
+
+    /// The cut from which to serve a session. It may have seen the announced one at a sibling.
+    pub(crate) fn cut_for(&self, session: &Session) -> Option<&Cut> {
+        let Publication { announced, .. } = &self.state;
+        let has_seen_next = |cut: &Cut| {
+            !self.layout.is_alone()
+                && !cut.covers(session, self.own)
+                && announced.covers(session, self.own)
+                && !self.planted.is(Planted::CutOfOneWorker)
+        };
+        self.cut().map(|cut| if has_seen_next(cut) { announced } else { cut })
+    }
+
+    /// Whether a session has dots that its cut does not cover.
+    pub(crate) fn has_unstable_dots(&self, session: &Session) -> bool {
+        self.cut_for(session).is_none_or(|cut| !are_within(&session.dots, &cut.dots, self.own))
+    }
+
+    /// The lens of a session on a shard that cannot be read before the time `base`.
+    pub(crate) fn lens(&self, session: &Session, base: Timestamp) -> Option<Lens> {
+        Some(Lens::new(self.cut_for(session)?, session, base, self.own, self.planted))
+    }
+
+    /// Makes the cut cover `target` as soon as possible, for a request that waits until this time.
+    pub(crate) fn hurry(&mut self, target: &Session, until: Mono) {
+        self.has_new_target |= self.join_hurry(target, until);
+    }
+
+    /// Returns whether the target is new.
+    fn join_hurry(&mut self, target: &Session, until: Mono) -> bool {
+        let (asked, changes) = (Timestamp::ZERO, u64::MAX);
+        let hurry = self.hurry.get_or_insert(Hurry { target: Session::default(), until, asked, changes });
+        let is_new = !hurry.target.covers(target);
+        hurry.target.join(target);
+        hurry.until = hurry.until.max(until);
+        is_new
+    }
+
+    /// Records a causal request of this worker's clients.
+    #[inline]
+    pub(crate) fn note_request(&mut self, now: Mono, outbox: &mut Outbox) {
+        if now >= self.next_use_report {
+            self.next_use_report = now + USE_REPORT_INTERVAL;
+            match &mut self.publisher {
+                Some(publisher) => publisher.note_own_use(now),
+                None => outbox.post(CoreId::FIRST, WorkerMessage::Stable(StableMessage::Used)),
+            }
+        }
+    }
+
+    /// Records that a peer had a causal request this long ago.
+    pub(crate) fn note_use_elsewhere(&mut self, now: Mono, age: Duration) {
+        self.publisher.iter_mut().for_each(|publisher| publisher.note_use(now, age));
+    }
+
+    /// Handles a sibling's message.
+    pub(crate) fn receive(&mut self, ctx: &mut StableContext<'_>, from: CoreId, message: StableMessage) {
+        match (message, &mut self.publisher) {
+            (StableMessage::Used, Some(publisher)) => publisher.note_own_use(ctx.now.mono),
+            (StableMessage::Report(epoch, report), Some(publisher)) => {
+                if epoch == self.state.epoch && self.state.keeps_images() {
+                    publisher.take_report(from, report);
+                    self.is_due = true;
+                }
+            }
+            (StableMessage::State(state), None) => self.adopt(ctx, state),
+            (StableMessage::Wanted(target, until), _) => _ = self.join_hurry(&target, until),
+            _ => crate::impossible::impossible(),
+        }
+    }
+
+    /// Lets the first worker change the node's state, and passes the result on.
+    fn change(
+        &mut self,
+        ctx: &mut StableContext<'_>,
+        change: impl FnOnce(&mut Publisher, &mut StableContext<'_>, &mut Publication),
+    ) {
+        let Some(publisher) = &mut self.publisher else { return };
+        let mut state = self.state.clone();
+        change(publisher, ctx, &mut state);
+        if state != self.state {
+            ctx.outbox.post_to_all(|| WorkerMessage::Stable(StableMessage::State(state.clone())));
+            self.adopt(ctx, state);
+        }
+    }
+
+    fn adopt(&mut self, ctx: &mut StableContext<'_>, state: Publication) {
+        let before = std::mem::replace(&mut self.state, state);
+        self.is_due |= before.announced.dots != self.state.announced.dots && self.publisher.is_none();
+        if before.epoch != self.state.epoch {
+            (self.reported, self.is_due) = (None, true);
+        }
+        if (before.epoch, before.is_serving, &before.cut)
+            != (self.state.epoch, self.state.is_serving, &self.state.cut)
+            || !self.state.keeps_images()
+        {
+            self.update_images(ctx.groups);
+            ctx.dirty.extend(ctx.tentative.shards_with_waiting_requests());
+        }
+    }
+
+    fn update_images(&self, groups: &mut GroupMap<Group>) {
+        for group in shards(groups) {
+            if self.state.keeps_images() {
+                group.machine.begin_images(self.own, self.seed);
+                group.machine.drop_images(self.state.cut.time);
+            } else {
+                group.machine.end_images();
+            }
+        }
+    }
+
+    /// Handles the notice that the first worker's journal is durable up to this index.
+    pub(crate) fn journal_synced(&mut self, ctx: &mut StableContext<'_>, journal: LogIndex) {
+        self.change(ctx, |publisher, _, state| publisher.synced(journal, state));
+    }
+
+    /// Whether this worker keeps images, and so has work after each batch of the WAL.
+    #[inline]
+    pub(crate) fn is_on(&self) -> bool {
+        self.state.keeps_images()
+    }
+
+    /// Called once per tick.
+    pub(crate) fn tick(&mut self, ctx: &mut StableContext<'_>) {
+        if self.is_on() {
+            let lacks_quorum = |id: &GroupId| {
+                let replicas = ctx.routing.replicas(*id).iter();
+                replicas.filter(|node| ctx.outbox.may_hand_to(**node)).count()
+                    < ctx.routing.committed_copies(*id)
+            };
+            let mut all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
+            self.is_isolated = ctx.outbox.has_absences() && all.any(|id| lacks_quorum(&id));
+            self.is_local = ctx.outbox.round_trips().farthest() <= LOCAL_ROUND_TRIP;
+            let changes = changes_in(ctx.groups);
+            self.is_busy &=
+                changes.saturating_sub(std::mem::replace(&mut self.changes, changes)) >= BUSY_CHANGES;
+            self.hurry.iter_mut().for_each(|hurry| hurry.asked = Timestamp::ZERO);
+            self.is_due = true;
+        }
+        let is_isolated = self.is_isolated && self.is_on();
+        self.change(ctx, |publisher, ctx, state| publisher.tick(ctx, state, is_isolated));
+    }
+
+    /// Whether there is something for [`StableReads::advance`].
+    #[inline]
+    pub(crate) fn has_work(&self) -> bool {
+        self.is_due || self.hurry.is_some()
+    }
+
+    /// Reports on this worker's shards, and announces the next cut. Called at the end of a flush.
+    /// Returns whether requests wait for the WAL batch with that cut.
+    pub(crate) fn advance(&mut self, ctx: &mut StableContext<'_>) -> bool {
+        self.is_due = false;
+        if !self.is_on() {
+            self.hurry = None;
+            return false;
+        }
+        self.follow_hurry(ctx);
+        let (report, hurries, mut is_announced) = (self.report(ctx), self.hurry.is_some(), false);
+        if self.reported.as_ref() != Some(&report) {
+            self.reported = Some(report.clone());
+            match &mut self.publisher {
+                Some(publisher) => publisher.take_report(CoreId::FIRST, report),
+                None => ctx.outbox.post(
+                    CoreId::FIRST,
+                    WorkerMessage::Stable(StableMessage::Report(self.state.epoch, report)),
+                ),
+            }
+        }
+        self.change(ctx, |publisher, ctx, state| {
+            is_announced = publisher.announce(ctx, state, hurries);
+            publisher.update_status(state);
+        });
+        is_announced && hurries
+    }
+
+    /// Asks the leaders of the shards that hold the cut back for a later entry.
+    fn follow_hurry(&mut self, ctx: &mut StableContext<'_>) {
+        let Some(mut hurry) = self.hurry.take() else { return };
+        let changes = changes_in(ctx.groups);
+        hurry.changes = hurry.changes.min(changes);
+        self.is_busy |= changes - hurry.changes > BUSY_CHANGES;
+        if self.covers(&hurry.target) || ctx.now.mono >= hurry.until {
+            return;
+        }
+        if std::mem::take(&mut self.has_new_target) {
+            ctx.outbox.post_to_all(|| {
+                WorkerMessage::Stable(StableMessage::Wanted(hurry.target.clone(), hurry.until))
+            });
+        }
+        // Dots become stable when all shards have reached their watermark.
+        let at = ctx.tentative.watermarks.newest().map(|it| it.at).fold(hurry.target.hlc, Timestamp::max);
+        if at > hurry.asked && shards(ctx.groups).all(|group| group.machine.safe_time() >= hurry.asked) {
+            hurry.asked = at;
+            for group in shards(ctx.groups).filter(|group| group.machine.safe_time() < at) {
+                if let Some((_, leader)) = ctx.routing.group_leader(group.id()) {
+                    ctx.outbox.send(leader, Message::TimeWanted { group: group.id(), at });
+                }
+            }
+        }
+        self.hurry = Some(hurry);
+    }
+
+    fn report(&self, ctx: &mut StableContext<'_>) -> ShardsReport {
+        let (never, zero) = (Timestamp(u64::MAX), Timestamp::ZERO);
+        let mut report =
+            ShardsReport { time: never, covered: None, base: zero, newest: zero, image_bytes: 0 };
+        let all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
+        for id in all.filter(|id| self.layout.has(*id)) {
+            let mut covered = Dots::NONE;
+            if let Some(group) = ctx.groups.get_mut(&id) {
+                group.machine.begin_images(self.own, self.seed);
+                // A restart must come back to the state that is reported.
+                let is_logged = ctx.takes_entries && group.log_applied(ctx.log);
+                let shard = group.machine.as_shard().expect("the group is a shard's");
+                if is_logged {
+                    covered = ctx.tentative.coverage(id, shard);
+                } else {
+                    report.time = zero;
+                }
+                report.base = report.base.max(shard.base()).max(ctx.tentative.promised(id));
+                report.newest = report.newest.max(shard.state.last());
+                report.image_bytes += shard.images().map_or(0, |images| images.bytes());
+            } else {
+                (report.time, report.base) = (zero, never);
+            }
+            report.covered =
+                Some(report.covered.map_or_else(|| covered.clone(), |others| meet(&others, &covered)));
+        }
+        let stable = match &self.publisher {
+            Some(publisher) => publisher.dots_with(report.covered.as_ref(), &self.state),
+            None => self.state.announced.dots.clone(),
+        };
+        for group in shards(ctx.groups) {
+            report.time =
+                report.time.min(group.machine.stable_time(|dots| are_within(dots, &stable, self.own)));
+        }
+        report
+    }
+
+    /// The node's status. Only the first worker knows all of it.
+    pub(crate) fn status(&self, now: Now) -> StableReport {
+        let cut_ms = self.cut().map(|cut| cut.time.wall_ms());
+        let (status, publisher) = (self.state.status, self.publisher.as_ref());
+        let newest_ms = publisher.map_or(0, |publisher| publisher.newest().wall_ms());
+        StableReport {
+            status,
+            is_used: publisher.is_some_and(|publisher| publisher.is_used(now.mono)),
+            lag_ms: cut_ms.map_or(0, |ms| newest_ms.saturating_sub(ms)),
+            age_ms: cut_ms.map_or(0, |ms| now.wall_ms.saturating_sub(ms)),
+            image_bytes: publisher.map_or(0, Publisher::image_bytes),
+        }
+    }
+}
+
+#[cfg(debug_assertions)]
+impl StableReads {
+    pub(crate) fn check_invariants(&self, groups: &GroupMap<Group>) {
+        let Publication { cut, announced, is_serving, .. } = &self.state;
+        assert!(
+            announced.covers(&Session { hlc: cut.time, dots: cut.dots.clone() }, self.own),
+            "the cut would move backward"
+        );
+        assert!(self.is_on() || !is_serving, "requests use a cut without images");
+        let has_images =
+            groups.values().any(|it| it.machine.as_shard().is_some_and(|it| it.images().is_some()));
+        assert!(self.is_on() || !has_images, "images would never be dropped");
+    }
+}

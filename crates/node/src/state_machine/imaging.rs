@@ -1,0 +1,222 @@
+//! Takes the images of the keys that entries change (`images`), while stable reads are on.
+
+use super::arbitration::{Verdict, is_first_attempt};
+use super::batch::BatchProgress;
+use super::dedup::IdState;
+use super::images::{Image, Images};
+use super::written::{empties, written_by};
+use super::{Applied, ShardMachine, StateMachine};
+use crate::planted::Planted;
+use crate::tentative::LAST_NUMBER;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::log_entry::LogEntry;
+use proto::tentative::{Dots, Operation, Origin};
+use smallvec::SmallVec;
+use storage::state::{Item, Value};
+
+/// The memory of an image without its key, value and write.
+const IMAGE_BYTES: usize = 256;
+/// The memory of the nodes that a change of a collection copies.
+const PATH_BYTES: usize = 2_048;
+/// The memory of a write beyond its weight.
+const WRITE_BYTES: usize = 384;
+
+/// What `images_before` has seen of an entry.
+pub(super) struct Before {
+    images: SmallVec<[Image; 1]>,
+    /// Whether images cannot undo the entry.
+    moves_base: bool,
+}
+
+/// About how much memory an earlier item keeps alive beside the key's current one.
+fn own_bytes(earlier: &Item, current: Option<&Item>) -> usize {
+    let is_edited = |current: &Item| {
+        current.past.born_ms() == earlier.past.born_ms()
+            && current.value.elements() >= earlier.value.elements() / 2
+    };
+    match earlier.value {
+        Value::String(_) => earlier.heap_bytes(),
+        _ if current.is_some_and(is_edited) => earlier.heap_bytes().min(PATH_BYTES),
+        _ => earlier.heap_bytes(),
+    }
+}
+
+impl ShardMachine {
+    /// The images, while stable reads are on.
+    pub(crate) fn images(&self) -> Option<&Images> {
+        self.images.as_deref()
+    }
+
+    /// The oldest time at which this state can be read.
+    pub(crate) fn base(&self) -> Timestamp {
+        let base = self.images().map_or(self.state.last(), Images::base);
+        let base = if self.arbitration.planted.is(Planted::ReadBelowBase) { Timestamp::ZERO } else { base };
+        base.max(self.arbitration.horizon())
+    }
+
+    /// The dots on which the present state may depend. No session has the mark of a closed origin.
+    fn base_dots(&self) -> Dots {
+        let mut dots = self.arbitration.marks().clone();
+        dots.retain(|dot| !dot.origin.is_hints() && dot.number < LAST_NUMBER);
+        dots.join(&self.arbitration.all_dots());
+        dots
+    }
+
+    /// Makes the present state the oldest that can be read.
+    pub(super) fn rebase(&mut self) {
+        let (base, dots) = (self.state.last(), self.images.as_ref().map(|_| self.base_dots()));
+        if let (Some(images), Some(dots)) = (&mut self.images, dots) {
+            images.rebase(base, dots, self.state.lazy_free());
+        }
+    }
+
+    /// A key with this item, before a change at this time.
+    fn image_of(&self, key: &[u8], item: Option<Item>, at: Timestamp) -> Image {
+        let key = Bytes::copy_from_slice(key);
+        let part = self.batches.prepared().filter(|part| part.locks.cover(Some([&key])));
+        let item = part.and_then(|part| part.saved.get(&key).cloned()).or(item);
+        let lock = part.map(|part| (part.locked_at, Timestamp(u64::MAX)));
+        let (history, bytes) = (self.arbitration.save(&key), (IMAGE_BYTES + key.len()) as u64);
+        Image { key, at, item, history, lock, write: None, id: None, bytes }
+    }
+
+    fn keep_image(&mut self, mut image: Image) {
+        let value_bytes =
+            image.item.as_ref().map_or(0, |item| own_bytes(item, self.state.stored(&image.key)));
+        let write_bytes = image.write.as_ref().map_or(0, |write| WRITE_BYTES + write.0.weight_bytes());
+        image.bytes += (value_bytes + write_bytes + image.history.bytes()) as u64;
+        if let Some(images) = &mut self.images {
+            images.push(image);
+        }
+    }
+
+    /// Whether the changes of the entry that is being applied need images.
+    pub(super) fn takes_images(&self) -> bool {
+        self.images().is_some_and(|images| images.are_needed_at(self.state.last()))
+    }
+
+    /// Keeps the item of a key that is expiring, whole or in some fields. Call it before the key's
+    /// history changes.
+    pub(super) fn keep_expiring(&mut self, key: &[u8], item: Option<Item>) {
+        let image = self.image_of(key, item, self.state.last());
+        self.keep_image(image);
+    }
+
+    /// Takes the images of the keys that an entry at this time may change.
+    pub(super) fn images_before(&self, entry: &LogEntry, at: Timestamp) -> Option<Before> {
+        let images = self.images().filter(|images| images.are_needed_at(at))?;
+        let lists_origin = matches!(entry, LogEntry::Rebuilt { .. } | LogEntry::Admitted { .. });
+        if lists_origin
+            || self.two_phase.prepared().is_some()
+            || empties(entry, &self.two_phase, &self.batches)
+        {
+            return Some(Before { images: SmallVec::new(), moves_base: true });
+        }
+        let keys = match entry {
+            LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
+            _ => written_by(entry, &self.two_phase, &self.batches),
+        };
+        let image = |key: &Bytes| self.image_of(key, self.state.stored(key).cloned(), at);
+        let mut taken: SmallVec<[Image; 1]> = keys.into_iter().map(image).collect();
+        let id = match entry {
+            LogEntry::Write { client: Some(id), .. } if self.dedup.ids.state_of(id) == IdState::New => {
+                Some(id)
+            }
+            LogEntry::Tentative { operation, .. } if is_first_attempt(self, operation) => {
+                operation.client.as_ref()
+            }
+            _ => None,
+        };
+        if let Some(first) = taken.first_mut() {
+            first.id = id.map(|id| images.hash_of_id(id));
+        }
+        Some(Before { images: taken, moves_base: false })
+    }
+
+    /// Keeps those images, now that the entry is applied.
+    pub(super) fn keep_images(&mut self, before: Before, entry: &LogEntry, applied: &Applied) {
+        let Before { mut images, moves_base } = before;
+        match (entry, applied) {
+            _ if moves_base => return self.rebase(),
+            (_, Applied::Write { fresh: false, .. } | Applied::Gap { .. }) => return,
+            (
+                _,
+                Applied::Tentative {
+                    verdict: Verdict::Repeated | Verdict::TooEarly | Verdict::LacksCopy,
+                    ..
+                },
+            ) => {
+                return;
+            }
+            // No overlay shows a hint, so it counts like a strong write.
+            (LogEntry::Tentative { operation, .. }, Applied::Tentative { verdict, .. })
+                if !operation.dot.origin.is_hints() =>
+            {
+                let write = Box::new((Operation::clone(operation), *verdict == Verdict::Applied));
+                images.iter_mut().take(1).zip([write]).for_each(|(image, write)| image.write = Some(write));
+            }
+            (_, Applied::Batch(BatchProgress::Applied(_, committed))) => {
+                let is_late = self.arbitration.planted.is(Planted::ImageAtOutcome);
+                self.unlock(&mut images, if is_late { self.state.last() } else { *committed });
+            }
+            (_, Applied::Batch(BatchProgress::Dropped(_))) => {
+                images.clear();
+                self.unlock(&mut images, self.state.last());
+            }
+            (LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }, _) => return,
+            _ => {}
+        }
+        images.into_iter().for_each(|image| self.keep_image(image));
+    }
+
+    /// Dates the images of a batch's keys, whose lock ends at this time.
+    fn unlock(&mut self, written: &mut [Image], until: Timestamp) {
+        written.sort_by(|one, other| one.key.cmp(&other.key));
+        for image in written.iter_mut() {
+            (image.at, image.lock) = (until, image.lock.map(|(since, _)| (since, until)));
+        }
+        if let Some(images) = &mut self.images {
+            images.unlock(until, |key| written.binary_search_by(|image| image.key[..].cmp(key)).is_ok());
+        }
+    }
+}
+
+impl StateMachine {
+    /// Begins to keep images, unless it already does. `own` is this node's origin.
+    pub(crate) fn begin_images(&mut self, own: Origin, seed: u64) {
+        if let StateMachine::Shard(shard) = self
+            && shard.images.is_none()
+        {
+            shard.images = Some(Box::new(Images::new(own, seed, shard.state.last(), shard.base_dots())));
+        }
+    }
+
+    /// Drops all images, and keeps no more.
+    pub(crate) fn end_images(&mut self) {
+        if let StateMachine::Shard(shard) = self
+            && let Some(images) = shard.images.take()
+        {
+            images.free(shard.state.lazy_free());
+        }
+    }
+
+    /// Drops the images that the cut has reached.
+    pub(crate) fn drop_images(&mut self, cut: Timestamp) {
+        if let StateMachine::Shard(shard) = self
+            && let Some(images) = &mut shard.images
+        {
+            images.drop_up_to(cut, shard.state.lazy_free());
+        }
+    }
+
+    /// The latest time up to which the state is final, and depends only on dots for which
+    /// `are_stable` holds.
+    pub(crate) fn stable_time(&mut self, are_stable: impl Fn(&Dots) -> bool) -> Timestamp {
+        let StateMachine::Shard(shard) = self else { return self.last() };
+        let planted = shard.arbitration.planted;
+        let safe = if planted.is(Planted::CutPassesLock) { shard.state.last() } else { shard.safe_time() };
+        let limit = shard.images.as_mut().and_then(|images| images.stable_until(are_stable));
+        limit.filter(|_| !planted.is(Planted::CutPassesDots)).map_or(safe, |limit| limit.min(safe))
+    }
+}

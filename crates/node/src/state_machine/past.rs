@@ -1,0 +1,118 @@
+//! A shard's committed keys as of an earlier time, made from its `images`.
+
+use super::ShardMachine;
+use super::arbitration::Arbitration;
+use super::images::Image;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::slots::slot_of;
+use storage::state::{Item, ShardState};
+
+/// The committed state that a request reads.
+#[derive(Clone, Copy, Debug)]
+pub struct Committed<'a> {
+    /// The replica's newest state, for all that is not about single keys.
+    pub(crate) shard: &'a ShardMachine,
+    /// The request's keys and their histories, as of `time`. Versions may be later.
+    pub(crate) state: &'a ShardState,
+    pub(crate) arbitration: &'a Arbitration,
+    pub(crate) time: Timestamp,
+}
+
+impl<'a> From<&'a ShardMachine> for Committed<'a> {
+    #[inline]
+    fn from(shard: &'a ShardMachine) -> Committed<'a> {
+        Committed { shard, state: &shard.state, arbitration: &shard.arbitration, time: shard.state.last() }
+    }
+}
+
+/// Some keys as they were.
+#[derive(Debug)]
+pub(crate) struct PastState {
+    state: ShardState,
+    arbitration: Arbitration,
+}
+
+/// The item of an image, as a read at this time finds it.
+fn item_of(image: &Image, time: Timestamp) -> Option<Item> {
+    let item = image.item.clone()?;
+    let is_due = |since: Timestamp, ms: u64| since.wall_ms() < ms && ms <= time.wall_ms();
+    match (image.lock, item.expires_at_ms()) {
+        (Some((since, until)), Some(ms)) if time < until && is_due(since, ms) => {
+            Some(with_expiry(item, Some(time.wall_ms() + 1)))
+        }
+        _ => Some(item),
+    }
+}
+
+fn with_expiry(item: Item, expires_at_ms: Option<u64>) -> Item {
+    let mut changed = Item::new(item.value, item.version, expires_at_ms);
+    changed.past = item.past;
+    changed
+}
+
+impl ShardMachine {
+    /// The state at this time: `past`, or the newest one if the request's keys have not changed.
+    pub(crate) fn committed_at<'a>(&'a self, time: Timestamp, past: Option<&'a PastState>) -> Committed<'a> {
+        match past {
+            Some(PastState { state, arbitration }) => Committed { shard: self, state, arbitration, time },
+            None => Committed { time, ..self.into() },
+        }
+    }
+
+    /// Whether a key may have been different at this time.
+    pub(crate) fn has_changed_after(&self, key: &[u8], time: Timestamp) -> bool {
+        self.images().is_some_and(|images| images.after(key, time).is_some())
+            || self.has_expired_after(key, time)
+    }
+
+    /// Whether a key has expired after this time, and its item is still there.
+    pub(crate) fn has_expired_after(&self, key: &[u8], time: Timestamp) -> bool {
+        self.state.overdue(key).is_some_and(|expired| expired.at > time)
+    }
+
+    /// These keys at a time from the shard's base on.
+    pub(crate) fn past_of(&self, keys: &[&Bytes], time: Timestamp) -> PastState {
+        let (mut state, mut arbitration) =
+            (ShardState::sparse(Timestamp::ZERO), self.arbitration.without_keys());
+        if self.state.records_births() {
+            state.record_births();
+        }
+        let mut is_locked = false;
+        for key in keys {
+            let image = self.images().and_then(|images| images.at(key, time));
+            is_locked |= image.and_then(|image| image.lock).is_some_and(|(_, until)| time < until);
+            arbitration.copy_key(&self.arbitration, key, image.map(|image| &image.history));
+            state.note_deletion(key, self.state.newest_deletion(slot_of(key)).min(time));
+            if let Some(item) = image.map_or_else(|| self.state.stored(key).cloned(), |it| item_of(it, time))
+            {
+                state.put_with_past(key, item);
+            }
+        }
+        state.advance(time);
+        if !is_locked {
+            keys.iter().for_each(|key| state.sweep_fields_of(key));
+        }
+        PastState { state, arbitration }
+    }
+
+    /// The key space at such a time, for listing and counting. `None` if no key has changed since.
+    pub(crate) fn past_keyspace(&self, time: Timestamp) -> Option<PastState> {
+        let mut images = self.images()?.all_at(time).peekable();
+        images.peek()?;
+        let mut state = self.state.overlay();
+        for image in images {
+            state.discard(&image.key);
+            let Some(item) = item_of(image, time) else { continue };
+            match item.expires_at_ms() {
+                Some(ms) if ms <= time.wall_ms() => {}
+                // The copy's own time is later.
+                Some(ms) if ms <= self.state.last().wall_ms() => {
+                    state.put_with_past(&image.key, with_expiry(item, None));
+                }
+                _ => drop(state.put_with_past(&image.key, item)),
+            }
+        }
+        Some(PastState { state, arbitration: self.arbitration.without_keys() })
+    }
+}

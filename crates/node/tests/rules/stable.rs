@@ -1,0 +1,554 @@
+//! One story for each rule of stable reads.
+//!
+//! In most, one node stops receiving the shard of `b` while it still receives that of `a`. So its
+//! cut stands still, and its newest `a` is ahead of the cut.
+
+use super::{A, B, each_leads_its_shard, group, is_outcome, only_without, reply_of};
+use crate::cluster::lines::words;
+use crate::cluster::{Cluster, text};
+use node::core::Core;
+use node::io::Input;
+use node::planted::Planted;
+use node::stable::StableStatus;
+use proto::command::Request;
+use proto::error::ErrorKind;
+use proto::ids::ConnectionId;
+use proto::level::{Ladder, Level};
+use proto::outcome::Outcome;
+use proto::peer::Message;
+use proto::reply::Reply;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// The node that is cut off.
+const AWAY: usize = 1;
+
+/// A connection to a node.
+#[derive(Clone, Copy)]
+struct Client(usize, ConnectionId);
+
+impl Client {
+    fn new(cluster: &mut Cluster, node: usize) -> Client {
+        cluster.next_request += 1;
+        Client(node, ConnectionId(1_000 + cluster.next_request))
+    }
+
+    fn send(self, cluster: &mut Cluster, line: &str, ladder: Option<&str>) -> u64 {
+        let request = proto::commands::parse_request(&words(line)).expect(line).request;
+        let ladder = ladder.map_or(request.ladder, |it| Ladder::parse(it.as_bytes()).expect("a ladder"));
+        cluster.send_by(self.0, self.1, Request { ladder, ..request })
+    }
+
+    /// The reply, unless the request fails.
+    fn ask(self, cluster: &mut Cluster, line: &str) -> Option<Reply> {
+        let request = self.send(cluster, line, None);
+        reply_of(cluster, self.0, request)
+    }
+
+    /// Whether these causal reads return these strings. An empty one stands for an absent key.
+    fn reads(self, cluster: &mut Cluster, expected: &[(&str, &str)]) -> bool {
+        expected.iter().all(|(key, value)| {
+            let value = if value.is_empty() { Reply::Nil } else { text(value) };
+            self.ask(cluster, &format!("GET@causal {key}")) == Some(value)
+        })
+    }
+
+    /// A connection to another node that continues this session.
+    fn moved_to(self, cluster: &mut Cluster, node: usize) -> Client {
+        let Some(Reply::Bulk(token)) = self.ask(cluster, "SESSION TOKEN") else { panic!("a token is text") };
+        let client = Client::new(cluster, node);
+        client
+            .ask(cluster, &format!("SESSION RESUME {}", String::from_utf8_lossy(&token)))
+            .expect("it is valid");
+        client
+    }
+}
+
+fn away(cluster: &Cluster) -> &Core {
+    cluster.cores[AWAY].as_ref().expect("it runs")
+}
+
+fn await_status(cluster: &mut Cluster, status: StableStatus) {
+    cluster.until(status.name(), |it| {
+        it.cores.iter().flatten().all(|core| core.stable_reads().status == status)
+    });
+}
+
+fn set_mode(cluster: &mut Cluster, mode: &str, status: StableStatus) {
+    let change = metadata::settings::change("stable-reads", mode).expect("the mode is valid");
+    cluster.inputs.push_back((A, Input::Change { change }));
+    await_status(cluster, status);
+}
+
+/// A cluster with stable reads on, in which `a` and `b` are 1.
+fn settled(planted: Planted) -> Cluster {
+    let mut cluster = each_leads_its_shard(planted);
+    cluster.call(A, "SET a 1");
+    cluster.call(A, "SET b 1");
+    set_mode(&mut cluster, "on", StableStatus::On);
+    cluster.pass(600);
+    cluster
+}
+
+/// A broken invariant also ends a story badly.
+#[track_caller]
+fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
+    only_without(bug, |planted| {
+        let mut cluster = settled(planted);
+        catch_unwind(AssertUnwindSafe(|| ends_well(&mut cluster))).unwrap_or(false)
+    });
+}
+
+/// Whether a message brings a node the entries of this leader's shard.
+fn brings(message: &Message, shard_of: usize, node: usize) -> bool {
+    match message {
+        Message::Consensus { group: id, to, .. } => *id == group(shard_of) && to.node().0 == node as u64 + 1,
+        _ => false,
+    }
+}
+
+fn is_watermark(message: &Message) -> bool {
+    matches!(message, Message::Watermark { .. } | Message::PendingWatermark(_) | Message::Announce(_))
+}
+
+fn stop_b(cluster: &mut Cluster) {
+    cluster.lost = Some(Box::new(|message| brings(message, B, AWAY)));
+}
+
+/// Applies a write at another node, and waits until it has spread.
+fn write_elsewhere(cluster: &mut Cluster, line: &str) {
+    cluster.call(A, line);
+    cluster.pass(30);
+}
+
+fn cut_off(cluster: &mut Cluster) {
+    cluster.part(&[AWAY]);
+    cluster.lost = None;
+    cluster.pass(400);
+}
+
+fn heal(cluster: &mut Cluster) {
+    cluster.part(&[]);
+    cluster.until("all writes are resolved", |it| {
+        it.cores.iter().flatten().all(|core| core.held_operations() == 0)
+    });
+}
+
+fn restart(cluster: &mut Cluster) {
+    cluster.kill(AWAY);
+    cluster.start(AWAY);
+    cluster.part(&[AWAY]);
+}
+
+fn new_session_reads(cluster: &mut Cluster, expected: &[(&str, &str)]) -> bool {
+    Client::new(cluster, AWAY).reads(cluster, expected)
+}
+
+#[test]
+fn a_session_can_use_all_shards_although_they_stopped_at_different_times() {
+    let reads_both = |is_on: bool| {
+        let cluster = &mut settled(Planted::Nothing);
+        if !is_on {
+            set_mode(cluster, "off", StableStatus::Disabled);
+        }
+        stop_b(cluster);
+        write_elsewhere(cluster, "SET a 2");
+        cut_off(cluster);
+        let client = Client::new(cluster, AWAY);
+        [client.ask(cluster, "GET@causal a"), client.ask(cluster, "INCR@causal b")]
+    };
+    assert_eq!(reads_both(true), [Some(text("1")), Some(Reply::Int(2))]);
+    assert_eq!(reads_both(false), [Some(text("2")), None]);
+}
+
+#[test]
+fn every_kind_of_change_is_hidden_by_the_cut() {
+    let cluster = &mut settled(Planted::Nothing);
+    for line in
+        ["HSET {a}hash f 1 g 2", "HPEXPIRE {a}hash 900 FIELDS 1 g", "SET {a}short 1 PX 900", "SET {a}gone 1"]
+    {
+        cluster.call(A, line);
+    }
+    cluster.pass(500);
+    stop_b(cluster);
+    for line in ["DEL {a}gone", "SET {a}new 1", "RENAME a {a}moved", "HSET {a}hash f 3"] {
+        cluster.call(A, line);
+    }
+    cluster.pass(500);
+    write_elsewhere(cluster, "SET {a}later 1");
+    cut_off(cluster);
+    let client = Client::new(cluster, AWAY);
+    assert!(client.reads(cluster, &[("{a}gone", "1"), ("{a}new", ""), ("a", "1"), ("{a}moved", "")]));
+    let mut ask = |line| client.ask(cluster, line).expect(line);
+    assert_eq!(
+        [ask("EXISTS@causal {a}short"), ask("HLEN@causal {a}hash")],
+        [0, 1].map(Reply::Int),
+        "by the clock"
+    );
+    assert_eq!([ask("EXISTS@sequential {a}short"), ask("HLEN@sequential {a}hash")], [1, 2].map(Reply::Int));
+    assert_eq!([ask("HGET@causal {a}hash f"), ask("DBSIZE@sequential")], [text("1"), Reply::Int(5)]);
+    assert!(client.reads(cluster, &[("b", "1")]));
+}
+
+#[test]
+fn a_resolved_dot_stays_a_dot_until_the_cut_has_passed_it() {
+    story(Planted::FoldAheadOfCut, |cluster| {
+        stop_b(cluster);
+        let client = Client::new(cluster, AWAY);
+        client.ask(cluster, "INCR@causal a");
+        cluster.pass(50);
+        cut_off(cluster);
+        client.reads(cluster, &[("a", "2"), ("b", "1")])
+    });
+}
+
+#[test]
+fn own_writes_stay_visible_on_the_earlier_state_after_they_are_resolved() {
+    story(Planted::ResolvedWritesOmitted, |cluster| {
+        stop_b(cluster);
+        write_elsewhere(cluster, "INCRBY a 100");
+        let client = Client::new(cluster, AWAY);
+        for number in 1..=20 {
+            client.ask(cluster, &format!("WITH a causal ID till:{number} DO INCR a"));
+            cluster.part(if number < 12 { &[] } else { &[AWAY] });
+        }
+        cut_off(cluster);
+        let is_visible = client.reads(cluster, &[("a", "21"), ("b", "1")]);
+        heal(cluster);
+        is_visible && cluster.call(A, "GET a") == text("121")
+    });
+}
+
+#[test]
+fn a_write_of_a_session_ahead_of_the_cut_is_hidden() {
+    story(Planted::LaterWriteShown, |cluster| {
+        stop_b(cluster);
+        let ahead = Client::new(cluster, AWAY);
+        ahead.ask(cluster, "SET a 2");
+        ahead.ask(cluster, "SET@causal {a}sign 2");
+        cut_off(cluster);
+        ahead.reads(cluster, &[("{a}sign", "2"), ("a", "2")])
+            && new_session_reads(cluster, &[("{a}sign", ""), ("a", "1"), ("b", "1")])
+    });
+}
+
+#[test]
+fn a_write_is_hidden_while_another_shard_lacks_an_earlier_one_of_its_origin() {
+    story(Planted::UnstableWriteShown, |cluster| {
+        stop_b(cluster);
+        write_elsewhere(cluster, "GET b");
+        let writer = Client::new(cluster, B);
+        cluster.lost = Some(Box::new(|message| {
+            brings(message, B, AWAY)
+                || matches!(message, Message::ReplicateTentative { group: id, .. } if *id == group(B))
+        }));
+        writer.ask(cluster, "SET@causal b 2");
+        writer.ask(cluster, "SET@causal a 2");
+        cluster.pass(30);
+        cut_off(cluster);
+        new_session_reads(cluster, &[("a", "1"), ("b", "1")])
+    });
+}
+
+#[test]
+fn the_cut_stays_before_a_write_whose_dots_are_not_stable() {
+    story(Planted::CutPassesDots, |cluster| {
+        cluster.lost = Some(Box::new(is_watermark));
+        Client::new(cluster, A).ask(cluster, "SET@causal a 2");
+        cluster.pass(400);
+        cut_off(cluster);
+        new_session_reads(cluster, &[("a", "1"), ("b", "1")])
+    });
+}
+
+#[test]
+fn a_session_from_another_node_sees_its_writes_beyond_the_cut() {
+    story(Planted::SessionDotsHidden, |cluster| {
+        cluster.part(&[B]);
+        cluster.lost =
+            Some(Box::new(|message| is_watermark(message) || matches!(message, Message::Consensus { .. })));
+        let writer = Client::new(cluster, A);
+        writer.ask(cluster, "INCR@causal a");
+        let moved = writer.moved_to(cluster, AWAY);
+        cluster.pass(10);
+        cut_off(cluster);
+        moved.reads(cluster, &[("a", "2")])
+    });
+}
+
+#[test]
+fn a_later_deletion_in_the_same_slot_does_not_put_a_session_ahead() {
+    story(Planted::VersionNotCapped, |cluster| {
+        stop_b(cluster);
+        write_elsewhere(cluster, "DEL a");
+        cut_off(cluster);
+        new_session_reads(cluster, &[("{a}absent", ""), ("b", "1")])
+    });
+}
+
+#[test]
+fn an_assignment_loses_to_a_strong_write_that_the_cut_hid() {
+    story(Planted::SeenAheadOfCut, |cluster| {
+        stop_b(cluster);
+        write_elsewhere(cluster, "SET a strong");
+        cut_off(cluster);
+        let client = Client::new(cluster, AWAY);
+        client.ask(cluster, "SET@causal a weak");
+        let is_visible = client.reads(cluster, &[("a", "weak"), ("b", "1")]);
+        heal(cluster);
+        is_visible && cluster.call(A, "GET a") == text("strong")
+    });
+}
+
+#[test]
+fn an_origin_promises_no_more_than_its_cut() {
+    story(Planted::PromiseAheadOfCut, |cluster| {
+        stop_b(cluster);
+        write_elsewhere(cluster, "DEL a");
+        cluster.pass(400);
+        cut_off(cluster);
+        new_session_reads(cluster, &[("a", "1"), ("b", "1")])
+    });
+}
+
+#[test]
+fn a_reader_keeps_the_dot_of_a_write_that_was_resolved_after_the_cut() {
+    story(Planted::WatermarkAboveFloor, |cluster| {
+        stop_b(cluster);
+        Client::new(cluster, AWAY).ask(cluster, "INCR@causal a");
+        cluster.pass(400);
+        let reader = Client::new(cluster, AWAY);
+        let has_read = reader.reads(cluster, &[("a", "2")]);
+        // It then depends on the write, which a sequential read at the cut cannot show.
+        cut_off(cluster);
+        has_read && reader.ask(cluster, "GET@sequential a").is_none()
+    });
+}
+
+#[test]
+fn a_restart_keeps_the_cut_and_rebuilds_the_images() {
+    story(Planted::CutNotDurable, |cluster| {
+        stop_b(cluster);
+        write_elsewhere(cluster, "SET a 2");
+        cut_off(cluster);
+        let client = Client::new(cluster, AWAY);
+        client.ask(cluster, "INCR@causal b");
+        let Some(Reply::Bulk(token)) = client.ask(cluster, "SESSION TOKEN") else { return false };
+        restart(cluster);
+        client.ask(cluster, &format!("SESSION RESUME {}", String::from_utf8_lossy(&token)));
+        client.reads(cluster, &[("a", "1"), ("b", "2")])
+    });
+}
+
+#[test]
+fn a_snapshot_waits_for_the_cut() {
+    story(Planted::SnapshotBeforeCut, |cluster| {
+        stop_b(cluster);
+        for _ in 0..4 {
+            write_elsewhere(cluster, &format!("SET a {}", "x".repeat(400_000)));
+        }
+        cluster.pass(400);
+        cut_off(cluster);
+        restart(cluster);
+        new_session_reads(cluster, &[("a", "1"), ("b", "1")])
+    });
+}
+
+#[test]
+fn a_flushed_shard_is_not_read_before_its_flush() {
+    story(Planted::ReadBelowBase, |cluster| {
+        stop_b(cluster);
+        write_elsewhere(cluster, "FLUSHALL");
+        cut_off(cluster);
+        let client = Client::new(cluster, AWAY);
+        client.reads(cluster, &[("a", "")]) && client.ask(cluster, "GET@causal b").is_none()
+    });
+}
+
+#[test]
+fn a_batch_is_visible_from_its_commit_time_on() {
+    story(Planted::ImageAtOutcome, |cluster| {
+        let writer = Client::new(cluster, AWAY);
+        writer.ask(cluster, "MSET a 2 b 2");
+        cluster.pass(15);
+        cut_off(cluster);
+        writer.reads(cluster, &[("a", "2"), ("b", "2")])
+    });
+}
+
+#[test]
+fn the_cut_stays_before_a_lock() {
+    story(Planted::CutPassesLock, |cluster| {
+        cluster.lost = Some(Box::new(is_outcome));
+        cluster.call(B, "MSET a 2 b 2");
+        cluster.pass(250);
+        cut_off(cluster);
+        new_session_reads(cluster, &[("b", "1"), ("a", "1")])
+    });
+}
+
+#[test]
+fn a_sequential_read_waits_only_for_the_writes_of_its_keys() {
+    story(Planted::SequentialSkipsWrites, |cluster| {
+        cut_off(cluster);
+        let client = Client::new(cluster, AWAY);
+        client.ask(cluster, "INCR@causal a");
+        let request = client.send(cluster, "GET a", Some("sequential,causal"));
+        reply_of(cluster, AWAY, request) == Some(text("2"))
+            && cluster.achieved.level == Level::Causal
+            && client.ask(cluster, "GET@sequential {a}other") == Some(Reply::Nil)
+    });
+}
+
+#[test]
+fn a_cart_that_changed_after_the_cut_lives_as_long_as_it_is_renewed() {
+    let cluster = &mut settled(Planted::Nothing);
+    cluster.call(A, "HSET {a}cart old 1");
+    cluster.call(A, "PEXPIRE {a}cart 1500");
+    cluster.pass(400);
+    stop_b(cluster);
+    write_elsewhere(cluster, "HSET {a}cart hidden 1");
+    cut_off(cluster);
+    let client = Client::new(cluster, AWAY);
+    for field in 0..12 {
+        client.ask(cluster, &format!("HSET@causal {{a}}cart {field} 1"));
+        client.ask(cluster, "PEXPIRE@causal {a}cart 900");
+        cluster.pass(300);
+        assert_eq!(client.ask(cluster, "HLEN@causal {a}cart"), Some(Reply::Int(field + 2)));
+    }
+    client.ask(cluster, "PEXPIRE@causal {a}cart 500");
+    cluster.pass(600);
+    assert_eq!(client.ask(cluster, "HLEN@causal {a}cart"), Some(Reply::Int(0)));
+    assert!(client.reads(cluster, &[("b", "1")]));
+}
+
+#[test]
+fn on_a_quiet_cluster_a_new_connection_sees_the_write_before_it() {
+    let cluster = &mut settled(Planted::Nothing);
+    for (round, level) in (2..20).zip(["linearizable", "causal", "eventual"].into_iter().cycle()) {
+        let writer = Client::new(cluster, if round < 11 { AWAY } else { A });
+        writer.ask(cluster, &format!("SET@{level} a {round}"));
+        cluster.pass(5);
+        let began_ms = cluster.now.wall_ms;
+        assert!(new_session_reads(cluster, &[("a", &round.to_string())]), "{round} at {level}");
+        assert!(cluster.now.wall_ms - began_ms < 50, "it has waited for the next regular cut");
+        cluster.pass(20);
+    }
+    Client::new(cluster, AWAY).ask(cluster, "SET b strong");
+    cluster.pass(5);
+    Client::new(cluster, AWAY).ask(cluster, "SET@causal b weak");
+    heal(cluster);
+    assert_eq!(cluster.call(A, "GET b"), text("weak"));
+}
+
+#[test]
+fn sequential_reads_use_the_cut_only_after_a_causal_request_or_without_a_quorum() {
+    let cluster = &mut settled(Planted::Nothing);
+    let causal = Client::new(cluster, AWAY);
+    assert!(causal.reads(cluster, &[("b", "1")]));
+    stop_b(cluster);
+    write_elsewhere(cluster, "SET a 2");
+    let in_new_session = |cluster: &mut Cluster| Client::new(cluster, AWAY).ask(cluster, "GET@sequential a");
+    assert_eq!(
+        [in_new_session(cluster), causal.ask(cluster, "GET@sequential a")],
+        [Some(text("2")), Some(text("1"))]
+    );
+    cut_off(cluster);
+    assert_eq!(in_new_session(cluster), Some(text("1")));
+}
+
+#[test]
+fn requests_across_regions_do_not_wait_for_the_cut() {
+    let cluster = &mut settled(Planted::Nothing);
+    cluster.delay_ms = 40;
+    cluster.pass(3_000);
+    let client = Client::new(cluster, AWAY);
+    for _ in 0..10 {
+        cluster.call(A, "INCR a");
+        cluster.pass(50);
+        let began_ms = cluster.now.wall_ms;
+        assert!(client.ask(cluster, "GET@causal a").and(client.ask(cluster, "INCR@causal a")).is_some());
+        assert!(cluster.now.wall_ms - began_ms < 10);
+    }
+}
+
+#[test]
+fn a_session_that_no_reachable_replica_can_serve_fails_or_steps_down_at_once() {
+    let cluster = &mut settled(Planted::Nothing);
+    cut_off(cluster);
+    let writer = Client::new(cluster, A);
+    writer.ask(cluster, "SET a 2");
+    let (moved, began_ms) = (writer.moved_to(cluster, AWAY), cluster.now.wall_ms);
+    for line in ["GET@causal b", "GET@sequential b", "INCR@causal b", "MGET@causal a b"] {
+        let request = moved.send(cluster, line, None);
+        let outcome = cluster.outcome_of(AWAY, request, line);
+        assert!(
+            matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::Behind),
+            "{line}: {outcome:?}"
+        );
+    }
+    for (line, reply) in [("INCR b", Reply::Int(2)), ("GET b", text("2"))] {
+        let request = moved.send(cluster, line, Some("causal,eventual"));
+        assert_eq!(
+            (reply_of(cluster, AWAY, request), cluster.achieved.level),
+            (Some(reply), Level::Eventual)
+        );
+    }
+    assert!(cluster.now.wall_ms - began_ms < 50);
+}
+
+#[test]
+fn a_node_without_a_reachable_replica_fails_a_causal_request_at_once() {
+    let cluster = &mut Cluster::new(5, 1).upgraded();
+    let replicas = away(cluster).routing().replicas(group(0)).to_vec();
+    let outsider =
+        (0..5).find(|node| replicas.iter().all(|id| id.0 != *node as u64 + 1)).expect("two lack it");
+    cluster.call(outsider, "GET@causal a");
+    cluster.until("it notices", |it| {
+        it.cores[outsider].iter().all(|core| core.stable_reads().status == StableStatus::LacksShards)
+    });
+    cluster.part(&[outsider]);
+    cluster.pass(400);
+    let began_ms = cluster.now.wall_ms;
+    assert_eq!(cluster.fails(outsider, "GET@causal a"), ErrorKind::Behind);
+    assert_eq!(cluster.fails(outsider, "INCR@causal a"), ErrorKind::NoQuorum);
+    assert!(cluster.now.wall_ms - began_ms < 100);
+}
+
+#[test]
+fn one_causal_request_switches_all_nodes_on_and_an_idle_cluster_writes_nothing() {
+    let cluster = &mut each_leads_its_shard(Planted::Nothing);
+    cluster.call(A, "SET a 1");
+    cluster.pass(500);
+    assert_eq!(away(cluster).stable_reads().status, StableStatus::Unused);
+    cluster.call(A, "INCR@causal a");
+    await_status(cluster, StableStatus::On);
+    cluster.pass(4_000);
+    let written = |cluster: &Cluster| away(cluster).status(cluster.now).log.written_bytes;
+    let before = written(cluster);
+    cluster.pass(6_000);
+    assert_eq!((written(cluster), away(cluster).stable_reads().image_bytes), (before, 0));
+}
+
+#[test]
+fn large_images_and_a_cut_that_stands_still_pause_stable_reads_and_fail_no_request() {
+    for (value_bytes, status) in [(100_000, StableStatus::TooLarge), (1, StableStatus::Stalled)] {
+        let cluster = &mut Cluster::with_memory(3, 3, Some(8_000_000)).upgraded();
+        set_mode(cluster, "on", StableStatus::On);
+        let leader = away(cluster).routing().group_leader(group(B)).expect("it has one").1;
+        assert_ne!(leader.0, AWAY as u64 + 1);
+        stop_b(cluster);
+        let client = Client::new(cluster, AWAY);
+        for _ in 0..200 {
+            write_elsewhere(cluster, &format!("SET a {}", "x".repeat(value_bytes)));
+            assert!(client.ask(cluster, "EXISTS@causal a").is_some());
+            if away(cluster).stable_reads().status != StableStatus::On {
+                break;
+            }
+        }
+        let report = away(cluster).stable_reads();
+        assert_eq!((report.status, report.image_bytes), (status, 0));
+        cluster.lost = None;
+        cluster.pass(55_000);
+        await_status(cluster, StableStatus::On);
+    }
+}
