@@ -156,9 +156,11 @@ fn formatted(record: &Value) -> Option<String> {
         "late expiry" => {
             ("removed", "by the write's expiry, although this value had changed after that time".to_owned())
         }
-        "not restored" => {
-            ("lost", "although the write had renewed this value, because it had expired".to_owned())
-        }
+        "not restored" => (
+            "lost",
+            "although the write had renewed this value: the key had expired, or was deleted or replaced"
+                .to_owned(),
+        ),
         other => (other, String::new()),
     };
     let (accepted, resolved) = (utc(time(&record["taken"])?), utc(time(&record["decided"])?));

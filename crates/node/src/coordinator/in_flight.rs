@@ -18,7 +18,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::log_entry::{ClientRequestId, EntryAction};
-use proto::ops::Read;
+use proto::ops::{BitmapWrite, KeyWrite, ListWrite, Read, SortedSetWrite, Write};
 use proto::outcome::{Lookups, Outcome, State, WrittenKey};
 use proto::script::Program;
 use proto::session::Session;
@@ -261,6 +261,9 @@ pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
             "all commands of a causal or eventual transaction must have the same single key"
         }
         Command::Transaction { .. } => "one of the transaction's commands needs a strong level",
+        Command::Write { write, .. } if has_weak_forms(write) => {
+            "with these arguments, its result must be determined by the shard's Raft log"
+        }
         Command::Write { .. }
         | Command::FlushAll
         | Command::FlushMain
@@ -272,6 +275,17 @@ pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
     let levels: Vec<&str> = command.levels().map(Level::name).collect();
     let message = format!("this command does not support level '{ladder}': {why}; use {}", listed(&levels));
     Failure::new(ErrorKind::Level, message)
+}
+
+/// Whether the same command supports the weak levels with other arguments.
+fn has_weak_forms(write: &Write) -> bool {
+    matches!(
+        write,
+        Write::Bitmap(BitmapWrite::Set { .. })
+            | Write::List(ListWrite::Trim { .. })
+            | Write::SortedSet(SortedSetWrite::Add { .. })
+            | Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::ExpireAfter { .. })
+    )
 }
 
 /// Formats `a, b or c`.

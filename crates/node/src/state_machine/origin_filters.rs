@@ -201,6 +201,13 @@ impl OriginFilters {
         (matches || after >= row.promise).then_some(matches)
     }
 
+    /// Whether this write's request ID matches a filter that has all 64 bits of its hashes.
+    pub(super) fn is_used(&self, operation: &Operation, id: &ClientRequestId) -> bool {
+        let origin = operation.dot.origin;
+        let row = if origin.is_hints() { Some(&self.hints) } else { self.row(origin) };
+        row.is_some_and(|row| !row.ids.is_shortened()) && self.may_be_used(operation, id) == Some(true)
+    }
+
     /// About how much memory the filters occupy.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
@@ -233,13 +240,16 @@ impl OriginFilters {
         self.recount();
     }
 
-    /// The highest probability with which an origin's filter matches a name that it was not given.
+    /// The highest probability with which an origin's filters match a write by mistake. A write of
+    /// one element has up to four traces.
     pub(super) fn false_match_rate_of_origins(&self) -> f64 {
-        self.origins
-            .iter()
-            .flat_map(|(_, row)| row.filters())
-            .map(Filter::false_match_rate)
-            .fold(0.0, f64::max)
+        let of_row = |row: &Row| {
+            let [written, timed, ids] = row.filters().map(Filter::false_match_rate);
+            [written, written, written, written, timed, ids]
+                .into_iter()
+                .fold(0.0, |any, rate| any + (1.0 - any) * rate)
+        };
+        self.origins.iter().map(|(_, row)| of_row(row)).fold(0.0, f64::max)
     }
 
     /// The same for the request IDs that are kept for hints.

@@ -4,6 +4,9 @@
 //! proposes a write, it checks whether the log would need one. If so, and it has none itself, that
 //! origin's writes wait while it asks the origin, for this write and for later ones.
 //!
+//! The origin replies once its replica has caught up, so that the copy has what the other nodes did
+//! to the value before it expired.
+//!
 //! If the origin is silent, the leader asks the other replicas, and finally proposes the write
 //! without a copy. If the leader did not foresee the need, the log refuses the entry, and it tries
 //! again.
@@ -27,6 +30,7 @@ use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use storage::state::{Item, encode_item};
 
 /// How many later writes are checked when a request is sent.
@@ -35,6 +39,18 @@ const LOOK_AHEAD: usize = 8 * MAX_COPIES_WANTED;
 const REPLY_BYTES: usize = 1024 * 1024;
 /// After this many requests while the origin is silent, the writes go ahead.
 const TRIES_WITHOUT_ORIGIN: u32 = 2;
+
+/// How long an origin waits for its replica before it replies with the copies that it has.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A leader's request that waits for the origin's replica.
+#[derive(Debug)]
+pub(super) struct DeferredRequest {
+    from: NodeId,
+    dots: Vec<Dot>,
+    as_of: Timestamp,
+    until: Mono,
+}
 
 /// A request for the copies of one origin's writes.
 #[derive(Debug)]
@@ -149,6 +165,7 @@ impl Copies {
 
     /// Sends a request if that is due, or gives it up.
     fn ask(&mut self, proposer: &mut Proposer<'_>, origin: Origin) {
+        let as_of = proposer.machine.state.last();
         let (Proposer { group, outbox, now, .. }, Some(request)) =
             (&mut *proposer, self.requests.get_mut(&origin))
         else {
@@ -164,8 +181,10 @@ impl Copies {
         request.timer.back_off(*now, timeout);
         request.sent_at = *now;
         if is_heard {
-            return outbox
-                .send(origin.node, Message::CopiesWanted { group: *group, dots: request.dots.clone() });
+            return outbox.send(
+                origin.node,
+                Message::CopiesWanted { group: *group, dots: request.dots.clone(), as_of },
+            );
         }
         request.tries_without_origin += 1;
         if request.tries_without_origin > TRIES_WITHOUT_ORIGIN {
@@ -175,9 +194,10 @@ impl Copies {
         }
         let me = outbox.me();
         for peer in proposer.replicas.iter().filter(|peer| ![me, origin.node].contains(peer)) {
-            proposer
-                .outbox
-                .send(*peer, Message::CopiesWanted { group: proposer.group, dots: request.dots.clone() });
+            proposer.outbox.send(
+                *peer,
+                Message::CopiesWanted { group: proposer.group, dots: request.dots.clone(), as_of },
+            );
         }
     }
 
@@ -197,12 +217,36 @@ impl Copies {
 impl Tentative {
     /// Handles a leader's request for copies.
     pub(crate) fn copies_wanted(
-        &self,
+        &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
         id: GroupId,
-        dots: &[Dot],
+        (mut dots, as_of): (Vec<Dot>, Timestamp),
     ) {
+        let is_origin = dots.first().is_some_and(|dot| dot.origin == self.origin);
+        let Some(shard) = self.shards.get_mut(&id).filter(|_| is_origin) else {
+            return self.send_copies(ctx, from, id, &dots);
+        };
+        dots.truncate(MAX_COPIES_WANTED);
+        // A repeated request does not prolong the wait.
+        let first = shard.deferred_copies.as_ref().map(|first| (first.as_of, first.until));
+        let (as_of, until) = first.unwrap_or((as_of, ctx.now.mono + CATCH_UP_TIMEOUT));
+        shard.deferred_copies = Some(DeferredRequest { from, dots, as_of, until });
+        self.tentative_applied(ctx, id);
+    }
+
+    /// Replies to the deferred request, if the replica has caught up or will not.
+    pub(super) fn send_deferred_copies(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        let is_due = |request: &mut DeferredRequest| {
+            ctx.now.mono >= request.until
+                || ctx.groups.shard(id).is_none_or(|machine| machine.state.last() >= request.as_of)
+        };
+        if let Some(request) = self.shards.get_mut(&id).and_then(|it| it.deferred_copies.take_if(is_due)) {
+            self.send_copies(ctx, request.from, id, &request.dots);
+        }
+    }
+
+    fn send_copies(&self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, dots: &[Dot]) {
         let (mut copies, mut bytes) = (Vec::new(), 0);
         for &dot in dots.iter().take(MAX_COPIES_WANTED) {
             let found = self.shards.get(&id).and_then(|shard| {

@@ -100,8 +100,27 @@ pub(super) struct Keeper<'a> {
 impl Keeper<'_> {
     /// This origin's oldest renewal of a key, if the value that it renews still lives.
     fn renewal_of(&self, key: &Bytes, up_to: u64) -> Option<&SharedOperation> {
+        self.renewal_at(key, up_to, |_| self.now.wall_ms)
+    }
+
+    /// The same, or if that value lived when another origin's value took its place. A single server
+    /// would have continued it.
+    fn lost_renewal_of(&self, machine: &ShardMachine, key: &Bytes, up_to: u64) -> Option<&SharedOperation> {
+        let born_ms = machine.state.get(key).map(|item| item.past.born_ms());
+        self.renewal_at(key, up_to, |renewal| {
+            let is_later = |born_ms: &u64| renewal.found().is_some_and(|found| found.born_ms < *born_ms);
+            born_ms.filter(is_later).map_or(self.now.wall_ms, |born_ms| born_ms.min(self.now.wall_ms))
+        })
+    }
+
+    fn renewal_at(
+        &self,
+        key: &Bytes,
+        up_to: u64,
+        time_ms: impl Fn(&Operation) -> u64,
+    ) -> Option<&SharedOperation> {
         let is_live =
-            |it: &Operation| self.holdings.lifetime_of(it).is_some_and(|it| !it.is_over_at(self.now.wall_ms));
+            |it: &Operation| self.holdings.lifetime_of(it).is_some_and(|life| !life.is_over_at(time_ms(it)));
         let mut own = self.holdings.of_origin(key, self.own, 0, up_to).map(|held| &held.operation);
         own.find(|operation| operation.is_renewal() && is_live(operation))
     }
@@ -121,7 +140,7 @@ impl Keeper<'_> {
             renewal.found().is_some_and(|found| found.born_ms == item.past.born_ms())
                 || item.expires_at_ms().is_some_and(|at_ms| renewal.time.wall_ms() < at_ms)
         };
-        if let Some(renewal) = self.renewal_of(key, u64::MAX).cloned().filter(has_found) {
+        if let Some(renewal) = self.lost_renewal_of(machine, key, u64::MAX).cloned().filter(has_found) {
             self.record(machine, key, item, &renewal);
         }
     }
@@ -370,7 +389,7 @@ impl KeptValues {
 /// committed value lacks a part of it.
 fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kept: &mut Kept, up_to: u64) {
     let Some(item) = kept.value.item().filter(|_| !kept.is_recorded) else { return };
-    let Some(renewal) = keeper.renewal_of(key, up_to).cloned() else { return };
+    let Some(renewal) = keeper.lost_renewal_of(machine, key, up_to).cloned() else { return };
     kept.is_recorded = true;
     keeper.record(machine, key, item, &renewal);
 }

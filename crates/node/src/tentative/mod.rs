@@ -164,6 +164,8 @@ pub struct Shard {
     overlays: overlays::Overlays,
     stable_views: stable_views::StableViews,
     copies: copies::Copies,
+    /// A leader's request for this origin's copies.
+    deferred_copies: Option<copies::DeferredRequest>,
     /// The memory of all these, as last added to the node's.
     counted_bytes: u64,
     /// Waiting causal and eventual requests.
@@ -317,6 +319,7 @@ impl Tentative {
             !(shard.holdings.is_empty()
                 && shard.waiting.is_empty()
                 && shard.hinters.is_empty()
+                && shard.deferred_copies.is_none()
                 && shard.counted_bytes == 0
                 && shard.turned_away.is_empty())
         })

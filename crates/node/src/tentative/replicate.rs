@@ -333,6 +333,7 @@ impl Tentative {
     /// Removes resolved writes from the overlay after a shard has applied entries.
     pub(crate) fn tentative_applied(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         self.follow_log(ctx, id);
+        self.send_deferred_copies(ctx, id);
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
         let marks = machine.arbitration.marks();
         if let Some(shard) = self.shards.get_mut(&id) {

@@ -167,6 +167,66 @@ fn a_value_that_a_late_expiry_removes_is_recorded_if_another_node_has_renewed_it
 }
 
 #[test]
+fn a_copy_has_what_the_other_side_did_to_the_value_before_it_expired() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "HSET cart apples 1 pears 1");
+    cluster.call(HOME, "PEXPIRE cart 3500");
+    cut_off(cluster);
+    cluster.call(AWAY, "EXPIRE@eventual cart 60");
+    cluster.call(HOME, "HDEL@eventual cart apples");
+    cluster.call(HOME, "HSET@eventual cart plums 1");
+    cluster.pass(1_500);
+    assert_eq!(cluster.call(HOME, "EXISTS cart"), Reply::Int(0));
+    // The leader gets the node's writes before the node gets the log.
+    cluster.lost =
+        Some(Box::new(|message| matches!(message, Message::Consensus { to, .. } if to.node().0 == 3)));
+    cluster.part(&[]);
+    cluster.pass(1_500);
+    cluster.lost = None;
+    heal(cluster);
+    assert_eq!(
+        cluster.call(HOME, "HMGET cart apples pears plums"),
+        Reply::Array(vec![Reply::Nil, text("1"), text("1")])
+    );
+}
+
+#[test]
+fn retries_and_the_expiry_of_a_single_writer_are_not_recorded_as_losses() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "SET hits 1");
+    cut_off(cluster);
+    cluster.call(AWAY, "INCR@eventual hits");
+    cluster.call(AWAY, "PEXPIRE@eventual hits 100");
+    for node in [AWAY, HOME] {
+        pipeline(
+            cluster,
+            node,
+            (1..=200).map(|id| format!("WITH sales eventual ID till:{id} DO INCR sales")),
+        );
+    }
+    cluster.pass(200);
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "MGET hits sales"), Reply::Array(vec![Reply::Nil, text("200")]));
+    let losses: Vec<_> = cluster.conflicts.iter().filter(|(_, record)| !record.loss.is_routine()).collect();
+    assert!(losses.is_empty(), "{} losses, such as {:?}", losses.len(), losses[0]);
+}
+
+#[test]
+fn a_renewed_value_is_recorded_if_another_took_its_place_before_the_renewal_ended() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "HSET cart old 1");
+    cluster.call(HOME, "PEXPIRE cart 3000");
+    cut_off(cluster);
+    cluster.call(AWAY, "PEXPIRE@eventual cart 1500");
+    cluster.pass(800);
+    weak_transaction(cluster, HOME, &["HSET cart new 1", "EXPIRE cart 60"]);
+    cluster.pass(1_500);
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(1));
+    assert!(cluster.conflicts.iter().any(|(_, record)| matches!(record.loss, Loss::NotRestored(_))));
+}
+
+#[test]
 fn no_value_returns_over_a_strong_removal_of_the_expired_key() {
     for removal in ["DEL cart", "GETDEL cart", "PEXPIRE cart -1", "FLUSHDB"] {
         story(Planted::CopyOverStrongWrite, |cluster| {

@@ -501,6 +501,8 @@ pub enum Message {
         group: GroupId,
         /// The writes, oldest first.
         dots: Vec<Dot>,
+        /// The time of the leader's last entry. The origin first tries to catch up with it.
+        as_of: Timestamp,
     },
     /// The reply to `CopiesWanted`, for as many of the first writes as fit.
     Copies {

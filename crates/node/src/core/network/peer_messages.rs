@@ -154,8 +154,10 @@ impl Core {
             message @ (Message::ForwardTentative { .. } | Message::ForwardTentativeSteps { .. }) => {
                 self.forwarded_tentative(sender, message);
             }
-            Message::CopiesWanted { group, dots } => {
-                self.with_tentative(|tentative, ctx| tentative.copies_wanted(ctx, from, group, &dots));
+            Message::CopiesWanted { group, dots, as_of } => {
+                self.with_tentative(|tentative, ctx| {
+                    tentative.copies_wanted(ctx, from, group, (dots, as_of))
+                });
             }
             Message::Copies { group, copies } => {
                 self.with_tentative(|tentative, ctx| tentative.copies_received(ctx, from, group, copies));

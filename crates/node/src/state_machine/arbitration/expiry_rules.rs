@@ -326,7 +326,13 @@ impl Resolver<'_> {
         let is_present = item.is_some();
         // A single server would have started a new value with the later changes.
         let is_late = |item: &&Item| {
-            matches!(self.place, Context::Log(_)) && lifetime.is_over_at(item.version.wall_ms())
+            // Its origin's earlier writes came in time, however late the log applies them.
+            let Operation { dot, time, .. } = *self.operation;
+            let history =
+                self.arbitration.keys.get(self.key).filter(|_| !lifetime.is_over_at(time.wall_ms()));
+            let changed =
+                history.map_or(item.version, |it| it.written_by_others(dot.origin).max(it.later.forgotten));
+            matches!(self.place, Context::Log(_)) && lifetime.is_over_at(changed.min(item.version).wall_ms())
         };
         let removed = item.filter(is_late).map(|item| Loss::LateExpiry(encode_item(self.key, item)));
         let mut resolution = self.apply(&Write::expiry(self.key.clone(), lifetime.until_ms));

@@ -102,7 +102,7 @@ impl KeyHistory {
     }
 
     /// The latest write of the key that was strong, or of another origin than this.
-    fn written_by_others(&self, origin: Origin) -> Timestamp {
+    pub(super) fn written_by_others(&self, origin: Origin) -> Timestamp {
         let tentative = self.later.weak.as_ref().map_or(Timestamp::ZERO, |weak| match weak.latest {
             Some((of, at)) if of != origin => at,
             _ => weak.of_others,

@@ -47,6 +47,7 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
         IdState::New if shard.quota().is_none() => Attempt::First,
         _ if shard.quota().is_none() => Attempt::Untracked,
         state => match shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New) {
+            true if shard.filters.is_used(operation, id) => Attempt::Duplicate,
             true => Attempt::ProbablyDuplicate,
             false => Attempt::First,
         },
