@@ -291,8 +291,6 @@ planted! {
     CutPassesDots,
     /// The cut passes the lock of a batch that waits for its outcome.
     CutPassesLock,
-    /// A worker ignores the cut that its siblings may already use.
-    CutOfOneWorker,
     /// A restart forgets the cut.
     CutNotDurable,
     /// A snapshot replaces the log before the cut has reached it.

@@ -416,10 +416,18 @@ impl TwoWorkers {
 /// other worker declines to read the large list.
 #[test]
 fn direct_reads_at_either_worker_change_no_reply_token_or_state() {
+    compare_two_workers("off");
+    compare_two_workers("on");
+}
+
+fn compare_two_workers(stable_reads: &str) {
     let all = FastPaths::default();
     let [(fast, fast_state, taken), (general, general_state, not_taken)] =
         [all, all.without(FastPath::DirectReads)].map(|fast_paths| {
             let mut node = TwoWorkers::start(fast_paths);
+            let change = metadata::settings::change("stable-reads", stable_reads).expect("it is valid");
+            node.run(vec![Input::Change { change }]);
+            (0..30).for_each(|_| node.run(Vec::new()));
             let mut connection = 0;
             for tag in ["{a}", "{b}"] {
                 let list = format!("RPUSH {tag}list{}", " x".repeat(300));
@@ -439,6 +447,13 @@ fn direct_reads_at_either_worker_change_no_reply_token_or_state() {
                 }
             }
             assert_eq!(node.replies.len() as u64, node.requests);
+            // Which cut is published depends on the order in which the workers report.
+            for (outcome, achieved) in node.replies.values_mut().filter(|_| stable_reads == "on") {
+                achieved.age_ms = 0;
+                if let (Outcome::Done { certificate, .. }, Level::Causal) = (outcome, achieved.level) {
+                    certificate.as_of = certificate.version;
+                }
+            }
             let state = |core: &Core| core.views().map(|(group, ..)| core.digest(group)).collect::<Vec<_>>();
             let lookups = WholeNode(node.cores.iter().collect()).info_stats(node.now).lookups;
             (node.replies, (node.cores.iter().map(state).collect::<Vec<_>>(), lookups), marks::take().0)

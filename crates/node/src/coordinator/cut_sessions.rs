@@ -32,15 +32,18 @@ impl Coordinator {
         self.connections.entry(id).or_default().is_causal = true;
     }
 
+    /// Whether a connection has made such a request.
+    pub(super) fn is_causal(&self, id: ConnectionId) -> bool {
+        self.connections.get(&id).is_some_and(|known| known.is_causal)
+    }
+
     /// Whether a connection's reads at this level are served from the cut.
     #[inline]
     pub(crate) fn uses_cut(&self, id: ConnectionId, level: Level) -> bool {
         self.cut.time.is_some()
             && match level {
                 Level::Causal => true,
-                Level::Sequential => {
-                    self.cut.is_isolated || self.connections.get(&id).is_some_and(|known| known.is_causal)
-                }
+                Level::Sequential => self.cut.is_isolated || self.is_causal(id),
                 Level::Linearizable | Level::Eventual => false,
             }
     }

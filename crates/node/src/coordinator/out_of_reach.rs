@@ -2,7 +2,8 @@
 //! at once, instead of waiting for a partition to heal.
 //!
 //! That is the case if each reachable replica has reported that it cannot catch up, or if there is
-//! none. It concerns causal writes, and all reads below linearizable.
+//! none. It concerns the requests of connections that use the causal level. Others wait for their
+//! deadline, since they have not asked to stay available.
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::{PartOperation, behind};
@@ -34,7 +35,7 @@ impl Coordinator {
     pub(crate) fn give_up_unreachable(&mut self, now: Mono, routing: &Routing, outbox: &Outbox) {
         let is_unreachable = |group| routing.replicas(group).iter().all(|node| outbox.is_absent(*node));
         let mut hopeless = Vec::new();
-        for (id, flight) in &self.in_flight {
+        for (id, flight) in self.in_flight.iter().filter(|(_, flight)| self.is_causal(flight.connection)) {
             let level = flight.ladder_position.level();
             let place = flight.parts.iter().position(|part| {
                 let may_end = match part.what {
@@ -47,6 +48,11 @@ impl Coordinator {
             hopeless.extend(place.map(|part| PartId { flight: *id, part }));
         }
         hopeless.into_iter().for_each(|part| self.give_up(part, now));
+    }
+
+    /// Whether a request ends as soon as it is out of reach.
+    pub(super) fn may_give_up(&self, id: PartId) -> bool {
+        self.in_flight.get(&id.flight).is_some_and(|flight| self.is_causal(flight.connection))
     }
 
     /// Moves a request to its next ladder step if it can, or else fails this part.

@@ -292,7 +292,7 @@ impl Coordinator {
         }
         let hopeless = match (why, what) {
             (RejectReason::Behind, RejectedRequest::Read(id)) => {
-                self.reads.refused(from, id, routing, outbox)
+                self.reads.refused(from, id, routing, outbox).filter(|part| self.may_give_up(*part))
             }
             (RejectReason::Behind, RejectedRequest::Tentative(id)) => {
                 self.tentative.refused(from, id, routing, outbox)

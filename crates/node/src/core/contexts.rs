@@ -32,7 +32,7 @@ impl Core {
             lease: self.lease,
             expired_at_once: self.config.expired_at_once,
             config: &self.config,
-            routing: &self.routing,
+            shards: self.routing.map().shards.len(),
             conflict_records: &mut self.conflict_records,
             effort: &mut self.effort,
             memory: &mut self.memory,

@@ -64,7 +64,6 @@ use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
 use crate::subscriber_counts::SubscriberCounts;
 use crate::tentative::Tentative;
-use metadata::routing::Routing;
 use proto::conflict_record::ConflictRecord;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
@@ -96,8 +95,8 @@ pub struct GroupContext<'a> {
     pub expired_at_once: u32,
     /// The node's settings.
     pub config: &'a Config,
-    /// The shard map.
-    pub(crate) routing: &'a Routing,
+    /// The number of shards.
+    pub shards: usize,
     /// Records for the conflict file.
     pub conflict_records: &'a mut Vec<ConflictRecord>,
     /// The effort that this flush has left for large reads.

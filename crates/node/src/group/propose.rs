@@ -50,10 +50,7 @@ impl Group {
         if self.machine.as_shard().is_some_and(|shard| shard.quota().is_none())
             && (ctx.protocol >= Versions::QUOTA || self.leader_state.has_seen_lifetime())
         {
-            let quota = first_quota(
-                budget_bytes(ctx.config, ctx.memory.limit_bytes()),
-                ctx.routing.map().shards.len(),
-            );
+            let quota = first_quota(budget_bytes(ctx.config, ctx.memory.limit_bytes()), ctx.shards);
             let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.config.seed);
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }

@@ -11,7 +11,6 @@ use super::{Group, GroupContext};
 use crate::clock::Clock;
 use crate::consensus::View;
 use crate::group::leader_reads::PendingRead;
-use crate::group::replica_reads::WaitingRead;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::query::needs_empty_entry;
@@ -219,15 +218,6 @@ impl Group {
             ctx.outbox.answer(waiting.read.coordinator, message);
         }
         let view = self.view();
-        if view.applied >= view.committed && ctx.outbox.is_cut_off_from(ctx.routing, self.id) {
-            for WaitingRead { read, .. } in self.safe_reads.take_behind(safe_time, is_ready) {
-                reached(Mark::RequestCannotCatchUp);
-                let (what, why) = (RejectedRequest::Read(read.id), RejectReason::Behind);
-                let rejection =
-                    Message::NotTaken { group: self.id, incarnation: read.incarnation, what, why };
-                ctx.outbox.answer(read.coordinator, rejection);
-            }
-        }
         let timeout = || ctx.outbox.round_trips().reply_timeout(view.leader.node());
         let Some(at) = self.safe_reads.to_ask_for(now, timeout) else { return };
         if view.serves {

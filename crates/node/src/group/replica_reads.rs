@@ -113,16 +113,6 @@ impl SafeReads {
         self.waiting.extract_if(.., may).collect()
     }
 
-    /// Takes the reads that wait for more than an expiry, by the same conditions.
-    pub fn take_behind(
-        &mut self,
-        safe_time: impl Fn(&Read) -> Timestamp,
-        is_ready: impl Fn(&PendingRead) -> bool,
-    ) -> Vec<WaitingRead> {
-        let is_behind = |it: &mut WaitingRead| it.at > safe_time(&it.read.read) || !is_ready(&it.read);
-        self.waiting.extract_if(.., is_behind).collect()
-    }
-
     /// Puts a read back.
     pub fn put_back(&mut self, waiting: WaitingRead) {
         self.waiting.push(waiting);

@@ -250,10 +250,7 @@ impl StableReads {
     pub(crate) fn cut_for(&self, session: &Session) -> Option<&Cut> {
         let Publication { announced, .. } = &self.state;
         let has_seen_next = |cut: &Cut| {
-            !self.layout.is_alone()
-                && !cut.covers(session, self.own)
-                && announced.covers(session, self.own)
-                && !self.planted.is(Planted::CutOfOneWorker)
+            !self.layout.is_alone() && !cut.covers(session, self.own) && announced.covers(session, self.own)
         };
         self.cut().map(|cut| if has_seen_next(cut) { announced } else { cut })
     }
@@ -513,5 +510,22 @@ impl StableReads {
         let has_images =
             groups.values().any(|it| it.machine.as_shard().is_some_and(|it| it.images().is_some()));
         assert!(self.is_on() || !has_images, "images would never be dropped");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::NodeId;
+
+    #[test]
+    fn a_session_that_has_seen_the_announced_cut_at_a_sibling_is_served_from_it() {
+        let layout = Layout { me: CoreId(1), last: CoreId(1), shards: 2 };
+        let at = |time| Cut { time: Timestamp(time), dots: Dots::NONE };
+        let (worker, groups) = ((layout, Origin::first_of(NodeId(1))), &mut GroupMap::default());
+        let mut stable = StableReads::recover(worker, (0, Planted::Nothing), Some(at(10)), groups, Mono(0));
+        stable.state.announced = at(20);
+        let cut_for = |time| stable.cut_for(&Session::at(Timestamp(time))).cloned();
+        assert_eq!([10, 11, 20, 21].map(cut_for), [10, 20, 20, 10].map(|time| Some(at(time))));
     }
 }

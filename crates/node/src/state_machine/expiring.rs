@@ -21,6 +21,9 @@ impl ShardMachine {
     pub(super) fn expire(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         let before_ms = self.state.last().wall_ms();
         self.batches.before_expiry(&self.state, at);
+        if self.images.is_some() {
+            self.keep_deletions(at);
+        }
         self.expire_keys(at, entry);
         if let Some(due_ms) = self.state.next_field_expiry_ms().filter(|due_ms| *due_ms <= at.wall_ms()) {
             // The backlog of earlier entries is removed by dedicated entries, between those of
@@ -33,6 +36,8 @@ impl ShardMachine {
     fn expire_fields(&mut self, most: usize) {
         if self.takes_images() {
             for key in self.state.keys_with_due_fields(most) {
+                // A hash without fields is deleted.
+                self.keep_deletion_of(key.as_slice());
                 self.keep_expiring(key.as_slice(), self.state.stored(key.as_slice()).cloned());
             }
         }

@@ -11,6 +11,7 @@
 //! * The times of one key's images do not decrease.
 
 use super::arbitration::SavedHistory;
+use super::earlier_deletions::EarlierDeletions;
 use crate::by_id::IdMap;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -72,6 +73,7 @@ pub(crate) struct Images {
     by_key: IdMap<u64, KeyImages>,
     /// When each request ID was consumed.
     ids: IdMap<u64, Timestamp>,
+    pub(super) deletions: EarlierDeletions,
     /// The images that were taken of locked keys since the lock began.
     under_lock: Vec<u64>,
     /// The writes of the images before this number have stable dots.
@@ -92,6 +94,7 @@ impl Images {
             first: 0,
             by_key: IdMap::default(),
             ids: IdMap::default(),
+            deletions: EarlierDeletions::default(),
             under_lock: Vec::new(),
             checked: 0,
             bytes: 0,
@@ -126,7 +129,7 @@ impl Images {
 
     /// About how much memory they occupy.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes + self.deletions.bytes()
     }
 
     /// How many images were ever taken.
@@ -188,6 +191,7 @@ impl Images {
     /// Drops the images that the cut has reached.
     pub(super) fn drop_up_to(&mut self, cut: Timestamp, remains: &mut LazyFree) {
         self.dropped = self.dropped.max(cut);
+        self.deletions.drop_up_to(cut);
         while let Some(image) = self.queue.pop_front_if(|image| image.at <= cut) {
             let hash = self.hash(&image.key);
             let of_key = self.by_key.get_mut(&hash).expect("each image is indexed");

@@ -10,7 +10,9 @@ use crate::planted::Planted;
 use crate::tentative::LAST_NUMBER;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
+use proto::ids::Slot;
 use proto::log_entry::LogEntry;
+use proto::slots::slot_of;
 use proto::tentative::{Dots, Operation, Origin};
 use smallvec::SmallVec;
 use storage::state::{Item, Value};
@@ -25,6 +27,8 @@ const WRITE_BYTES: usize = 384;
 /// What `images_before` has seen of an entry.
 pub(super) struct Before {
     images: SmallVec<[Image; 1]>,
+    /// The newest deletions of the slots that the entry may change.
+    deletions: SmallVec<[(Slot, Timestamp); 1]>,
     /// Whether images cannot undo the entry.
     moves_base: bool,
 }
@@ -96,6 +100,22 @@ impl ShardMachine {
         self.images().is_some_and(|images| images.are_needed_at(self.state.last()))
     }
 
+    /// Keeps the deletions that the expiries up to an entry at this time replace.
+    pub(super) fn keep_deletions(&mut self, at: Timestamp) {
+        let Some(images) = self.images.as_mut().filter(|images| images.are_needed_at(at)) else { return };
+        for (slot, expiry) in self.state.expiring_by(at) {
+            images.deletions.keep(slot, self.state.newest_deletion(slot), at);
+            images.deletions.keep(slot, expiry, at);
+        }
+    }
+
+    /// Keeps the deletion of a key's slot, which the entry that is being applied may replace.
+    pub(super) fn keep_deletion_of(&mut self, key: &[u8]) {
+        if let (Some(images), slot) = (&mut self.images, slot_of(key)) {
+            images.deletions.keep(slot, self.state.newest_deletion(slot), self.state.last());
+        }
+    }
+
     /// Keeps the item of a key that is expiring, whole or in some fields. Call it before the key's
     /// history changes.
     pub(super) fn keep_expiring(&mut self, key: &[u8], item: Option<Item>) {
@@ -111,7 +131,7 @@ impl ShardMachine {
             || self.two_phase.prepared().is_some()
             || empties(entry, &self.two_phase, &self.batches)
         {
-            return Some(Before { images: SmallVec::new(), moves_base: true });
+            return Some(Before { images: SmallVec::new(), deletions: SmallVec::new(), moves_base: true });
         }
         let keys = match entry {
             LogEntry::Evict { victims, .. } => victims.keys.iter().map(|(key, _)| key).collect(),
@@ -131,12 +151,26 @@ impl ShardMachine {
         if let Some(first) = taken.first_mut() {
             first.id = id.map(|id| images.hash_of_id(id));
         }
-        Some(Before { images: taken, moves_base: false })
+        let mut slots: SmallVec<[Slot; 1]> = taken.iter().map(|image| slot_of(&image.key)).collect();
+        // The outcome of a batch also dates the expiries under its lock.
+        if let (Some(part), LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }) =
+            (self.batches.prepared(), entry)
+        {
+            slots.extend(part.saved.keys().map(|key| slot_of(key)));
+        }
+        let deletions = slots.into_iter().map(|slot| (slot, self.state.newest_deletion(slot))).collect();
+        Some(Before { images: taken, deletions, moves_base: false })
     }
 
     /// Keeps those images, now that the entry is applied.
     pub(super) fn keep_images(&mut self, before: Before, entry: &LogEntry, applied: &Applied) {
-        let Before { mut images, moves_base } = before;
+        let Before { mut images, mut deletions, moves_base } = before;
+        deletions.retain(|(slot, deletion)| self.state.newest_deletion(*slot) != *deletion);
+        if let Some(kept) = &mut self.images {
+            deletions
+                .into_iter()
+                .for_each(|(slot, deletion)| kept.deletions.keep(slot, deletion, self.state.last()));
+        }
         match (entry, applied) {
             _ if moves_base => return self.rebase(),
             (_, Applied::Write { fresh: false, .. } | Applied::Gap { .. }) => return,

@@ -20,6 +20,7 @@ pub mod bookkeeping;
 mod client_writes;
 pub mod dedup;
 pub mod dump;
+mod earlier_deletions;
 mod evicting;
 mod expiring;
 mod filter;

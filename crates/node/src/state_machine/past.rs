@@ -60,15 +60,29 @@ impl ShardMachine {
         }
     }
 
-    /// Whether a key may have been different at this time.
+    /// Whether a key, or its version, may have been different at this time.
     pub(crate) fn has_changed_after(&self, key: &[u8], time: Timestamp) -> bool {
         self.images().is_some_and(|images| images.after(key, time).is_some())
-            || self.has_expired_after(key, time)
+            || self.is_absent_since_after(key, time)
     }
 
-    /// Whether a key has expired after this time, and its item is still there.
-    pub(crate) fn has_expired_after(&self, key: &[u8], time: Timestamp) -> bool {
-        self.state.overdue(key).is_some_and(|expired| expired.at > time)
+    /// Whether a key is absent with a version after this time. It may have expired since.
+    pub(crate) fn is_absent_since_after(&self, key: &[u8], time: Timestamp) -> bool {
+        self.state.newest_deletion(slot_of(key)) > time && self.state.get(key).is_none()
+    }
+
+    /// The newest deletion in a key's slot at this time.
+    fn deletion_at(&self, key: &[u8], time: Timestamp) -> Timestamp {
+        let slot = slot_of(key);
+        let earlier = || self.images().and_then(|images| images.deletions.newest_by(slot, time));
+        Some(self.state.newest_deletion(slot)).filter(|at| *at <= time).or_else(earlier).unwrap_or(time)
+    }
+
+    /// The version that a key had at this time, if it has changed since.
+    pub(crate) fn earlier_version(&self, key: &[u8], time: Timestamp) -> Option<Timestamp> {
+        let item = self.images()?.at(key, time)?.item.as_ref();
+        let item = item.filter(|item| item.expires_at_ms().is_none_or(|ms| ms > time.wall_ms()));
+        Some(item.map_or_else(|| self.deletion_at(key, time), |item| item.version))
     }
 
     /// These keys at a time from the shard's base on.
@@ -83,7 +97,7 @@ impl ShardMachine {
             let image = self.images().and_then(|images| images.at(key, time));
             is_locked |= image.and_then(|image| image.lock).is_some_and(|(_, until)| time < until);
             arbitration.copy_key(&self.arbitration, key, image.map(|image| &image.history));
-            state.note_deletion(key, self.state.newest_deletion(slot_of(key)).min(time));
+            state.note_deletion(key, self.deletion_at(key, time));
             if let Some(item) = image.map_or_else(|| self.state.stored(key).cloned(), |it| item_of(it, time))
             {
                 state.put_with_past(key, item);

@@ -14,6 +14,7 @@ use crate::stable::Lens;
 use crate::state_machine::arbitration::KeyView;
 use crate::state_machine::{Committed, PastState};
 use bytes::Bytes;
+use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::session::Session;
 
@@ -53,6 +54,12 @@ impl<'a> Scene<'a> {
     /// The committed state that the request reads.
     pub(super) fn committed(self, source: Source<'a>) -> Committed<'a> {
         source.machine.committed_at(self.lens.map_or(source.machine.state.last(), Lens::time), self.past)
+    }
+
+    /// If the newest state serves the request although own writes have changed a key since the
+    /// lens's time: the key's version before them. They still count as tentative.
+    pub(super) fn version_beneath(self, source: Source<'_>, key: &[u8]) -> Option<Timestamp> {
+        source.machine.earlier_version(key, self.lens.filter(|_| self.past.is_none())?.time())
     }
 
     fn stable_source(self, newest: Source<'a>) -> Option<StableSource<'a>> {
@@ -96,7 +103,7 @@ impl Views<'_> {
         let (machine, time) = (self.source.machine, lens.time());
         let changes = machine.images().and_then(|images| images.after(key, time));
         changes.is_none_or(|it| it.foreign_at <= time && lens.allows(it.own_needs.hlc, &it.own_needs.dots))
-            && !machine.has_expired_after(key, time)
+            && !machine.is_absent_since_after(key, time)
     }
 
     /// Whether the lens shows all unresolved writes of a key, and their view lacks no value.

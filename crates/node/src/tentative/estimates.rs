@@ -41,7 +41,8 @@ impl Views<'_> {
         client: Option<&ClientRequestId>,
     ) -> Result<Estimate, MissingDependency> {
         let (source, committed) = (self.source, scene.committed(self.source));
-        let version = committed.state.version_of(key);
+        let beneath = scene.version_beneath(source, key);
+        let version = beneath.unwrap_or_else(|| committed.state.version_of(key));
         let mut estimate = Estimate {
             reply: Reply::OK,
             draft: None,
@@ -61,7 +62,8 @@ impl Views<'_> {
             }
             _ => {
                 let view = self.take(scene, key, Viewer::Writer)?;
-                estimate.is_tentative = view.shows_writes()
+                estimate.is_tentative = beneath.is_some()
+                    || view.shows_writes()
                     || source.holdings.has_key_after(key, source.machine.arbitration.marks());
                 scene.join_hidden(source, key, &view, &mut estimate.hidden);
                 // Only one attempt of a write takes effect, so the reply must not count earlier

@@ -80,6 +80,7 @@ impl Tentative {
         let mut keys = needs_keys.then(|| distinct_keys(read)).flatten().unwrap_or_default();
         let past = views.past_of(turn.lens, &keys, Some(Viewer::Reader))?;
         let scene = Scene { lens: turn.lens, past: past.as_ref() };
+        let beneath = keys.iter().find_map(|key| scene.version_beneath(source, key));
         keys.retain(|key| past.is_some() || source.holdings.has_key_after(key, machine.arbitration.marks()));
         let mut taken = Vec::with_capacity(keys.len());
         let has_all =
@@ -96,6 +97,9 @@ impl Tentative {
             views.put_back(scene, key, Viewer::Reader, view);
         }
         let (mut shown, now_ms, as_of) = (shown?, source.now_ms, turn.lens.map_or(safe, Lens::time));
+        if let Some(version) = beneath {
+            (shown.version, shown.state) = (shown.version.min(version), State::Tentative);
+        }
         if request.session.is_some() {
             if turn.may_wait && has_expiry && as_of.wall_ms() < now_ms && reaches_leader(ctx, id) {
                 return Err(expiry_wait(turn, now_ms));

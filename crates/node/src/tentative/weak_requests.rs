@@ -387,7 +387,8 @@ fn is_out_of_reach(
     let is_alone = || {
         ctx.routing.replicas(id).iter().all(|node| *node == ctx.outbox.me() || ctx.outbox.is_absent(*node))
     };
-    ctx.outbox.is_cut_off_from(ctx.routing, id)
+    request.session.is_some()
+        && ctx.outbox.is_cut_off_from(ctx.routing, id)
         && ctx.groups.view(id).is_some_and(|view| view.applied >= view.committed)
         && !is_wait_query(&request.what)
         && match missing {

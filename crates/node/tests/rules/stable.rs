@@ -277,12 +277,24 @@ fn a_session_from_another_node_sees_its_writes_beyond_the_cut() {
 
 #[test]
 fn a_later_deletion_in_the_same_slot_does_not_put_a_session_ahead() {
-    story(Planted::VersionNotCapped, |cluster| {
-        stop_b(cluster);
-        write_elsewhere(cluster, "DEL a");
-        cut_off(cluster);
-        new_session_reads(cluster, &[("{a}absent", ""), ("b", "1")])
-    });
+    let cluster = &mut settled(Planted::Nothing);
+    let version_of_absent_key = |cluster: &mut Cluster| {
+        let request = Client::new(cluster, AWAY).send(cluster, "GET@causal {a}absent", None);
+        let Outcome::Done { certificate, .. } = cluster.outcome_of(AWAY, request, "a reply") else {
+            panic!()
+        };
+        certificate.version
+    };
+    cluster.call(A, "SET {a}first 1 PX 1");
+    cluster.pass(5);
+    cluster.call(A, "GET {a}first");
+    cluster.pass(400);
+    let before = version_of_absent_key(cluster);
+    stop_b(cluster);
+    write_elsewhere(cluster, "DEL a");
+    cut_off(cluster);
+    assert!(new_session_reads(cluster, &[("{a}absent", ""), ("b", "1")]));
+    assert!(before.0 > 0 && version_of_absent_key(cluster) == before);
 }
 
 #[test]
@@ -366,13 +378,15 @@ fn a_flushed_shard_is_not_read_before_its_flush() {
 
 #[test]
 fn a_batch_is_visible_from_its_commit_time_on() {
-    story(Planted::ImageAtOutcome, |cluster| {
+    let reads_both = |cluster: &mut Cluster| {
         let writer = Client::new(cluster, AWAY);
         writer.ask(cluster, "MSET a 2 b 2");
         cluster.pass(15);
         cut_off(cluster);
         writer.reads(cluster, &[("a", "2"), ("b", "2")])
-    });
+    };
+    story(Planted::ImageAtOutcome, reads_both);
+    story(Planted::VersionNotCapped, reads_both);
 }
 
 #[test]

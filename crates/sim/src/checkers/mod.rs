@@ -57,6 +57,8 @@ pub use linearizability::CheckedCounts;
 /// A digest is expensive, so replicas are compared only at indexes that are multiples of this.
 /// Nearly every replica stops at nearly every index.
 const DIGEST_EVERY: u64 = 16;
+/// How many of the keys that were changed last are remembered.
+const CHANGED_KEYS: usize = 32;
 /// More pending events than this indicate a message storm.
 const MAX_EVENTS: usize = 200_000;
 /// The size limit for one data directory. An idle group may keep the oldest WAL segment until the
@@ -65,6 +67,7 @@ const MAX_DISK_BYTES: u64 = 192 << 20;
 
 /// All checkers.
 pub struct Checkers {
+    changed_keys: Vec<bytes::Bytes>,
     one_cluster: one_cluster::OneCluster,
     one_leader: one_leader::OneLeader,
     progress: progress::Progress,
@@ -104,6 +107,7 @@ impl Checkers {
     /// Checkers without any observation.
     pub fn new() -> Checkers {
         Checkers {
+            changed_keys: Vec::new(),
             one_cluster: one_cluster::OneCluster::default(),
             one_leader: one_leader::OneLeader::default(),
             progress: progress::Progress::default(),
@@ -184,6 +188,11 @@ impl Checkers {
         self.fates.knows(dot)
     }
 
+    /// The keys that entries have changed last.
+    pub(crate) fn changed_keys(&self) -> &[bytes::Bytes] {
+        &self.changed_keys
+    }
+
     /// The fates of tentative writes.
     pub fn fates(&self) -> impl Iterator<Item = &Fate> {
         self.fates.all()
@@ -191,6 +200,8 @@ impl Checkers {
 
     fn look(&mut self, node: usize, core: &mut Core, now: Instant) -> Result<(), Failure> {
         for mut entry in core.take_applied() {
+            self.changed_keys.extend(entry.keys.iter().map(|it| it.key.clone()));
+            self.changed_keys.drain(..self.changed_keys.len().saturating_sub(CHANGED_KEYS));
             self.records.applied(node, &entry);
             self.lifetimes.applied(&mut entry, &mut self.records)?;
             self.writes.applied(&mut entry, now);

@@ -337,6 +337,12 @@ impl Params {
         self.budget_per_shard_bytes.map(|bytes| bytes * u64::from(self.shards))
     }
 
+    /// Whether each node has a causal session that stays there. Only a node with all shards
+    /// promises it anything.
+    pub(crate) fn has_pinned_sessions(&self) -> bool {
+        self.workload.weak.is_on() && self.replicas >= self.nodes && self.limits.only_clients.is_none()
+    }
+
     /// The number of initial members.
     pub fn initial_members(&self) -> usize {
         self.nodes - self.members.newcomers

@@ -232,6 +232,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     world.begin_administrators();
     world.begin_watchers();
     world.begin_offline_clients();
+    world.begin_pinned_sessions();
     world.run_until(Instant(world.params.safety_ns));
     let healed_at = world.now();
     if world.failure.is_none() {
@@ -269,7 +270,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         }
     }
     if world.failure.is_none() {
-        (world.transacting, world.offline) = (None, None);
+        (world.transacting, world.offline, world.pinned) = (None, None, None);
         let stats = world.workload.stats;
         crate::disasters::run(world);
         if world.failure.is_none() && world.params.checks_traffic {

@@ -11,6 +11,7 @@
 //!   cross-shard requests.
 //! * `administrators`: separate clients that change users. `watchers`: those that watch keys.
 //! * `offline`: separate clients that write keys with short expiries through partitions.
+//! * `pinned`: causal sessions that stay on one node, and must stay available.
 //! * `bulk`: a client that writes many values and only counts the outcomes.
 //! * `outcomes`: records replies, failures and lost connections. `stats`: operation counts.
 //!
@@ -23,6 +24,7 @@ pub(crate) mod bulk;
 pub mod offline;
 pub mod operations;
 mod outcomes;
+pub(crate) mod pinned;
 mod request_ids;
 pub mod stats;
 pub mod tentative_mix;

@@ -101,6 +101,7 @@ impl World {
             .transactor_receives(node, &answer)
             .and_then(|()| self.watcher_receives(node, &answer))
             .and_then(|()| self.offline_client_receives(node, &answer))
+            .and_then(|()| self.pinned_session_receives(node, &answer))
         {
             return self.fail(failure);
         }

@@ -97,6 +97,7 @@ impl World {
             config.value_chunk_bytes = 0;
         }
         config.bookkeeping_bytes = self.params.budget_bytes();
+        config.expects_causal = self.params.has_pinned_sessions() && self.params.seed.is_multiple_of(2);
         config.fast_paths = self.params.fast_paths;
         config.record_applied = true;
         config.watch_history_bytes = self.params.watch_history_bytes.unwrap_or(config.watch_history_bytes);
@@ -213,6 +214,7 @@ impl World {
         // already be in flight to other nodes.
         self.check_node(node);
         self.offline_clients_see_step(node, [clocks_now.wall_ms, drained_at.wall_ms]);
+        self.pinned_session_sees_step(node);
         if let Some(power_lost) = dies {
             self.carry_out(node, outputs);
             self.crash(node, power_lost);

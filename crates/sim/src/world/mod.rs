@@ -43,6 +43,7 @@ use crate::workload::Workload;
 use crate::workload::administrators::Administrators;
 use crate::workload::bulk::BulkWriter;
 use crate::workload::offline::OfflineClients;
+use crate::workload::pinned::PinnedSessions;
 use crate::workload::together::Together;
 use crate::workload::transacting::Transacting;
 use crate::workload::watchers::Watchers;
@@ -106,6 +107,8 @@ pub(crate) enum Event {
     WatchersCheck,
     /// One of them may send.
     TransactorSends { client: usize },
+    /// The session of `pinned` at this node may send.
+    PinnedActs { node: usize },
     /// The client of `offline` at this node may send.
     OfflineActs { node: usize },
     /// An administrator may change the users.
@@ -171,6 +174,7 @@ pub struct World {
     pub(crate) transacting: Option<Transacting>,
     pub(crate) watchers: Option<Watchers>,
     pub(crate) offline: Option<OfflineClients>,
+    pub(crate) pinned: Option<PinnedSessions>,
     pub(crate) administrators: Administrators,
     pub(crate) plan: Option<Plan>,
     /// The writers of `write_gaps`, beside the workload.
@@ -239,6 +243,7 @@ impl World {
             transacting: None,
             watchers: None,
             offline: None,
+            pinned: None,
             administrators: Administrators::new(params.administrators, seed.fork("administrators", 0)),
             checkers: Checkers::new(),
             coverage: Coverage::default(),
@@ -348,6 +353,7 @@ impl World {
             Event::WatcherSends { client } => self.watcher_sends(client),
             Event::WatchersCheck => self.check_watcher_nodes(),
             Event::TransactorSends { client } => self.transactor_sends(client),
+            Event::PinnedActs { node } => self.pinned_session_acts(node),
             Event::OfflineActs { node } => self.offline_client_acts(node),
             Event::AdministratorActs { number } => self.administrator_acts(number),
             Event::Upgrades { node } => self.upgrade(node),

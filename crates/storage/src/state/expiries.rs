@@ -148,6 +148,12 @@ impl Expiries {
         if self.overdue_len == 0 { None } else { self.overdue.get(&slot).map(|slot| slot.latest_ms) }
     }
 
+    /// The expiries that are not overdue yet and come by this millisecond, in their order.
+    pub(super) fn coming_by(&self, ms: u64) -> impl Iterator<Item = Due> {
+        let ahead = self.keys.range((self.passed_ms.saturating_add(1), 0, 0)..).map(|(due, _)| *due);
+        ahead.take_while(move |due| due.0 <= ms)
+    }
+
     /// The first expiry among all overdue items.
     pub(super) fn first_overdue(&self) -> Option<Due> {
         self.keys.first_key_value().map(|(due, _)| *due).filter(|due| due.0 <= self.passed_ms)

@@ -387,6 +387,17 @@ impl ShardState {
         self.expiry.pass(to.wall_ms());
     }
 
+    /// The slots in which keys would expire if the time advanced to this, each with the time of such
+    /// an expiry.
+    pub fn expiring_by(&self, to: Timestamp) -> Vec<(Slot, Timestamp)> {
+        let mut all = Vec::new();
+        for (ms, slot, _) in self.expiry.coming_by(to.wall_ms()) {
+            let expiry = (Slot(slot), Timestamp::from_wall_ms(ms));
+            all.extend(Some(expiry).filter(|expiry| all.last() != Some(expiry)));
+        }
+        all
+    }
+
     /// The number of overdue items.
     pub fn overdue_len(&self) -> usize {
         self.expiry.overdue_len()

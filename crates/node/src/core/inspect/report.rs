@@ -15,7 +15,7 @@ use crate::resources::status::{
     BookkeepingStatus, GroupStatus, KeyLocation, LocalKey, LogStatus, MetadataPlacement, NodeStatus,
     RequestIdStatus, ShardStatus, Status,
 };
-use crate::stable::{Cut, StableReport};
+use crate::stable::StableReport;
 use crate::state_machine::ShardMachine;
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;
@@ -183,9 +183,19 @@ impl Core {
         self.stable.status(self.now)
     }
 
-    /// The cut from which this worker serves causal requests, if it does.
-    pub fn cut(&self) -> Option<&Cut> {
-        self.stable.cut()
+    /// Whether this worker serves causal requests from a cut that has reached the bases of all its
+    /// shards.
+    pub fn keeps_sessions_available(&self) -> bool {
+        let mut shards = self.routing.map().shards.iter().map(|placement| placement.shard.group());
+        let base = |id| Some(self.groups.get(&id)?.machine.as_shard()?.base());
+        self.stable.cut().is_some_and(|cut| {
+            shards.all(|id| !self.layout.has(id) || base(id).is_some_and(|base| base <= cut.time))
+        })
+    }
+
+    /// Whether this worker's cut covers a session.
+    pub fn cut_covers(&self, session: &proto::session::Session) -> bool {
+        self.stable.covers(session)
     }
 
     /// The bookkeeping of all local replicas.

@@ -1,0 +1,145 @@
+//! Sessions that stay on one node and make only causal requests. They check the promise of stable
+//! reads: such a session never gets ahead of its node's cut, and so never gets BEHIND.
+//!
+//! They read the keys that any client has changed last, and add to shared counters. A session lives
+//! in its token, so it outlasts restarts and reaches all workers.
+//!
+//! A session is *excused* from the moment its node lacks a cut that has reached every base, or
+//! another node serves it, until the cut covers it again. A request that has used up its time was
+//! held up by a pause or a slow disk.
+
+use super::offline::elements::KEY_PREFIX;
+use super::transacting::request;
+use crate::runner::verdict::Failure;
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND};
+use crate::world::{Answer, Event, World, id_of};
+use bytes::Bytes;
+use node::core::Core;
+use node::io::Input;
+use proto::command::{Command, InSession, Request};
+use proto::error::ErrorKind;
+use proto::ids::{ConnectionId, RequestId};
+use proto::level::{Ladder, Level};
+use proto::ops::{KeyRead, Read};
+use proto::outcome::Outcome;
+use proto::session::Session;
+use proto::slots::slot_of;
+
+const INVARIANT: &str = "a causal session that stays on its node stays available";
+/// Their connections have numbers from here on.
+const FIRST_CONNECTION: u64 = 1 << 44;
+const DEADLINE_MS: u64 = 1_000;
+const THINK_NS: u64 = 60 * MILLISECOND;
+const COUNTERS: u64 = 6;
+
+/// A request in flight.
+struct Pending {
+    connection: ConnectionId,
+    process: u64,
+    sent: Instant,
+}
+
+/// The session at one node.
+#[derive(Default)]
+struct Client {
+    token: String,
+    is_excused: bool,
+    /// Whether the node kept the promise at its last step.
+    is_promised: bool,
+    pending: Option<Pending>,
+}
+
+/// All these sessions.
+pub(crate) struct PinnedSessions {
+    random: Random,
+    clients: Vec<Client>,
+    connections: u64,
+}
+
+impl World {
+    /// Starts these sessions, if the world has them.
+    pub(crate) fn begin_pinned_sessions(&mut self) {
+        if !self.params.has_pinned_sessions() {
+            return;
+        }
+        (0..self.nodes()).for_each(|node| self.schedule.after(MILLISECOND, Event::PinnedActs { node }));
+        let clients = (0..self.nodes()).map(|_| Client::default()).collect();
+        self.pinned = Some(PinnedSessions { random: self.random.fork("pinned", 0), clients, connections: 0 });
+    }
+
+    /// Lets a node's session send a request, until the faults end.
+    pub(crate) fn pinned_session_acts(&mut self, node: usize) {
+        let (serving, now) = (self.serving_process(node), self.now());
+        let Some(all) = self.pinned.as_mut().filter(|_| self.plan.is_some()) else { return };
+        self.schedule.after(all.random.span(THINK_NS), Event::PinnedActs { node });
+        let client = &mut all.clients[node];
+        client.pending.take_if(|pending| Some(pending.process) != serving);
+        let Some(process) = serving.filter(|_| client.pending.is_none()) else { return };
+        if all.random.chance(1, 40) {
+            (client.token, client.is_excused) = (String::new(), !client.is_promised);
+        }
+        let keys = self.checkers.changed_keys();
+        let counter = format!("{KEY_PREFIX}pinned-{}}}", all.random.below(COUNTERS));
+        let mut body = request(&format!("INCR {counter}"));
+        if !keys.is_empty() && all.random.chance(3, 4) {
+            let key = keys[all.random.index(keys.len())].clone();
+            body.command =
+                Command::Read { slot: slot_of(&key), read: Read::Key(KeyRead::Exists { keys: vec![key] }) };
+        }
+        let session = match client.token.as_str() {
+            "" => InSession::Connection,
+            token => InSession::Token(Bytes::copy_from_slice(token.as_bytes())),
+        };
+        let (ladder, deadline_ms) = (Ladder::of(Level::Causal), Some(DEADLINE_MS));
+        let body = Request { session, ladder, deadline_ms, wants_token: true, ..body };
+        all.connections += 1;
+        let connection = ConnectionId(FIRST_CONNECTION + all.connections);
+        client.pending = Some(Pending { connection, process, sent: now });
+        self.note(node, "asked", || format!("connection {}, pinned: {:?}", connection.0, body.command));
+        self.enqueue(node, Input::Request { connection, request: RequestId(1), body });
+    }
+
+    /// Notes whether a node keeps the promise after a step.
+    pub(crate) fn pinned_session_sees_step(&mut self, node: usize) {
+        let (Some(all), Some(core)) = (&mut self.pinned, self.machines[node].core()) else { return };
+        let Some(client) = all.clients.get_mut(node) else { return };
+        client.is_promised = core.cores().all(Core::keeps_sessions_available);
+        client.is_excused |= !client.is_promised;
+    }
+
+    /// Takes a reply, if one of these sessions waits for it.
+    pub(crate) fn pinned_session_receives(&mut self, node: usize, answer: &Answer) -> Result<(), Failure> {
+        let (now, connection) = (self.now(), answer.connection);
+        let Some(client) = self.pinned.as_mut().and_then(|all| all.clients.get_mut(node)) else {
+            return Ok(());
+        };
+        let Some(pending) = client.pending.take_if(|pending| pending.connection == connection) else {
+            return Ok(());
+        };
+        let took_ms = (now.0 - pending.sent.0) / MILLISECOND;
+        match &answer.outcome {
+            Outcome::Done { certificate, .. } => {
+                client.is_excused |= certificate.served_by != id_of(node);
+                client.token = answer.achieved.token.clone().unwrap_or_default();
+            }
+            Outcome::Failed(it)
+                if it.kind == ErrorKind::Behind && !client.is_excused && took_ms < DEADLINE_MS / 2 =>
+            {
+                return Err(Failure::safety(INVARIANT, format!("connection {} got BEHIND", connection.0)));
+            }
+            // A token of a cluster that was founded anew.
+            Outcome::Failed(it) if it.kind == ErrorKind::Invalid => client.token.clear(),
+            Outcome::Failed(_) => {}
+        }
+        let session = Session::claimed(client.token.as_bytes()).unwrap_or_default();
+        let is_covered = self.machines[node].core().is_some_and(|core| core.first().cut_covers(&session));
+        if !is_covered && !client.is_excused {
+            let explanation = format!("connection {} has left its session at {session:?}", connection.0);
+            return Err(Failure::safety(INVARIANT, explanation));
+        }
+        client.is_excused &= !(is_covered && client.is_promised);
+        self.enqueue(node, Input::ConnectionClosed { connection });
+        Ok(())
+    }
+}
