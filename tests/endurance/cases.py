@@ -21,6 +21,7 @@ class Case:
     nodes: int
     workers: int
     is_far: bool = False
+    has_shops: bool = False
     memory_limit_bytes: int = 32 * MIB
     deletions: int = 0
     cache_entries: int = 0
@@ -42,6 +43,8 @@ CASES = [
     Case("frozen-five", Fault.FROZEN, nodes=5, workers=1),
     Case("cut-off", Fault.CUT_OFF, nodes=3, workers=2, hot_increments=5_000, late_attempts=200, renewals=200),
     Case("cut-off-five-far", Fault.CUT_OFF, nodes=5, workers=1, is_far=True),
+    Case("shop", Fault.CUT_OFF, nodes=3, workers=1, has_shops=True),
+    Case("shop-two-workers", Fault.CUT_OFF, nodes=3, workers=2, has_shops=True),
     Case("backlog-far", Fault.CUT_OFF, nodes=3, workers=1, is_far=True, memory_limit_bytes=64 * MIB, backlog=20_000),
     Case("deletions", Fault.KILLED, nodes=3, workers=1, memory_limit_bytes=8 * MIB, deletions=40_000),
     Case("cache", Fault.CUT_OFF, nodes=3, workers=1, memory_limit_bytes=8 * MIB, cache_entries=20_000),

@@ -31,19 +31,15 @@ class ExpectedFailure:
         return re.fullmatch(self.subject, subject) is not None
 
 
-def is_cut_off(case: Case) -> bool:
-    return case.fault is Fault.CUT_OFF
-
-
 EXPECTED_FAILURES: list[ExpectedFailure] = [
-    ExpectedFailure(
-        "the shards of an isolated node stop at different times, so causal sessions get ahead of some",
-        r"carts at the victim: (BEHIND|UNKNOWN) (during the outage|after the return)",
-        sometimes=is_cut_off,
-    ),
     ExpectedFailure(
         "a causal session at a node without a replica depends on a write that only the failed node has",
         r"carts at the majority: (BEHIND|UNKNOWN) during the outage",
         sometimes=lambda case: case.nodes > 3,
+    ),
+    ExpectedFailure(
+        "an isolated node that lacks shards has no stable reads, so causal sessions get ahead of some",
+        r"carts at the victim: (BEHIND|UNKNOWN) (during the outage|after the return)",
+        sometimes=lambda case: case.nodes > 3 and case.fault is Fault.CUT_OFF,
     ),
 ]

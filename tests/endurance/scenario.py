@@ -18,8 +18,9 @@ from cluster import Cluster, Node
 from mix import mix
 from network import FARTHEST_HOST
 from resp import words
+from shops import CausalRush, Rush, Shop
 from waiting import LIMIT_S, repeating, wait_until
-from workload import Running, Setting
+from workload import Running, Setting, Workload
 
 # The load runs for this part of the outage before it, and again after the recovery.
 CALM_FRACTION = 1 / 4
@@ -27,6 +28,8 @@ CALM_FRACTION = 1 / 4
 STABLE_S = 5
 # Under load, some weak writes are always unresolved. Older ones are a backlog.
 BACKLOG_AGE_S = 3
+# Clients write at full speed for this long before the fault, and after the failover.
+RUSH_S = 5
 
 
 def wait_until_stable(cluster: Cluster) -> None:
@@ -52,7 +55,12 @@ class Scenario:
         self.setting = Setting(case, outage_s, deadline_ms, majority, victim, Journal())
         self.tags = victim.tags()
         self.mix, self.bursts = mix(self.setting), bursts(self.setting)
+        self.rush: list[Workload] = []
+        if case.has_shops:
+            self.mix.append(Shop(self.setting, stack))
+            self.rush = [Rush(self.setting), CausalRush(self.setting)]
         self.peak_data_bytes: dict[str, float] = defaultdict(float)
+        self.backlog_bytes = 0.0
         self.began = time.monotonic()
 
     def moment(self, name: str) -> Moment:
@@ -62,7 +70,9 @@ class Scenario:
 
     def sample(self, node: Node) -> None:
         if node.process.poll() is None:
-            self.peak_data_bytes[node.name] = max(self.peak_data_bytes[node.name], node.metric("state_bytes"))
+            # A returning node holds the majority's data in addition to the backlog that it has accepted.
+            backlog_bytes = self.backlog_bytes if node is self.setting.victim else 0
+            self.peak_data_bytes[node.name] = max(self.peak_data_bytes[node.name], node.metric("state_bytes") - backlog_bytes)
 
     def has_failed_over(self, node: Node) -> bool:
         """Whether a node has noticed the failure, and reaches the leader of every shard and the sequencer."""
@@ -101,6 +111,9 @@ class Scenario:
         load = Running(self.mix, limit_s=2 * setting.outage_s + 4 * LIMIT_S)
         self.stack.callback(load.stop)
         time.sleep(calm_s)
+        rush = Running(self.rush, limit_s=2 * LIMIT_S)
+        self.stack.callback(rush.stop)
+        time.sleep(RUSH_S)
 
         failed = self.moment(f"{setting.victim.name} is {fault.value}")
         cluster.begin(fault, setting.victim)
@@ -109,14 +122,20 @@ class Scenario:
             failed_over = self.moment("the majority serves every shard")
             extra = Running(self.bursts, limit_s=setting.outage_s + LIMIT_S)
             self.stack.callback(extra.stop)
-            time.sleep(setting.outage_s)
+            time.sleep(RUSH_S)
+            rush.stop()
+            rush.join()
+            time.sleep(setting.outage_s - RUSH_S)
             extra.join()
+            if fault is Fault.CUT_OFF:
+                self.backlog_bytes = setting.victim.metric("unresolved_write_bytes")
             returned = self.moment(f"{setting.victim.name} returns")
         finally:
             cluster.end(fault, setting.victim)
 
         wait_until("the recovery", lambda: all(map(self.has_recovered, (setting.victim, *setting.majority))))
         recovered = self.moment("the cluster has recovered")
+        self.backlog_bytes = 0
         time.sleep(calm_s)
         load.stop()
         load.join()
@@ -132,4 +151,4 @@ class Scenario:
         yield from checks.memory(setting, self.peak_data_bytes)
         yield from checks.traffic(setting, timeline)
         yield from checks.replicas(setting)
-        yield from checks.data(setting, timeline, [*self.mix, *self.bursts])
+        yield from checks.data(setting, timeline, [*self.mix, *self.bursts, *self.rush])

@@ -93,5 +93,6 @@ fn a_reply_that_depends_on_a_tentative_write_ends_a_span_of_independent_replies(
     };
     assert_eq!(spans_after(&mut cluster, &[]), [0; 3]);
     assert_eq!(spans_after(&mut cluster, &["INCR a", "INCR b"]), [1; 3]);
-    assert_eq!(spans_after(&mut cluster, &["SET@causal weak 1", "INCR weak", "INCR a", "INCR b"]), [2; 3]);
+    let lines = ["SET@causal cause 1", "SET@causal weak 1", "INCR weak", "INCR a", "INCR b"];
+    assert_eq!(spans_after(&mut cluster, &lines), [2; 3]);
 }

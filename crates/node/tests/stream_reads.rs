@@ -6,28 +6,18 @@ use node::io::Input;
 use proto::command::Request;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
-use proto::ids::{ConnectionId, GroupId};
+use proto::ids::ConnectionId;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
-use proto::slots::slot_of;
 
 /// `a` and `d` share a shard. `b` and `c` have one each.
 const STREAMS: [&str; 4] = ["a", "b", "c", "d"];
 
-fn group_of(cluster: &Cluster, key: &str) -> GroupId {
-    cluster.cores[0]
-        .as_ref()
-        .expect("the node is running")
-        .routing()
-        .shard_of(slot_of(key.as_bytes()))
-        .group()
-}
-
 /// Each stream has the group `g` and the entries 1 and 2, except that `c` is empty.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::new(3, 3).upgraded();
-    let [a, b, c, d] = STREAMS.map(|key| group_of(&cluster, key));
+    let [a, b, c, d] = STREAMS.map(|key| cluster.group_of(key));
     assert!(a == d && a != b && b != c && c != a);
     for key in STREAMS {
         cluster.call(0, &format!("XGROUP CREATE {key} g 0 MKSTREAM"));
@@ -200,7 +190,7 @@ fn entries_reach_the_reply_although_another_group_is_destroyed_meanwhile() {
 fn a_shard_that_cannot_be_read_fails_the_command_before_any_entry_is_delivered() {
     let mut cluster = cluster();
     cluster.pass(5_000);
-    let lost = group_of(&cluster, "b");
+    let lost = cluster.group_of("b");
     let leader = cluster.cores[0]
         .as_ref()
         .expect("the node is running")

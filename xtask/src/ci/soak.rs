@@ -86,7 +86,7 @@ fn release_binary() -> Vec<Step> {
         },
         Step {
             name: "endurance",
-            tools: &[PYTHON, Tool::Root, Tool::Program("ip")],
+            tools: &[PYTHON, Tool::PythonModule("redis"), Tool::Root, Tool::Program("ip")],
             commands: &["python3 tests/endurance/run.py"],
             ..RELEASE
         },

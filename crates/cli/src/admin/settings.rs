@@ -1,5 +1,6 @@
-//! `settings`: shows or changes the replication factor, the time after which an unreachable
-//! node's replicas are replaced, and stable reads. Also shows the eviction settings, which CONFIG SET changes.
+//! `settings`: shows or changes the replication factor, the time after which an unreachable node's
+//! replicas are replaced, and stable reads. Also shows the eviction settings, which CONFIG SET
+//! changes.
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;

@@ -55,7 +55,8 @@ pub(crate) struct Settings {
     /// Set the time after which an unreachable node's replicas are replaced, such as 30s or 10m
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(crate) replace_after: Option<Duration>,
-    /// Set whether nodes keep causal requests available in a partition; `auto` does once clients use that level
+    /// Set whether nodes keep causal requests available in a partition; `auto` does once clients
+    /// use that level
     #[arg(long, value_name = "MODE", value_parser = ["auto", "on", "off"])]
     pub(crate) stable_reads: Option<String>,
     #[command(flatten)]

@@ -11,8 +11,9 @@
 //!
 //! `connections` and `pipelining` order the requests of a connection, and `waiting` holds requests
 //! until they can start. `in_flight` tracks a running request's ladder and its session at the
-//! start, `step_down` acts when a step times out or is `out_of_reach`, and `stepped_down` keeps the resulting writes
-//! visible. `cut_sessions` keeps sessions within the node's cut. The most common requests take a `short_path` past these.
+//! start, `step_down` acts when a step times out or is `out_of_reach`, and `stepped_down` keeps the
+//! resulting writes visible. `cut_sessions` keeps sessions within the node's cut. The most common
+//! requests take a `short_path` past these.
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its

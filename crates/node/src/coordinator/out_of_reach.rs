@@ -18,9 +18,9 @@ use smallvec::SmallVec;
 
 /// The replicas that cannot catch up with a request.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(SmallVec<[NodeId; 2]>);
+pub(crate) struct Rejections(SmallVec<[NodeId; 2]>);
 
-impl Refusals {
+impl Rejections {
     /// Adds a replica. Returns whether no other is left to ask.
     pub(super) fn add(&mut self, node: NodeId, group: GroupId, routing: &Routing, outbox: &Outbox) -> bool {
         let replicas = routing.replicas(group);

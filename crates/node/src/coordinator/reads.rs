@@ -7,7 +7,7 @@
 //! that replica.
 
 use crate::by_id::IdMap;
-use crate::coordinator::out_of_reach::Refusals;
+use crate::coordinator::out_of_reach::Rejections;
 use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -51,7 +51,7 @@ struct PendingRead {
     only: Option<NodeId>,
     target: Option<NodeId>,
     timer: ResendTimer,
-    refusals: Refusals,
+    rejections: Rejections,
 }
 
 /// The pending reads of this node's clients.
@@ -83,7 +83,7 @@ impl PendingReads {
             only,
             target,
             timer,
-            refusals: Refusals::default(),
+            rejections: Rejections::default(),
         })
     }
 
@@ -107,7 +107,7 @@ impl PendingReads {
             only,
             target,
             timer,
-            refusals: Refusals::default(),
+            rejections: Rejections::default(),
         })
     }
 
@@ -250,7 +250,7 @@ impl PendingReads {
     ) -> Option<PartId> {
         let read =
             self.reads.get_mut(&id).filter(|read| read.only.is_none() && !read.demand.is_linearizable())?;
-        read.refusals.add(from, read.group, routing, outbox).then_some(read.part)
+        read.rejections.add(from, read.group, routing, outbox).then_some(read.part)
     }
 
     /// Handles a node's rejection of a read.

@@ -19,7 +19,7 @@
 //! in the order in which the clients sent them.
 
 use crate::coordinator::in_flight::behind;
-use crate::coordinator::out_of_reach::Refusals;
+use crate::coordinator::out_of_reach::Rejections;
 use crate::coordinator::reads::next_replica;
 use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
@@ -75,7 +75,7 @@ struct Entry {
     rejected_by: Option<NodeId>,
     /// Whether a replica has reported that it cannot catch up with the session in time.
     is_behind: bool,
-    refusals: Refusals,
+    rejections: Rejections,
     send_at: Mono,
 }
 
@@ -99,7 +99,7 @@ impl PendingWeakWrites {
             holder: None,
             rejected_by: None,
             is_behind: false,
-            refusals: Refusals::default(),
+            rejections: Rejections::default(),
             send_at: Mono(0),
         })
     }
@@ -231,7 +231,7 @@ impl PendingWeakWrites {
     ) -> Option<PartId> {
         let entry = self.entries.get_mut(&id).filter(|entry| entry.holder == Some(from))?;
         entry.is_behind = true;
-        entry.refusals.add(from, entry.asked.group, routing, outbox).then(|| {
+        entry.rejections.add(from, entry.asked.group, routing, outbox).then(|| {
             entry.holder = None;
             entry.asked.part
         })

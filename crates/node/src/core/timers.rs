@@ -79,7 +79,8 @@ impl Core {
         self.tick_batches();
         self.memory.begin_count();
         self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
-        let change = self.memory.end_count().filter(|_| self.layout.is_first());
+        let is_connected = self.groups.values().any(|group| group.view().leader.0 != 0);
+        let change = self.memory.end_count(is_connected).filter(|_| self.layout.is_first());
         self.events.extend(change.map(|reached| Event::MemoryLimit { reached }));
         if self.eviction.is_on() {
             self.with_eviction(Eviction::tick);

@@ -1,7 +1,8 @@
 //! Plans the shards' quotas at the leader of the metadata group.
 //!
-//! Each part of the budget is divided by itself. A shard *wants* four times what it uses. If the
-//! wants do not fit, the largest are cut to the same size. Quotas change only when a shard uses
+//! Each part of the budget is divided by itself. A shard *needs* one and a half times what it uses,
+//! and *wants* four times as much. If the needs do not fit, the largest are cut to the same size.
+//! Otherwise the rest is divided in proportion to the wants. Quotas change only when a shard uses
 //! half of its own, or when together they exceed the budget, so a shard keeps its quota until
 //! another needs it.
 //!
@@ -117,9 +118,7 @@ impl Planner {
 /// The next quotas for one part of the budget. `first` is the quota with which a shard begins.
 fn divide(budget: u64, first: u64, parts: &[Part]) -> Vec<u64> {
     let least = first / 4;
-    let wants: Vec<u64> = parts.iter().map(|part| part.used.saturating_mul(4).max(least)).collect();
-    let cut = fair_share(budget, &wants);
-    let targets: Vec<u64> = wants.iter().map(|want| cut.min(*want)).collect();
+    let targets = targets(budget, least, parts);
     let is_needy = |part: &Part, target: u64| {
         (is_pressed(part.used, part.quota) || part.quota < least)
             && target.saturating_sub(part.quota) > part.quota / 4
@@ -151,16 +150,29 @@ fn divide(budget: u64, first: u64, parts: &[Part]) -> Vec<u64> {
     all().map(next).collect()
 }
 
-/// The size to which the largest wants must be cut so that all fit.
-fn fair_share(mut budget: u64, wants: &[u64]) -> u64 {
-    let mut wants = wants.to_vec();
-    wants.sort_unstable();
-    for (served, want) in wants.iter().enumerate() {
-        let share = budget / (wants.len() - served) as u64;
-        if *want > share {
+/// The quota that each shard should have. Shortened hashes stay short, so no shard gets a reserve
+/// at the cost of what another needs.
+fn targets(budget: u64, least: u64, parts: &[Part]) -> Vec<u64> {
+    let needs: Vec<u64> =
+        parts.iter().map(|part| part.used.saturating_add(part.used / 2).max(least)).collect();
+    let cut = fair_share(budget, &needs);
+    let spare = u128::from(budget - needs.iter().map(|need| cut.min(*need)).sum::<u64>());
+    let all = || parts.iter().zip(needs.iter().copied());
+    let reserve = |(part, need): (&Part, u64)| u128::from(part.used.saturating_mul(4).saturating_sub(need));
+    let reserves: u128 = all().map(reserve).sum();
+    all().map(|it| cut.min(it.1) + (reserve(it) * spare.min(reserves) / reserves.max(1)) as u64).collect()
+}
+
+/// The size to which the largest needs must be cut so that all fit.
+fn fair_share(mut budget: u64, needs: &[u64]) -> u64 {
+    let mut needs = needs.to_vec();
+    needs.sort_unstable();
+    for (served, need) in needs.iter().enumerate() {
+        let share = budget / (needs.len() - served) as u64;
+        if *need > share {
             return share;
         }
-        budget -= want;
+        budget -= need;
     }
     u64::MAX
 }
@@ -204,6 +216,14 @@ mod tests {
         assert!(quotas[3] > BUDGET / 3 && quotas[9] > BUDGET / 3, "{quotas:?}");
         settle(BUDGET, &mut quotas, &[u64::MAX; 32]);
         assert!(quotas.iter().all(|quota| *quota >= BUDGET / 40), "{quotas:?}");
+    }
+
+    #[test]
+    fn a_busy_shard_gets_what_it_needs_before_others_get_a_reserve() {
+        let (mut quotas, mut demands) = (vec![FIRST; 32], [BUDGET / 100; 32]);
+        demands[3] = BUDGET / 4;
+        settle(BUDGET, &mut quotas, &demands);
+        assert!(quotas.iter().zip(demands).all(|(quota, demand)| *quota >= demand), "{quotas:?}");
     }
 
     #[test]

@@ -17,12 +17,13 @@
 //!
 //! Unresolved tentative writes count as data. On a node without a limit, they have one of their
 //! own. While they are being resolved, a weak write at the limit waits for that, and they cause
-//! hardly any eviction.
+//! hardly any eviction. A returning node may exceed the limit by its backlog (`displaced`).
 //!
 //! The workers of a node share the margin. Each may have one larger write in flight.
 //!
 //! Groups with a waiting write take turns, so that many small writes cannot starve a large one.
 
+use super::displaced::{Displaced, Usage};
 use crate::small_map::SmallMap;
 use crate::state_machine::growth::{Growth, weigh};
 use bytes::Bytes;
@@ -80,6 +81,7 @@ pub struct Memory {
     used_bytes: u64,
     /// The part of those writes.
     held_bytes: u64,
+    displaced: Displaced,
     /// Since when there have been such writes without one being resolved, and whether that is long.
     unresolved_since: Option<Mono>,
     is_stalled: bool,
@@ -128,8 +130,21 @@ impl Memory {
         self.held_bytes
     }
 
+    fn usage(&self) -> Usage {
+        Usage {
+            committed_bytes: self.used_bytes.saturating_sub(self.held_bytes),
+            unresolved_bytes: self.held_bytes,
+        }
+    }
+
+    /// The bytes of this worker that count toward the limit.
+    fn counted_bytes(&self) -> u64 {
+        self.used_bytes.saturating_sub(self.displaced.bytes(self.usage()))
+    }
+
     /// Changes the count of some unresolved writes.
     pub(crate) fn count_held(&mut self, before: u64, after: u64) {
+        self.displaced.note_resolved(before.saturating_sub(after));
         self.is_new |= after < before;
         self.held_bytes = (self.held_bytes + after).saturating_sub(before);
         self.used_bytes = (self.used_bytes + after).saturating_sub(before);
@@ -153,7 +168,7 @@ impl Memory {
         let Some(limit) = self.limit_bytes else {
             return self.held_bytes + self.elsewhere_bytes >= MAX_HELD_BYTES;
         };
-        let used = self.used_bytes + self.elsewhere_bytes;
+        let used = self.counted_bytes() + self.elsewhere_bytes;
         match growth_bytes {
             Some(bytes) if self.can_evict() && !self.is_stalled => bytes > limit / 2,
             Some(bytes) => used >= limit || used + bytes > limit + margin(limit),
@@ -164,11 +179,13 @@ impl Memory {
     /// Whether weak writes that grow the data must wait until keys are evicted or writes are
     /// resolved.
     pub(crate) fn delays_weak_writes(&self) -> bool {
-        let (limit, used) = match self.limit_bytes {
-            Some(limit) => (limit, self.used_bytes + self.elsewhere_bytes),
-            None => (MAX_HELD_BYTES, self.held_bytes + self.elsewhere_bytes),
+        let (limit, own, committed) = match self.limit_bytes {
+            Some(limit) => (limit, self.counted_bytes(), self.usage().committed_bytes),
+            None => (MAX_HELD_BYTES, self.held_bytes, 0),
         };
-        used >= limit && !self.is_stalled && (self.can_evict() || used - self.held_bytes < limit)
+        own + self.elsewhere_bytes >= limit
+            && !self.is_stalled
+            && (self.can_evict() || committed + self.elsewhere_bytes < limit)
     }
 
     /// Whether this node stores more of the backlog of other origins. They must leave room for
@@ -260,7 +277,7 @@ impl Memory {
     /// and otherwise after a large one.
     pub(crate) fn usage_for_siblings(&mut self) -> Option<u64> {
         let (limit, used) =
-            self.limit_bytes.map_or((MAX_HELD_BYTES, self.held_bytes), |it| (it, self.used_bytes));
+            self.limit_bytes.map_or((MAX_HELD_BYTES, self.held_bytes), |it| (it, self.counted_bytes()));
         let is_new = self.reported_bytes.is_none_or(|reported| {
             let is_near =
                 reported.max(used) + self.elsewhere_bytes + self.wanted_bytes() + 2 * margin(limit) >= limit;
@@ -280,7 +297,8 @@ impl Memory {
     }
 
     /// Ends a recount. Returns whether writes are rejected, if that has changed.
-    pub fn end_count(&mut self) -> Option<bool> {
+    pub fn end_count(&mut self, is_connected: bool) -> Option<bool> {
+        self.displaced.count(self.usage(), is_connected);
         let is_full = self.is_full() && !self.can_evict();
         (std::mem::replace(&mut self.was_full, is_full) != is_full).then_some(is_full)
     }
@@ -304,8 +322,9 @@ impl Memory {
         let Some(limit) = self.limit_bytes else { return Room::Available };
         let margin = margin(limit);
         // A returning node's backlog must not make the others reject writes.
-        let used_bytes =
-            self.used_bytes + self.elsewhere_bytes - self.held_bytes.min(self.share_of_margin(limit));
+        let uncounted =
+            self.held_bytes.min(self.share_of_margin(limit)).max(self.displaced.bytes(self.usage()));
+        let used_bytes = self.used_bytes + self.elsewhere_bytes - uncounted;
         if used_bytes >= limit || used_bytes.saturating_add(growth_bytes) > limit + margin {
             if !self.can_evict() || growth_bytes > limit / 2 {
                 self.leave(group);

@@ -7,6 +7,7 @@
 mod absences;
 pub(crate) mod changed_keys;
 pub mod disk_health;
+mod displaced;
 pub mod memory;
 pub mod outbox;
 pub mod peers;

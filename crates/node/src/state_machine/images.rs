@@ -51,7 +51,7 @@ pub(crate) struct KeyImages {
     pub(crate) strong_at: Timestamp,
     /// The time of the newest change other than an applied write of this node's origin.
     pub(crate) foreign_at: Timestamp,
-    /// What those own writes depend on.
+    /// Those own writes, and what they depend on.
     pub(crate) own_needs: Session,
 }
 
@@ -157,6 +157,7 @@ impl Images {
             Some((write, true)) if write.dot.origin == self.own => {
                 of_key.own_needs.see(write.dep_hlc);
                 of_key.own_needs.dots.join(&write.dots);
+                of_key.own_needs.dots.add(write.dot);
             }
             Some(_) => of_key.foreign_at = of_key.foreign_at.max(image.at),
             None => {

@@ -231,6 +231,7 @@ impl Tentative {
             let past = views.past_of(turn.lens, &[&key], reads.then_some(Viewer::Writer))?;
             let scene = Scene { lens: turn.lens, past: past.as_ref() };
             let mut estimate = views.estimate(scene, &key, part, client.as_ref())?;
+            scene.join_own_writes(views.source, &key, &mut estimate.dots);
             let basis =
                 estimate.draft.as_ref().map(|it| Basis::of(it, scene.committed(views.source), turn.lens));
             if turn.may_wait && past.is_some() {

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::session::Session;
+use proto::tentative::Dots;
 
 /// The views of one shard, and what they are made of.
 pub(super) struct Views<'a> {
@@ -60,6 +61,14 @@ impl<'a> Scene<'a> {
     /// lens's time: the key's version before them. They still count as tentative.
     pub(super) fn version_beneath(self, source: Source<'_>, key: &[u8]) -> Option<Timestamp> {
         source.machine.earlier_version(key, self.lens.filter(|_| self.past.is_none())?.time())
+    }
+
+    /// Joins the dots of those writes. The version that stands for them is later than the lens.
+    pub(super) fn join_own_writes(self, source: Source<'_>, key: &[u8], dots: &mut Dots) {
+        let lens = self.lens.filter(|_| self.past.is_none());
+        if let Some(changes) = lens.and_then(|lens| source.machine.images()?.after(key, lens.time())) {
+            dots.join(&changes.own_needs.dots);
+        }
     }
 
     fn stable_source(self, newest: Source<'a>) -> Option<StableSource<'a>> {

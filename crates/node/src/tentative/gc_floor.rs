@@ -3,10 +3,11 @@
 //!
 //! While its shard keeps deletions or winners, or its clients write, a leader requests a promise
 //! from every listed origin. An origin promises its safe time, or the lowest `seen` of its
-//! unresolved writes or its node's cut if that is lower. It appends the promise to its journal before sending it.
-//! From then on it accepts no write while its safe time is below the promise. The promises go into
-//! the log, and the lowest is the gc floor. With them goes each origin's newest watermark up to that
-//! floor. A later one would put the readers of a key ahead of their node's cut.
+//! unresolved writes or its node's cut if that is lower. It appends the promise to its journal
+//! before sending it. From then on it accepts no write while its safe time is below the promise.
+//! The promises go into the log, and the lowest is the gc floor. With them goes each origin's
+//! newest watermark up to that floor. A later one would put the readers of a key ahead of their
+//! node's cut.
 //!
 //! An origin that cannot reply holds back the gc floor until it is closed. This includes the origin
 //! of a lost data directory, because other nodes may hold its unresolved writes. The others'

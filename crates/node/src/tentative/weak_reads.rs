@@ -19,7 +19,7 @@ use proto::ops::Read;
 use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
 use proto::session::Session;
-use proto::tentative::Operation;
+use proto::tentative::{Dots, Operation};
 
 /// The keys of a read, each once. `None` for a read of the key space.
 fn distinct_keys(read: &Read) -> Option<Vec<&Bytes>> {
@@ -81,6 +81,8 @@ impl Tentative {
         let past = views.past_of(turn.lens, &keys, Some(Viewer::Reader))?;
         let scene = Scene { lens: turn.lens, past: past.as_ref() };
         let beneath = keys.iter().find_map(|key| scene.version_beneath(source, key));
+        let mut own_dots = Dots::NONE;
+        keys.iter().for_each(|key| scene.join_own_writes(source, key, &mut own_dots));
         keys.retain(|key| past.is_some() || source.holdings.has_key_after(key, machine.arbitration.marks()));
         let mut taken = Vec::with_capacity(keys.len());
         let has_all =
@@ -99,6 +101,7 @@ impl Tentative {
         let (mut shown, now_ms, as_of) = (shown?, source.now_ms, turn.lens.map_or(safe, Lens::time));
         if let Some(version) = beneath {
             (shown.version, shown.state) = (shown.version.min(version), State::Tentative);
+            shown.dots.join(&own_dots);
         }
         if request.session.is_some() {
             if turn.may_wait && has_expiry && as_of.wall_ms() < now_ms && reaches_leader(ctx, id) {

@@ -88,7 +88,7 @@ pub enum Weak {
 struct WaitingRequest {
     request: WeakRequest,
     /// When it stops waiting for an expiry or for the cut, once it has begun to.
-    patience: Option<Mono>,
+    wait_ends: Option<Mono>,
     /// What the cut must cover to end that wait.
     awaited: Option<Session>,
     /// For an eventual write: the first batch whose lock it has met, and until when it waits for
@@ -192,7 +192,7 @@ impl Tentative {
             Some(shard) => {
                 shard.waiting.requests.push(WaitingRequest {
                     request,
-                    patience: None,
+                    wait_ends: None,
                     awaited: None,
                     lock: None,
                 });
@@ -228,17 +228,16 @@ impl Tentative {
                 still.push(waiting);
                 continue;
             }
-            let is_patient = waiting.patience.is_none_or(|until| now < until);
+            let has_time = waiting.wait_ends.is_none_or(|until| now < until);
             let can_advance = ctx.stable.cut().is_some() && !ctx.stable.is_isolated();
-            if waiting.awaited.as_ref().is_some_and(|it| is_patient && can_advance && !ctx.stable.covers(it))
-            {
+            if waiting.awaited.as_ref().is_some_and(|it| has_time && can_advance && !ctx.stable.covers(it)) {
                 holds_causal_writes |= is_write;
                 still.push(waiting);
                 continue;
             }
             // A sequential read cannot do without what it waits for, which may take a second cut.
             let may_wait_again = matches!(waiting.request.what, Weak::SequentialRead(_));
-            let may_wait = is_patient && (waiting.awaited.is_none() || may_wait_again);
+            let may_wait = has_time && (waiting.awaited.is_none() || may_wait_again);
             match self.attempt(ctx, id, &mut waiting.request, may_wait) {
                 Ok(()) => continue,
                 Err(missing) if is_out_of_reach(ctx, id, &waiting.request, &missing) => {
@@ -249,7 +248,7 @@ impl Tentative {
                 Err(MissingDependency::Cut(target)) => {
                     reached(Mark::RequestAwaitsCut);
                     let timeout = CUT_TIMEOUT.min((waiting.request.deadline - now) / 2);
-                    ctx.stable.hurry(&target, *waiting.patience.get_or_insert(now + timeout));
+                    ctx.stable.hurry(&target, *waiting.wait_ends.get_or_insert(now + timeout));
                     waiting.awaited = Some(target);
                     holds_causal_writes |= is_write;
                 }
@@ -266,7 +265,7 @@ impl Tentative {
                 Err(MissingDependency::Overlay) => holds_writes |= is_write,
                 Err(MissingDependency::Expiry(at)) => {
                     reached(Mark::WeakAwaitsExpiry);
-                    waiting.patience.get_or_insert(now + EXPIRY_TIMEOUT);
+                    waiting.wait_ends.get_or_insert(now + EXPIRY_TIMEOUT);
                     wanted = wanted.max(at);
                 }
             }

@@ -23,10 +23,11 @@ use proto::command::Request;
 use proto::conflict_record::ConflictRecord;
 use proto::error::ErrorKind;
 use proto::frame::Frame;
-use proto::ids::{ClusterId, ConnectionId, Incarnation, NodeId, RequestId};
+use proto::ids::{ClusterId, ConnectionId, GroupId, Incarnation, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::peer::Message;
 use proto::reply::Reply;
+use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
 use std::collections::{BTreeMap, VecDeque};
@@ -143,6 +144,12 @@ pub(crate) type Tampers = Box<dyn FnMut(usize, &mut Message)>;
 impl Cluster {
     pub(crate) fn new(nodes: u16, shards: u32) -> Cluster {
         Cluster::with(nodes, shards, None, Planted::Nothing)
+    }
+
+    /// The group of this key's shard.
+    pub(crate) fn group_of(&self, key: &str) -> GroupId {
+        let core = self.cores.iter().flatten().next().expect("some node is running");
+        core.routing().shard_of(slot_of(key.as_bytes())).group()
     }
 
     pub(crate) fn with_bug(nodes: u16, shards: u32, planted: Planted) -> Cluster {

@@ -1,5 +1,6 @@
-//! One story for each rule of cross-shard requests, blocking commands, weak writes and stable reads. Each must
-//! pass, and with the feature `planted` it must fail with the bug that breaks the rule.
+//! One story for each rule of cross-shard requests, blocking commands, weak writes and stable
+//! reads. Each must pass, and with the feature `planted` it must fail with the bug that breaks the
+//! rule.
 //!
 //! Three nodes lead the shards of `b`, `c` and `a`. The shard of `b` is the home shard.
 

@@ -7,7 +7,7 @@ use node::planted::Planted;
 use proto::command::Request;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::error::ErrorKind;
-use proto::ids::ConnectionId;
+use proto::ids::{ConnectionId, GroupId};
 use proto::level::{Ladder, Level};
 use proto::outcome::Outcome;
 use proto::peer::Message;
@@ -178,10 +178,7 @@ fn a_copy_has_what_the_other_side_did_to_the_value_before_it_expired() {
     cluster.pass(1_500);
     assert_eq!(cluster.call(HOME, "EXISTS cart"), Reply::Int(0));
     // The leader gets the node's writes before the node gets the log.
-    cluster.lost =
-        Some(Box::new(|message| matches!(message, Message::Consensus { to, .. } if to.node().0 == 3)));
-    cluster.part(&[]);
-    cluster.pass(1_500);
+    return_without_log(cluster, |_| true);
     cluster.lost = None;
     heal(cluster);
     assert_eq!(
@@ -526,4 +523,38 @@ fn a_ladder_sees_the_writes_that_stepped_down_on_another_connection() {
     heal(cluster);
     cluster.call(HOME, "SET session later");
     assert_eq!(call(cluster, 104, "GET session"), text("later"));
+}
+
+/// Reconnects the node, but loses these messages of the log to it.
+fn return_without_log(cluster: &mut Cluster, is_lost: impl Fn(GroupId) -> bool + 'static) {
+    cluster.lost = Some(Box::new(
+        move |message| matches!(message, Message::Consensus { group, to, .. } if to.node().0 == 3 && is_lost(*group)),
+    ));
+    cluster.part(&[]);
+    cluster.pass(1_500);
+}
+
+#[test]
+fn an_eventual_backlog_delays_no_strong_write_while_its_origin_catches_up() {
+    let cluster = &mut Cluster::with(3, 1, Some(LIMIT_BYTES), Planted::Nothing).upgraded();
+    cut_off(cluster);
+    pipeline(cluster, AWAY, (0..200).map(|key| format!("SET@eventual {{shop}}:{key} 1")));
+    return_without_log(cluster, |_| true);
+    assert_eq!(cluster.call(HOME, "GET {shop}:0"), text("1"));
+    assert_eq!([(); 2].map(|()| cluster.call(HOME, "INCR {shop}:orders")), [1, 2].map(Reply::Int));
+}
+
+#[test]
+fn a_returning_node_accepts_weak_writes_although_the_data_of_others_has_filled_it() {
+    let cluster = &mut Cluster::with(3, 2, Some(LIMIT_BYTES), Planted::Nothing).upgraded();
+    cut_off(cluster);
+    pipeline(cluster, AWAY, (0..400).map(|_| "INCR@eventual {a}".to_owned()));
+    pipeline(cluster, HOME, (0..40).map(|key| format!("SET {{b}}:{key} {}", "v".repeat(10_000))));
+    let late = cluster.group_of("a");
+    assert_ne!(late, cluster.group_of("b"));
+    return_without_log(cluster, move |group| group == late);
+    assert_eq!(cluster.call(AWAY, "STRLEN@eventual {b}:39"), Reply::Int(10_000));
+    assert_eq!(cluster.call(AWAY, "SET@eventual {a}:new 1"), Reply::OK);
+    let outcomes = pipeline(cluster, AWAY, (0..400).map(|_| "INCR@eventual {a}".to_owned()));
+    assert!(matches!(outcomes.last(), Some(Outcome::Failed(it)) if it.kind == ErrorKind::OutOfMemory));
 }

@@ -324,15 +324,33 @@ fn an_origin_promises_no_more_than_its_cut() {
 
 #[test]
 fn a_reader_keeps_the_dot_of_a_write_that_was_resolved_after_the_cut() {
+    let cluster = &mut settled(Planted::Nothing);
+    stop_b(cluster);
+    Client::new(cluster, AWAY).ask(cluster, "INCR@causal a");
+    cluster.pass(400);
+    let reader = Client::new(cluster, AWAY);
+    assert!(reader.reads(cluster, &[("a", "2")]));
+    // It then depends on the write, which a sequential read at the cut cannot show.
+    cut_off(cluster);
+    assert_eq!(reader.ask(cluster, "GET@sequential a"), None);
+}
+
+#[test]
+fn a_key_keeps_a_dependency_that_was_resolved_after_the_cut() {
     story(Planted::WatermarkAboveFloor, |cluster| {
+        cluster.lost = Some(Box::new(
+            |message| matches!(message, Message::ReplicateTentative { group: id, .. } | Message::ProposeTentative { group: id, .. } if *id == group(B)),
+        ));
+        let writer = Client::new(cluster, A);
+        writer.ask(cluster, "INCR@causal b");
+        writer.ask(cluster, "INCR@causal a");
+        cluster.pass(300);
         stop_b(cluster);
-        Client::new(cluster, AWAY).ask(cluster, "INCR@causal a");
-        cluster.pass(400);
+        cluster.pass(2_500);
         let reader = Client::new(cluster, AWAY);
         let has_read = reader.reads(cluster, &[("a", "2")]);
-        // It then depends on the write, which a sequential read at the cut cannot show.
         cut_off(cluster);
-        has_read && reader.ask(cluster, "GET@sequential a").is_none()
+        has_read && reader.ask(cluster, "GET@sequential b").is_none()
     });
 }
 

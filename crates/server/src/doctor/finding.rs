@@ -14,7 +14,8 @@ pub struct Report {
     pub node: u64,
     /// The problems, the most severe first. Empty if the cluster is healthy.
     pub findings: Vec<Finding>,
-    /// Limits of a cluster that may be healthy. They do not change the exit code of `quartet doctor`.
+    /// Limits of a cluster that may be healthy. They do not change the exit code of `quartet
+    /// doctor`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Finding>,
 }

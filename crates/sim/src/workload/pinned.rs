@@ -128,7 +128,7 @@ impl World {
             {
                 return Err(Failure::safety(INVARIANT, format!("connection {} got BEHIND", connection.0)));
             }
-            // A token of a cluster that was founded anew.
+            // A token of a cluster that was bootstrapped again.
             Outcome::Failed(it) if it.kind == ErrorKind::Invalid => client.token.clear(),
             Outcome::Failed(_) => {}
         }

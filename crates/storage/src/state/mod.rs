@@ -387,8 +387,8 @@ impl ShardState {
         self.expiry.pass(to.wall_ms());
     }
 
-    /// The slots in which keys would expire if the time advanced to this, each with the time of such
-    /// an expiry.
+    /// The slots in which keys would expire if the time advanced to this, each with the time of
+    /// such an expiry.
     pub fn expiring_by(&self, to: Timestamp) -> Vec<(Slot, Timestamp)> {
         let mut all = Vec::new();
         for (ms, slot, _) in self.expiry.coming_by(to.wall_ms()) {

@@ -59,7 +59,9 @@ fn cluster_settings_are_documented() {
          |---|---|---|---|\n\
          | `replicas` | `--replicas` at bootstrap | 1 to {MAX_REPLICAS} | Number of voting replicas of each shard |\n\
          | `replace-after` | `5m` | `{min_seconds}s` to `{max_days}d` | Time after which the replicas of an \
-         unreachable node are replaced on other nodes |\n"
+         unreachable node are replaced on other nodes |\n\
+         | `stable-reads` | `auto` | `auto`, `on`, `off` | Whether nodes use \
+         [stable reads](../guide/consistency.md#stable-reads) for causal requests |\n"
     );
     assert_generated(PAGE, "settings", &table);
 }

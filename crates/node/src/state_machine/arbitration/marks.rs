@@ -81,7 +81,8 @@ pub(super) struct KeyHistory {
     pub(super) whole_winner: Option<Winner>,
     /// The commit timestamp of the newest change.
     pub(super) resolved_at: Timestamp,
-    /// The dots of the tentative writes that made the key, and those on which they depended.
+    /// The dots on which the tentative writes that made the key depended. In an overlay, also their
+    /// own.
     pub(super) dots: Dots,
     /// Dots that have left `dots` were resolved by then.
     pub(super) folded: Timestamp,

@@ -178,9 +178,11 @@ impl Resolver<'_> {
     pub(super) fn note(&mut self, note: impl FnOnce(&mut KeyHistory, Timestamp)) {
         let (operation, removes) = (self.operation, self.removes);
         let mut dots = operation.dots.clone();
-        // Nothing can depend on an unresolved hint: no replica shows it before, and then the
-        // version has its time.
-        if !operation.dot.origin.is_hints() {
+        // Once a write is resolved, the key's version stands for it. Its own dot would make readers
+        // wait for unrelated writes of its origin. Entries of protocol 13 record it nevertheless,
+        // except for hints, which no replica shows before.
+        let is_resolved = matches!(self.place, Context::Log(_)) && operation.details.is_some();
+        if !is_resolved && !operation.dot.origin.is_hints() {
             dots.add(operation.dot);
         }
         if self.arbitration.planted.is(Planted::KeyForgetsDots) {
