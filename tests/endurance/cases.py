@@ -47,5 +47,5 @@ CASES = [
     Case("shop-two-workers", Fault.CUT_OFF, nodes=3, workers=2, has_shops=True),
     Case("backlog-far", Fault.CUT_OFF, nodes=3, workers=1, is_far=True, memory_limit_bytes=64 * MIB, backlog=20_000),
     Case("deletions", Fault.KILLED, nodes=3, workers=1, memory_limit_bytes=8 * MIB, deletions=40_000),
-    Case("cache", Fault.CUT_OFF, nodes=3, workers=1, memory_limit_bytes=8 * MIB, cache_entries=20_000),
+    Case("cache", Fault.CUT_OFF, nodes=3, workers=1, memory_limit_bytes=16 * MIB, cache_entries=40_000),
 ]

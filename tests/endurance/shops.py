@@ -14,7 +14,7 @@ from client import Client, Error
 from cluster import RESP_PORT, Node
 from resp import REPLY_TIMEOUT_S, Connection, Reply, words
 from waiting import wait_until
-from workload import Counters, Setting, Side, Workload, Defect
+from workload import Counters, Defect, Setting, Side, Workload
 
 ROOT = Path(__file__).resolve().parents[2]
 SHOP_ADDRESS = ("127.0.0.1", 8000)

@@ -88,6 +88,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/stored_transactions.rs"),
                 include_str!("../../node/tests/rules/locks.rs"),
                 include_str!("../../node/tests/rules/offline.rs"),
+                include_str!("../../node/tests/rules/stable.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
                 assert!([&caught[..], &known, &WATCH_BUGS].concat().contains(planted), "no story catches {planted:?}");

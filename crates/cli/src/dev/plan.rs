@@ -262,7 +262,7 @@ mod tests {
         let line = plan.restart_line(&plan.node_plans()[0]);
         assert_eq!(
             line,
-            "quartet start --data '/my data/node-1' --listen 127.0.0.1 --resp-port 7001 --http-port 7101 --peer-port 7201 --allow-faults"
+            "quartet start --data '/my data/node-1' --listen 127.0.0.1 --resp-port 7001 --http-port 7101 --peer-port 7201 --allow-faults --expect-causal"
         );
     }
 }

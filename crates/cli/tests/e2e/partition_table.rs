@@ -7,6 +7,7 @@
 use crate::support::TIMEOUT;
 use crate::support::frontends::{Frontend, RequestOptions, Served, at, frontends};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stdout};
+use crate::support::socket::until;
 use crate::support::split::{heal, isolate};
 use std::process::Command;
 use std::time::Instant;
@@ -26,6 +27,9 @@ fn split(keys: &[&str]) -> TestCluster {
             let [redis, _] = frontends(&cluster, node);
             let read = redis.get(key, at("sequential").after(&token).within_ms(30_000)).expect("read");
             assert_eq!(read.value.as_deref(), Some("before"));
+            // A new session sees the node's cut.
+            let in_cut = || redis.get(key, at("causal")).ok()?.value;
+            until("the cut has the write", || in_cut().is_some());
         }
     }
     isolate(&mut cluster, CUT_OFF);

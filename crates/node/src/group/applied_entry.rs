@@ -34,6 +34,8 @@ pub struct AppliedEntry {
     pub keys: Vec<KeyAfterEntry>,
     /// Whether a filter of its shard can match by mistake after it.
     pub has_short_hashes: bool,
+    /// Histories up to this time may have been compacted.
+    pub compacted: Timestamp,
 }
 
 /// A key as an entry has left it.
@@ -99,6 +101,7 @@ impl AppliedEntry {
             decision,
             keys: Vec::new(),
             has_short_hashes: false,
+            compacted: Timestamp::ZERO,
         }
     }
 
@@ -121,6 +124,7 @@ impl AppliedEntry {
             decision: None,
             keys: Vec::new(),
             has_short_hashes: false,
+            compacted: Timestamp::ZERO,
         }
     }
 

@@ -117,6 +117,11 @@ impl Group {
                 offset,
                 keys,
                 has_short_hashes: self.machine.as_shard().is_some_and(ShardMachine::has_short_hashes),
+                compacted: self
+                    .machine
+                    .as_shard()
+                    .map(|shard| shard.arbitration.compacted())
+                    .unwrap_or_default(),
                 ..AppliedEntry::of((self.id, index, term), data, &applied)
             });
         }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{Write, single_key};
-use proto::tentative::Operation;
+use proto::tentative::{Dot, Operation};
 
 /// What the holder wants to learn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,11 +38,17 @@ pub(crate) struct Followed {
     pub(crate) since: Option<Timestamp>,
     pub(crate) changes: Vec<(Bytes, KeyChange)>,
     pub(crate) expired: Vec<(Bytes, KeptValue)>,
+    /// The writes whose request ID another attempt had used. No kept value may get them.
+    pub(crate) duplicates: Vec<Dot>,
 }
 
 impl Followed {
     pub(super) fn wants_expiries(&self) -> bool {
         self.interest.expiries
+    }
+
+    pub(super) fn note_duplicate(&mut self, dot: Dot) {
+        self.duplicates.extend(self.interest.expiries.then_some(dot));
     }
 
     pub(super) fn wants_writes(&self) -> bool {
@@ -117,10 +123,10 @@ impl StateMachine {
         if let StateMachine::Shard(shard) = self
             && shard.followed.interest != interest
         {
-            let expired = std::mem::take(&mut shard.followed.expired);
+            let old = std::mem::take(&mut shard.followed);
             let since = interest.writes.then(|| shard.state.last());
-            let expired = if interest.expiries { expired } else { Vec::new() };
-            shard.followed = Followed { interest, since, changes: Vec::new(), expired };
+            let kept = if interest.expiries { old } else { Followed::default() };
+            shard.followed = Followed { interest, since, changes: Vec::new(), ..kept };
         }
     }
 

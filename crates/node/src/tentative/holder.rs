@@ -79,17 +79,18 @@ impl Tentative {
         if let (Some(shard), Some(machine)) = (self.shards.get_mut(&id), ctx.groups.shard(id)) {
             shard.overlays.follow(machine, &followed);
         }
-        let Followed { expired, .. } = followed;
+        let Followed { expired, mut duplicates, .. } = followed;
+        duplicates.sort_unstable();
         self.with_keeper(ctx, id, |kept, keeper, machine| {
             if let Some(machine) = machine {
-                kept.follow(keeper, Some(machine), expired, machine.arbitration.marks());
+                kept.follow(keeper, Some(machine), expired, (machine.arbitration.marks(), &duplicates));
             }
         });
     }
 
     /// The same for writes that were left behind, and that the shard's leader reports as resolved.
     pub(super) fn follow_report(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, resolved: &Dots) {
-        self.with_keeper(ctx, id, |kept, keeper, _| kept.follow(keeper, None, Vec::new(), resolved));
+        self.with_keeper(ctx, id, |kept, keeper, _| kept.follow(keeper, None, Vec::new(), (resolved, &[])));
     }
 
     /// Call this before a replica's state is replaced or removed.

@@ -524,6 +524,14 @@ mod tests {
     }
 
     #[test]
+    fn a_cut_keeps_its_encoding() {
+        let dots = [Dot { origin: Origin::first_of(NodeId(2)), number: 7 }].into_iter().collect();
+        let cut = JournalEntry::Cut(Some(Cut { time: Timestamp(300), dots }));
+        let encoded = [cut, JournalEntry::Cut(None)].map(|entry| postcard::to_stdvec(&entry).unwrap());
+        assert_eq!(encoded, [&[6, 1, 172, 2, 1, 2, 0, 1, 7][..], &[6, 0]]);
+    }
+
+    #[test]
     fn a_rewritten_entry_counts_at_its_last_index() {
         let written = [operation(1), JournalEntry::Promise(SHARD, Timestamp(5)), operation(1)];
         let (journal, _) = Journal::recover(found(&written)).expect("it was written here");

@@ -16,8 +16,8 @@ use super::unresolved::Unresolved;
 use crate::marks::{Mark, reached};
 use crate::shared_log::SharedLog;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::arbitration::KeptValue;
 use crate::state_machine::arbitration::overlay::Held;
+use crate::state_machine::arbitration::{KeptValue, is_duplicate};
 use crate::state_machine::origin_filters::OriginFilters;
 use bytes::Bytes;
 use proto::conflict_record::{ConflictRecord, Loss};
@@ -65,18 +65,26 @@ impl Kept {
         })
     }
 
-    /// Adds the held writes of its key that `up_to` covers. Returns the values that one of them
-    /// found expired.
+    /// Adds the held writes of its key that `up_to` covers, except for the resolved `duplicates`
+    /// and those that will be. Returns the values that one of them found expired.
     fn add(
         &mut self,
         key: &Bytes,
         machine: Option<&ShardMachine>,
         holdings: &Unresolved,
-        up_to: &Dots,
+        (up_to, duplicates): (&Dots, &[Dot]),
     ) -> Vec<Item> {
         let mut complete = holdings.unbroken(self.value.includes(), up_to);
         complete.retain(|dot| self.only.is_none_or(|only| only == dot.origin));
-        let (writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
+        let (mut writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
+        writes.retain(|Held { operation, .. }| {
+            let is_unresolved =
+                |it: &&ShardMachine| operation.dot.number > it.arbitration.mark(operation.dot.origin);
+            match machine.filter(is_unresolved) {
+                Some(machine) => !is_duplicate(machine, operation),
+                None => operation.client.is_none() || duplicates.binary_search(&operation.dot).is_err(),
+            }
+        });
         self.value.add(key, machine.map_or(&none, |machine| &machine.filters), &writes, &complete)
     }
 
@@ -271,13 +279,14 @@ impl KeptValues {
     }
 
     /// Handles applied entries: the values that they have expired, and the writes that a state with
-    /// these `marks` has resolved. Call it before those writes are dropped.
+    /// these `marks` has resolved, of which the sorted `duplicates` had no effect. Call it before
+    /// those writes are dropped.
     pub(super) fn follow(
         &mut self,
         keeper: &mut Keeper<'_>,
         machine: Option<&ShardMachine>,
         expired: Vec<(Bytes, KeptValue)>,
-        marks: &Dots,
+        (marks, duplicates): (&Dots, &[Dot]),
     ) {
         let holdings = keeper.holdings;
         if self.by_key.is_empty() && !holdings.has_expiring() {
@@ -296,7 +305,7 @@ impl KeptValues {
         let resolved: BTreeSet<&Bytes> =
             holdings.resolved_by(marks).filter_map(|it| single_key(&it.write)).collect();
         for key in resolved {
-            if !self.resolve(keeper, machine, key, marks) {
+            if !self.resolve(keeper, machine, key, (marks, duplicates)) {
                 keeper.journal.release_value(keeper.group, key);
             }
         }
@@ -309,7 +318,7 @@ impl KeptValues {
         keeper: &mut Keeper<'_>,
         machine: Option<&ShardMachine>,
         key: &Bytes,
-        marks: &Dots,
+        (marks, duplicates): (&Dots, &[Dot]),
     ) -> bool {
         let holdings = keeper.holdings;
         let committed = machine.and_then(|machine| machine.state.stored(key));
@@ -319,7 +328,7 @@ impl KeptValues {
             is_needed.then(|| Kept::before_any(&holdings.covered_by(key, marks))).flatten()
         };
         let Some(mut kept) = self.remove(key).or_else(unapplied) else { return false };
-        for ended in kept.add(key, machine, holdings, marks) {
+        for ended in kept.add(key, machine, holdings, (marks, duplicates)) {
             if let Some(machine) = machine.filter(|_| !std::mem::take(&mut kept.is_recorded)) {
                 keeper.record_ended(machine, key, &ended);
             }
@@ -335,6 +344,7 @@ impl KeptValues {
             );
         }
         let is_needed = !is_back && holdings.has_key_after(key, marks);
+        machine.into_iter().for_each(|machine| kept.value.update_time(machine, key));
         match machine {
             _ if is_needed => self.insert(key, kept),
             Some(machine) if holdings.has_key_after(key, marks) => self.await_expiry(machine, key),
@@ -363,7 +373,7 @@ impl KeptValues {
                 committed.or(kept).or_else(|| Kept::before_any(&holdings.covered_by(key, &held)))?
             }
         };
-        base.add(key, machine, holdings, &held);
+        base.add(key, machine, holdings, (&held, &[]));
         base.value.into_copy(operation)
     }
 

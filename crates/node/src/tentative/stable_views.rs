@@ -13,7 +13,7 @@ use crate::planted::Planted;
 use crate::stable::Lens;
 use crate::state_machine::Committed;
 use crate::state_machine::arbitration::overlay::Held;
-use crate::state_machine::arbitration::{KeptValue, KeyView, Supply, attached_copy};
+use crate::state_machine::arbitration::{KeptValue, KeyView, Supply, attached_copy, is_duplicate};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
@@ -113,6 +113,7 @@ impl<'a> StableSource<'a> {
         held.add(Dot { origin: operation.dot.origin, number: operation.predecessor });
         let mut writes = self.examine(key, Viewer::Writer, &mut Progress::default());
         writes.retain(|it| it.operation.dot.number <= held.of(it.operation.dot.origin));
+        writes.retain(|it| !is_duplicate(self.committed, it.operation));
         let (mut includes, mut hides_resolved) = (machine.arbitration.marks().clone(), false);
         for (later, _) in self.resolved_after(key, time) {
             hides_resolved |= !self.lens.shows(later);

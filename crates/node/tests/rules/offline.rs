@@ -558,3 +558,58 @@ fn a_returning_node_accepts_weak_writes_although_the_data_of_others_has_filled_i
     let outcomes = pipeline(cluster, AWAY, (0..400).map(|_| "INCR@eventual {a}".to_owned()));
     assert!(matches!(outcomes.last(), Some(Outcome::Failed(it)) if it.kind == ErrorKind::OutOfMemory));
 }
+
+#[test]
+fn a_renewed_value_is_restored_although_its_first_writes_were_resolved_too_late() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.pass(1_200);
+    let lose_from = |cluster: &mut Cluster, number| {
+        cluster.lost = Some(Box::new(move |message| match message {
+            Message::ReplicateTentative { operations, .. } | Message::ProposeTentative { operations, .. } => {
+                operations.iter().any(|operation| operation.dot.number >= number)
+            }
+            _ => false,
+        }));
+    };
+    lose_from(cluster, 1);
+    cluster.call(AWAY, "SADD@eventual cart tea");
+    cluster.call(HOME, "SET other 0");
+    cluster.pass(30);
+    // Only a follower gets the first two writes, and passes them on after they have expired.
+    cluster.part(&[HOME]);
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::Consensus { .. })));
+    cluster.call(AWAY, "PEXPIRE@eventual cart 2000");
+    cluster.until("the follower has both", |it| {
+        it.cores[1].as_ref().is_some_and(|it| it.held_operations() == 2)
+    });
+    cluster.part(&[AWAY]);
+    assert_eq!(cluster.call(AWAY, "PEXPIRE@eventual cart 60000"), Reply::Int(1));
+    lose_from(cluster, 1);
+    cluster.pass(2_500);
+    lose_from(cluster, 3);
+    cluster.pass(3_000);
+    assert!(cluster.conflicts.iter().any(|(_, record)| matches!(record.loss, Loss::Expired(_))));
+    // The gc floor passes the first write before the renewal arrives.
+    cluster.part(&[]);
+    for count in 1..=30 {
+        assert_eq!(cluster.call(HOME, "INCR other"), Reply::Int(count));
+        cluster.pass(100);
+    }
+    cluster.lost = None;
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "SCARD cart"), Reply::Int(1));
+}
+
+#[test]
+fn a_copy_omits_a_write_that_the_value_has_from_another_attempt() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "SET hits 0 PX 3500");
+    cut_off(cluster);
+    for node in [AWAY, HOME] {
+        cluster.call(node, "WITH hits eventual ID till:1 DO INCR hits");
+    }
+    cluster.call(AWAY, "EXPIRE@eventual hits 60");
+    cluster.pass(1_500);
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "GET hits"), text("1"));
+}

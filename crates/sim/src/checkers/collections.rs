@@ -414,6 +414,14 @@ impl Collections {
         }
     }
 
+    /// Call this before a write whose fields may each lose to a compacted write, even to an older
+    /// one. Its verdict does not show which did.
+    pub(super) fn allow_partial(&mut self, write: &Write) {
+        if let Some((key, Change::Sets([_, _, ..]) | Change::Drops([_, _, ..]))) = change_of(write) {
+            self.keys.entry(key.clone()).or_default().is_unsure = true;
+        }
+    }
+
     /// Records a tentative write that was resolved at this time.
     pub(super) fn tentative(
         &mut self,

@@ -149,6 +149,7 @@ mod tests {
             decision: None,
             keys: Vec::new(),
             has_short_hashes: false,
+            compacted: Timestamp::ZERO,
         };
         entries.iter().zip(1..).map(applied).collect()
     }

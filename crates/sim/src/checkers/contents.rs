@@ -15,6 +15,7 @@ use crate::world::id_of;
 use bytes::Bytes;
 use node::core::Core;
 use node::group::applied_entry::AppliedEntry;
+use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
@@ -136,10 +137,15 @@ impl Contents {
             (Some(LogEntry::Tentative { operation, .. }), _) if is_checked_elsewhere(&operation.write) => {
                 Ok(())
             }
-            (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => shard
-                .collections
-                .tentative(shard.last, &operation, decision.verdict)
-                .map_err(|why| wrong(format!("group {} index {}: {why}", entry.group, entry.index))),
+            (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => {
+                if operation.seen < entry.compacted && decision.verdict == Verdict::Applied {
+                    shard.collections.allow_partial(&operation.write);
+                }
+                shard
+                    .collections
+                    .tentative(shard.last, &operation, decision.verdict)
+                    .map_err(|why| wrong(format!("group {} index {}: {why}", entry.group, entry.index)))
+            }
             _ => Ok(()),
         }
     }

@@ -215,6 +215,7 @@ mod tests {
         AppliedEntry {
             keys: Vec::new(),
             has_short_hashes: false,
+            compacted: Timestamp::ZERO,
             group: GroupId(2),
             index: LogIndex(index),
             offset: 0,

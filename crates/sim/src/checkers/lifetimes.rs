@@ -7,7 +7,8 @@
 //! * An addition loses only if the log has a write that can win against it.
 //! * A transaction adds all its elements or none.
 //! * Each element that is not added, and each that a late expiry removes, has a record.
-//! * What a renewal found is in the committed value afterwards, or has a record.
+//! * What a renewal found is in the committed value afterwards, or has a record, unless it had
+//!   expired before its origin renewed it.
 //! * No limiter is permanent in the end.
 //!
 //! A key is exempt from its first write of the previous protocol on.
@@ -95,8 +96,10 @@ struct Key {
     has_removals: bool,
     added: BTreeMap<Element, Addition>,
     removed: BTreeSet<Element>,
-    /// The last entry after which each element was in the value.
-    last_present: BTreeMap<Element, Timestamp>,
+    /// The last entry after which each element was in the value, and the value's expiry then.
+    last_present: BTreeMap<Element, (Timestamp, Option<u64>)>,
+    /// The writes that set an expiry.
+    renewals: Vec<Dot>,
     lacked_copy: bool,
     is_exempt: bool,
 }
@@ -162,7 +165,8 @@ impl Key {
         let before = std::mem::replace(&mut self.contents, after.clone()).filter(|it| it.lives_at(at));
         let [old, new]: [BTreeSet<Element>; 2] =
             [&before, &after].map(|it| it.iter().flat_map(|it| &it.elements).copied().collect());
-        self.last_present.extend(new.iter().map(|element| (*element, at)));
+        let expires_at_ms = after.as_ref().and_then(|it| it.expires_at_ms);
+        self.last_present.extend(new.iter().map(|element| (*element, (at, expires_at_ms))));
         self.exists_since_strong &= before.is_some();
         Change { at, before, after, old, new }
     }
@@ -359,6 +363,7 @@ impl Lifetimes {
                 let until_ms = operation.lifetime().and_then(|lifetime| lifetime.until_ms);
                 let (time_ms, contents) = (operation.time.wall_ms(), change.after.clone());
                 self.resolved.insert(dot, Resolved { time_ms, at: change.at, until_ms, contents });
+                key.renewals.extend(operation.writes().any(Write::changes_only_expiry).then_some(dot));
                 key.is_exempt |= operation.details.is_none();
                 key.lacked_copy |=
                     operation.details.as_ref().is_some_and(|it| it.copy == Some(Supplied::Nothing));
@@ -439,7 +444,17 @@ impl Lifetimes {
         let (Some(key), Some(resolved)) = (self.checked_key(name), self.resolved(*dot)) else {
             return Ok(());
         };
-        let is_kept = |element: &Element| key.last_present.get(element).is_some_and(|at| *at >= resolved.at);
+        // An origin can show a value that has expired by an expiry of which it did not know.
+        let is_renewed_before = |end_ms: u64| {
+            let own = key.renewals.iter().filter(|it| it.origin == dot.origin);
+            own.filter_map(|it| self.resolved(*it)).any(|it| it.time_ms < end_ms && end_ms <= it.at.wall_ms())
+        };
+        let had_ended = |end_ms: u64| end_ms <= resolved.time_ms && !is_renewed_before(end_ms);
+        let is_kept = |element: &Element| {
+            key.last_present
+                .get(element)
+                .is_some_and(|(at, end_ms)| *at >= resolved.at || end_ms.is_some_and(had_ended))
+        };
         let lost: Vec<_> = found.iter().filter(|it| !is_kept(it) && !records.has_element(**it)).collect();
         if lost.is_empty() || resolved.until_ms.is_some_and(|until_ms| until_ms <= *resolved_by_ms) {
             return Ok(());

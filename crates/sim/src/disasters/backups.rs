@@ -149,6 +149,7 @@ impl World {
         let core = self.machines[*first].core().expect("it serves");
         let (at, count) = (core.first().next_point_in_time(LEAD), core.first().metadata().map.shards.len());
         self.note(*first, "backup", || format!("as of {at}"));
+        self.offline_clients_see_time(at.wall_ms());
         serving.into_iter().for_each(|node| self.enqueue(node, Input::KeepPointInTime { at }));
         let backup = Backup { at, shards: BTreeMap::new() };
         let compared = BTreeSet::new();

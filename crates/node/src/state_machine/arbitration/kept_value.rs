@@ -153,6 +153,22 @@ impl KeptValue {
         ended
     }
 
+    /// Dates it to the shard's present state, if that has certainly had no write of the key that it
+    /// lacks. Otherwise the gc floor could pass it while later writes still need it.
+    pub(crate) fn update_time(&mut self, shard: &ShardMachine, key: &Bytes) {
+        let arbitration = &shard.arbitration;
+        let unknown = arbitration.horizon().max(arbitration.flush_of_database(key));
+        let lacks_write = |history: &KeyHistory| {
+            history.unattributed() > self.as_of || history.has_removal_outside(&self.includes)
+        };
+        if unknown.max(super::strong_time(shard, key)) <= self.as_of
+            && shard.state.stored(key).is_none()
+            && !arbitration.keys.get(key).is_some_and(lacks_write)
+        {
+            self.as_of = self.as_of.max(shard.safe_time_for_key(key));
+        }
+    }
+
     /// The copy for a write, once the writes that it held are added.
     pub(crate) fn into_copy(self, operation: &Operation) -> Option<ValueCopy<Item>> {
         let item = self.item.filter(|item| !has_ended(item, operation))?;

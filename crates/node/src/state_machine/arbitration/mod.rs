@@ -60,7 +60,9 @@ pub(crate) use elements::is_there;
 pub(crate) use expiry_rules::{Forecast, Supply};
 pub(crate) use kept_value::KeptValue;
 pub(crate) use key_view::KeyView;
-pub(crate) use resolving::{REPLY_IS_VALUE, attached_copy, forecast, is_first_attempt, resolve};
+pub(crate) use resolving::{
+    REPLY_IS_VALUE, attached_copy, forecast, is_duplicate, is_first_attempt, resolve,
+};
 pub(crate) use saved::SavedHistory;
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
@@ -183,6 +185,11 @@ impl Arbitration {
     /// The time up to which histories may have been dropped or compacted.
     pub fn horizon(&self) -> Timestamp {
         self.gc_floor.max(self.compacted)
+    }
+
+    /// The time of the newest history that was compacted.
+    pub(crate) fn compacted(&self) -> Timestamp {
+        self.compacted
     }
 
     /// The last FLUSHDB of a key's database, as far as it is on record.

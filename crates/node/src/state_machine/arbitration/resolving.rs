@@ -37,6 +37,17 @@ pub(super) enum Attempt {
     ProbablyDuplicate,
 }
 
+impl Attempt {
+    fn is_duplicate(self) -> bool {
+        matches!(self, Attempt::Duplicate | Attempt::ProbablyDuplicate)
+    }
+}
+
+/// Whether another attempt has used the request ID of a write that this state has not resolved.
+pub(crate) fn is_duplicate<'a>(committed: impl Into<Committed<'a>>, operation: &Operation) -> bool {
+    attempt_at(committed.into(), operation).is_duplicate()
+}
+
 pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt {
     let Some(id) = &operation.client else { return Attempt::First };
     if operation.details.as_ref().is_some_and(|details| details.is_repeat) {
@@ -117,6 +128,9 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
         return Verdict::TooEarly;
     }
     let attempt = attempt_of(shard, operation);
+    if attempt.is_duplicate() {
+        shard.followed.note_duplicate(operation.dot);
+    }
     let resolution = match attempt {
         Attempt::Duplicate => {
             reached(Mark::NumberedBefore);

@@ -415,6 +415,11 @@ impl World {
         Ok(())
     }
 
+    /// Records a time to which the nodes' clocks may advance ahead of all wall clocks.
+    pub(crate) fn offline_clients_see_time(&mut self, ms: u64) {
+        self.offline.iter_mut().for_each(|all| all.latest_ms = all.latest_ms.max(ms));
+    }
+
     /// Records a step of a node, which has read these times from its wall clock.
     pub(crate) fn offline_clients_see_step(&mut self, node: usize, readings_ms: [u64; 2]) {
         let (Some(all), Some(core)) = (&mut self.offline, self.machines[node].core()) else { return };

@@ -23,7 +23,7 @@ the memory of 1 is full
 1: STRLEN filling:0 → 1000
 1: SET@causal k v → OOM
 1: WITH k linearizable ID carol:1 DO SET k v → OOM
-the memory of 1 has room again
 the memory of 2 has room again
 the memory of 3 has room again
+the memory of 1 has room again
 2: SET k v → OK

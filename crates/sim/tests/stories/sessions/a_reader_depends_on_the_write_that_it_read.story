@@ -2,6 +2,7 @@
 # node that lacks Ann's.
 # Failure: Carol sees the answer but not the question.
 nodes 3
+setting stable-reads off
 hold replicate-tentative from 1 to 3
 hold append
 ann@1: SET@causal question why
