@@ -47,12 +47,12 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     }
     output::print(format_args!("{REPLICAS:<20} {}", now.replicas))?;
     output::print(format_args!("{REPLACE_AFTER:<20} {}", span(now.replace_after_ms)))?;
-    if let Some(mode) = &now.stable_reads {
-        output::print(format_args!("{STABLE_READS:<20} {}", proto::printable::escape(mode)))?;
-    }
     for (name, value) in &now.eviction {
         let value = if value.is_empty() { "(not set)" } else { value };
         output::print(format_args!("{name:<20} {}", proto::printable::escape(value)))?;
+    }
+    if let Some(mode) = &now.stable_reads {
+        output::print(format_args!("{STABLE_READS:<20} {}", proto::printable::escape(mode)))?;
     }
     Ok(Exit::Done)
 }

@@ -76,6 +76,21 @@ fn prepare(demo: &DemoCluster) -> Result<(), Failure> {
         for key in &keys {
             reader.read(Level::Sequential, &[b"GET", key.as_bytes()])?;
         }
+        await_cut(demo, place.node)?;
+    }
+    Ok(())
+}
+
+/// Waits until a node's cut has the last of those keys. Once the node is isolated, new sessions see
+/// only its cut.
+fn await_cut(demo: &DemoCluster, node: u64) -> Result<(), Failure> {
+    let end = Instant::now() + TIMEOUT;
+    while demo.session(node, TIMEOUT).read(Level::Causal, &[b"GET", LOCK.as_bytes()])?.reply == Reply::Nil {
+        demo.check_interrupted()?;
+        if Instant::now() >= end {
+            return Err(Failure::new(Exit::Unreachable, format!("node {node} has not caught up")));
+        }
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
