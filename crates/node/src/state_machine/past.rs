@@ -36,13 +36,16 @@ pub(crate) struct PastState {
 /// The item of an image, as a read at this time finds it.
 fn item_of(image: &Image, time: Timestamp) -> Option<Item> {
     let item = image.item.clone()?;
-    let is_due = |since: Timestamp, ms: u64| since.wall_ms() < ms && ms <= time.wall_ms();
-    match (image.lock, item.expires_at_ms()) {
-        (Some((since, until)), Some(ms)) if time < until && is_due(since, ms) => {
-            Some(with_expiry(item, Some(time.wall_ms() + 1)))
-        }
-        _ => Some(item),
+    match delaying_lock_end(image, item.expires_at_ms(), time) {
+        Some(_) => Some(with_expiry(item, Some(time.wall_ms() + 1))),
+        None => Some(item),
     }
+}
+
+/// The end of an image's lock, if at this time it delays an expiry at `expiry_ms`.
+fn delaying_lock_end(image: &Image, expiry_ms: Option<u64>, time: Timestamp) -> Option<Timestamp> {
+    let ((since, until), expiry_ms) = (image.lock?, expiry_ms?);
+    (time < until && since.wall_ms() < expiry_ms && expiry_ms <= time.wall_ms()).then_some(until)
 }
 
 fn with_expiry(item: Item, expires_at_ms: Option<u64>) -> Item {
@@ -69,6 +72,17 @@ impl ShardMachine {
     /// Whether a key is absent with a version after this time. It may have expired since.
     pub(crate) fn is_absent_since_after(&self, key: &[u8], time: Timestamp) -> bool {
         self.state.newest_deletion(slot_of(key)) > time && self.state.get(key).is_none()
+    }
+
+    /// If at this time a lock delays the expiry of one of these keys, of any key, or of a field:
+    /// when that ends. Until then, the key fits no strong state in which other keys have expired.
+    pub(crate) fn expiry_delayed_until(&self, keys: Option<&[&Bytes]>, time: Timestamp) -> Option<Timestamp> {
+        let images = self.images()?;
+        let end = |image: &Image| delaying_lock_end(image, image.item.as_ref()?.changes_at_ms(), time);
+        match keys {
+            Some(keys) => keys.iter().filter_map(|key| images.at(key, time)).filter_map(end).max(),
+            None => images.all_at(time).filter_map(end).max(),
+        }
     }
 
     /// The newest deletion in a key's slot at this time.

@@ -2,7 +2,8 @@
 //!
 //! A causal or eventual read sees the committed state plus the overlay, and expires keys by the
 //! node's clock. A sequential read comes here only if its session uses the node's cut. It sees the
-//! committed state at its lens's time, and waits only for the unresolved writes of its own keys.
+//! committed state at its lens's time, and waits only for its own keys: for their unresolved
+//! writes, and for the end of a lock that delays their expiry.
 
 use super::at_cut::Scene;
 use super::overlays::Viewer;
@@ -134,17 +135,18 @@ impl Tentative {
         if turn.lens.is_none() && machine.shows_later_version(read) {
             return Err(MissingDependency::Time(machine.state.last()));
         }
-        if !ctx.config.planted.is(Planted::SequentialSkipsWrites) {
-            if self.awaits_resolution((id, machine), keys.as_deref(), session) {
-                return Err(MissingDependency::Operations);
-            }
-            if let Some(at) = turn.lens.and_then(|_| resolved_after(machine, keys.as_deref(), session, time))
-            {
-                return Err(match turn.may_wait {
-                    true => MissingDependency::Cut(Session::at(at)),
-                    false => MissingDependency::Operations,
-                });
-            }
+        let skips_writes = ctx.config.planted.is(Planted::SequentialSkipsWrites);
+        if !skips_writes && self.awaits_resolution((id, machine), keys.as_deref(), session) {
+            return Err(MissingDependency::Operations);
+        }
+        let unreadable_until = turn.lens.and_then(|_| {
+            let resolved = resolved_after(machine, keys.as_deref(), session, time).filter(|_| !skips_writes);
+            resolved.max(machine.expiry_delayed_until(keys.as_deref(), time))
+        });
+        match unreadable_until {
+            Some(at) if turn.may_wait => return Err(MissingDependency::Cut(Session::at(at))),
+            Some(_) => return Err(MissingDependency::Operations),
+            None => {}
         }
         let past = turn.lens.and_then(|_| match &keys {
             Some(keys) => keys

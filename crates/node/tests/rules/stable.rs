@@ -17,6 +17,7 @@ use proto::level::{Ladder, Level};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
+use proto::sequencer::BatchMessage;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The node that is cut off.
@@ -416,6 +417,35 @@ fn the_cut_stays_before_a_lock() {
         cut_off(cluster);
         new_session_reads(cluster, &[("b", "1"), ("a", "1")])
     });
+}
+
+#[test]
+fn a_sequential_read_does_not_show_a_key_that_only_a_lock_kept_from_expiring() {
+    let is_vote = |it: &Message| matches!(it, Message::Batch { message: BatchMessage::Vote { .. }, .. });
+    let cluster = &mut settled(Planted::Nothing);
+    let at_ms = cluster.now.wall_ms + 150;
+    for key in ["a", "{b}twin"] {
+        cluster.call(A, &format!("SET {key} 1 PXAT {at_ms}"));
+    }
+    cluster.lost = Some(Box::new(is_vote));
+    let batch = cluster.send(B, "MSET a 2 c 2");
+    cluster.pass(200);
+    write_elsewhere(cluster, "SET b 2");
+    // The cut stops between the expiry and the batch's commit.
+    stop_b(cluster);
+    cluster.reply_to(B, batch);
+    cluster.pass(200);
+    cut_off(cluster);
+    let client = Client::new(cluster, AWAY);
+    assert_eq!(client.ask(cluster, "GET@sequential {b}twin"), Some(Reply::Nil));
+    assert_eq!(client.ask(cluster, "MGET@sequential a {b}twin"), None);
+    assert!(client.reads(cluster, &[("a", ""), ("{b}twin", "")]));
+    heal(cluster);
+    cluster.pass(1_500);
+    assert_eq!(
+        client.ask(cluster, "MGET@sequential a {b}twin"),
+        Some(Reply::Array(vec![text("2"), Reply::Nil]))
+    );
 }
 
 #[test]
