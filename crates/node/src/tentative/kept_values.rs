@@ -65,32 +65,33 @@ impl Kept {
         })
     }
 
-    /// Adds the held writes of its key that `up_to` covers, except for the resolved `duplicates`
-    /// and those that will be. Returns the values that one of them found expired.
+    /// Adds the held writes of its key that `up_to` covers, except for duplicates. Returns the
+    /// values that one of them found expired.
     fn add(
         &mut self,
         key: &Bytes,
         machine: Option<&ShardMachine>,
         holdings: &Unresolved,
-        (up_to, duplicates): (&Dots, &[Dot]),
+        up_to: &Dots,
     ) -> Vec<Item> {
         let mut complete = holdings.unbroken(self.value.includes(), up_to);
         complete.retain(|dot| self.only.is_none_or(|only| only == dot.origin));
-        let (mut writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
-        writes.retain(|Held { operation, .. }| {
-            let is_unresolved =
-                |it: &&ShardMachine| operation.dot.number > it.arbitration.mark(operation.dot.origin);
-            match machine.filter(is_unresolved) {
-                Some(machine) => !is_duplicate(machine, operation),
-                None => operation.client.is_none() || duplicates.binary_search(&operation.dot).is_err(),
-            }
-        });
+        let (writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
+        self.value.exclude(machine.into_iter().flat_map(|machine| future_duplicates(machine, &writes)));
         self.value.add(key, machine.map_or(&none, |machine| &machine.filters), &writes, &complete)
     }
 
     fn born_ms(&self) -> Option<u64> {
         self.value.item().map(|item| item.past.born_ms())
     }
+}
+
+/// Those of these writes that this state has not resolved, and whose request IDs it has used.
+fn future_duplicates(machine: &ShardMachine, writes: &[Held<'_>]) -> impl Iterator<Item = Dot> {
+    let is_future_duplicate = move |it: &&Operation| {
+        it.dot.number > machine.arbitration.mark(it.dot.origin) && is_duplicate(machine, it)
+    };
+    writes.iter().map(|held| held.operation).filter(is_future_duplicate).map(|it| it.dot)
 }
 
 /// The parts of the node that keeping a value can access.
@@ -276,6 +277,15 @@ impl KeptValues {
                 }
             }
         }
+        for key in self.by_key.keys().cloned().collect::<Vec<_>>() {
+            let writes = holdings.covered_by(&key, &holdings.all_reached());
+            let Some(mut kept) = self.remove(&key) else { continue };
+            let has_changed = kept.value.exclude(future_duplicates(machine, &writes)) && kept.may_be_lost;
+            self.insert(&key, kept);
+            if has_changed {
+                self.persist(keeper, &key);
+            }
+        }
     }
 
     /// Handles applied entries: the values that they have expired, and the writes that a state with
@@ -328,7 +338,11 @@ impl KeptValues {
             is_needed.then(|| Kept::before_any(&holdings.covered_by(key, marks))).flatten()
         };
         let Some(mut kept) = self.remove(key).or_else(unapplied) else { return false };
-        for ended in kept.add(key, machine, holdings, (marks, duplicates)) {
+        let has_duplicate = !duplicates.is_empty() && {
+            let resolved = holdings.covered_by(key, marks).into_iter().map(|held| held.operation.dot);
+            kept.value.exclude(resolved.filter(|dot| duplicates.binary_search(dot).is_ok()))
+        };
+        for ended in kept.add(key, machine, holdings, marks) {
             if let Some(machine) = machine.filter(|_| !std::mem::take(&mut kept.is_recorded)) {
                 keeper.record_ended(machine, key, &ended);
             }
@@ -349,6 +363,10 @@ impl KeptValues {
             _ if is_needed => self.insert(key, kept),
             Some(machine) if holdings.has_key_after(key, marks) => self.await_expiry(machine, key),
             _ => {}
+        }
+        // After a restart from a snapshot, the journaled value would get the duplicate.
+        if has_duplicate {
+            self.persist(keeper, key);
         }
         is_needed
     }
@@ -373,7 +391,7 @@ impl KeptValues {
                 committed.or(kept).or_else(|| Kept::before_any(&holdings.covered_by(key, &held)))?
             }
         };
-        base.add(key, machine, holdings, (&held, &[]));
+        base.add(key, machine, holdings, &held);
         base.value.into_copy(operation)
     }
 

@@ -559,18 +559,24 @@ fn a_returning_node_accepts_weak_writes_although_the_data_of_others_has_filled_i
     assert!(matches!(outcomes.last(), Some(Outcome::Failed(it)) if it.kind == ErrorKind::OutOfMemory));
 }
 
+/// Whether a message carries a tentative write with at least this number.
+fn has_write_from(message: &Message, number: u64) -> bool {
+    match message {
+        Message::ReplicateTentative { operations, .. } | Message::ProposeTentative { operations, .. } => {
+            operations.iter().any(|operation| operation.dot.number >= number)
+        }
+        _ => false,
+    }
+}
+
+fn lose_from(cluster: &mut Cluster, number: u64) {
+    cluster.lost = Some(Box::new(move |message| has_write_from(message, number)));
+}
+
 #[test]
 fn a_renewed_value_is_restored_although_its_first_writes_were_resolved_too_late() {
     let cluster = &mut Cluster::new(3, 1).upgraded();
     cluster.pass(1_200);
-    let lose_from = |cluster: &mut Cluster, number| {
-        cluster.lost = Some(Box::new(move |message| match message {
-            Message::ReplicateTentative { operations, .. } | Message::ProposeTentative { operations, .. } => {
-                operations.iter().any(|operation| operation.dot.number >= number)
-            }
-            _ => false,
-        }));
-    };
     lose_from(cluster, 1);
     cluster.call(AWAY, "SADD@eventual cart tea");
     cluster.call(HOME, "SET other 0");
@@ -610,6 +616,36 @@ fn a_copy_omits_a_write_that_the_value_has_from_another_attempt() {
     }
     cluster.call(AWAY, "EXPIRE@eventual hits 60");
     cluster.pass(1_500);
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "GET hits"), text("1"));
+}
+
+#[test]
+fn a_copy_omits_a_duplicate_whose_verdict_only_a_snapshot_has() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.pass(1_200);
+    cluster.call(HOME, "SET hits 0 PX 3500");
+    cluster.pass(30);
+    lose_from(cluster, 1);
+    cluster.call(AWAY, "WITH hits eventual ID till:1 DO INCR hits");
+    cluster.call(HOME, "WITH hits linearizable ID till:1 DO INCR hits");
+    cluster.pass(30);
+    // The majority resolves the duplicate, and compacts its log.
+    let is_for_origin = |it: &Message| matches!(it, Message::Consensus { to, .. } if to.node().0 == 3);
+    cluster.lost = Some(Box::new(move |it| has_write_from(it, 2) || is_for_origin(it)));
+    cluster.pass(2_000);
+    cluster.call(AWAY, "EXPIRE@eventual hits 600");
+    cluster.part(&[AWAY]);
+    for _ in 0..60 {
+        cluster.call(HOME, &format!("SET filler {}", "x".repeat(400_000)));
+        cluster.pass(200);
+    }
+    cluster.part(&[]);
+    lose_from(cluster, 2);
+    cluster.until("the origin has the snapshot", |it| {
+        it.cores[AWAY].as_ref().is_some_and(|it| it.held_operations() == 1)
+    });
+    cluster.lost = None;
     heal(cluster);
     assert_eq!(cluster.call(HOME, "GET hits"), text("1"));
 }

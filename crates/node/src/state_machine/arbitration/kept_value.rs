@@ -33,10 +33,13 @@ pub(crate) struct KeptValue {
     horizon: Timestamp,
     as_of: Timestamp,
     includes: Dots,
+    /// The writes beyond `includes` whose request IDs other attempts have used. A snapshot that
+    /// resolves them does not tell that.
+    duplicates: BTreeSet<Dot>,
 }
 
 /// The encoding in the journal.
-type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots);
+type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots, BTreeSet<Dot>);
 
 impl KeptValue {
     /// A key's committed value, even if it is overdue.
@@ -58,11 +61,13 @@ impl KeptValue {
             Some(item) => {
                 KeptValue { includes, ..KeptValue::of_item(committed.arbitration, key, item.clone(), as_of) }
             }
-            None => {
-                let (history, zero) = (KeyHistory::default(), Timestamp::ZERO);
-                KeptValue { item: None, history, gc_floor: zero, horizon: zero, as_of, includes }
-            }
+            None => KeptValue::absent(as_of, includes),
         }
+    }
+
+    fn absent(as_of: Timestamp, includes: Dots) -> KeptValue {
+        let (history, zero, duplicates) = (KeyHistory::default(), Timestamp::ZERO, BTreeSet::new());
+        KeptValue { item: None, history, gc_floor: zero, horizon: zero, as_of, includes, duplicates }
     }
 
     /// A value that was just removed from a state that has no write after `as_of`.
@@ -88,6 +93,7 @@ impl KeptValue {
             horizon,
             as_of,
             includes: arbitration.resolved.clone(),
+            duplicates: BTreeSet::new(),
         }
     }
 
@@ -95,15 +101,7 @@ impl KeptValue {
     pub(crate) fn before(first: &Operation) -> Option<KeptValue> {
         let mut includes = first.held.clone();
         includes.add(Dot { origin: first.dot.origin, number: first.predecessor });
-        let (history, zero) = (KeyHistory::default(), Timestamp::ZERO);
-        (first.details.is_some() && first.found().is_none()).then_some(KeptValue {
-            item: None,
-            history,
-            gc_floor: zero,
-            horizon: zero,
-            as_of: first.seen,
-            includes,
-        })
+        (first.details.is_some() && first.found().is_none()).then(|| KeptValue::absent(first.seen, includes))
     }
 
     pub(crate) fn item(&self) -> Option<&Item> {
@@ -112,6 +110,13 @@ impl KeptValue {
 
     pub(crate) fn includes(&self) -> &Dots {
         &self.includes
+    }
+
+    /// Records writes that must never be added. Returns whether one of them is new to it.
+    pub(crate) fn exclude(&mut self, duplicates: impl Iterator<Item = Dot>) -> bool {
+        let known = self.duplicates.len();
+        self.duplicates.extend(duplicates.filter(|dot| dot.number > self.includes.of(dot.origin)));
+        self.duplicates.len() > known
     }
 
     /// Adds those of these writes that it lacks, which are in the order of their stamps. From then
@@ -137,6 +142,7 @@ impl KeptValue {
             let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
             if operation.dot.number <= self.includes.of(operation.dot.origin)
                 || is_repeat
+                || self.duplicates.contains(&operation.dot)
                 || operation.client.as_ref().is_some_and(|id| !ids.insert(id))
             {
                 continue;
@@ -150,6 +156,7 @@ impl KeptValue {
         self.item = state.get(key).cloned();
         self.history = arbitration.keys.take(key).unwrap_or_default();
         self.includes.join(complete);
+        self.duplicates.retain(|dot| dot.number > self.includes.of(dot.origin));
         ended
     }
 
@@ -200,21 +207,23 @@ impl KeptValue {
 
     /// About how much memory it occupies.
     pub(crate) fn bytes(&self, key: &[u8]) -> usize {
-        self.history.bytes(key) + self.item.as_ref().map_or(0, Item::heap_bytes)
+        let duplicates = 2 * size_of::<Dot>() * self.duplicates.len();
+        self.history.bytes(key) + self.item.as_ref().map_or(0, Item::heap_bytes) + duplicates
     }
 
     pub(crate) fn encode(&self, key: &[u8]) -> Bytes {
         let item = self.item.as_ref().map(|item| encode_item(key, item));
         let times = [self.gc_floor, self.horizon, self.as_of];
-        let stored = (item, &self.history, &self.history.later, times, &self.includes);
+        let stored = (item, &self.history, &self.history.later, times, &self.includes, &self.duplicates);
         postcard::to_stdvec(&stored).expect("encoding to memory cannot fail").into()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<KeptValue> {
-        let (item, history, later, [gc_floor, horizon, as_of], includes): Stored =
+        let (item, history, later, [gc_floor, horizon, as_of], includes, duplicates): Stored =
             postcard::from_bytes(bytes).ok()?;
         let item = item.map(|item| decode_item(&item)).transpose().ok()?;
-        Some(KeptValue { item, history: KeyHistory { later, ..history }, gc_floor, horizon, as_of, includes })
+        let history = KeyHistory { later, ..history };
+        Some(KeptValue { item, history, gc_floor, horizon, as_of, includes, duplicates })
     }
 }
 
