@@ -61,7 +61,8 @@ impl ShardMachine {
         if are_left {
             reached(Mark::ExpirySpread);
         }
-        let written = entry.map_or_else(Vec::new, |entry| written_by(entry, &self.two_phase, &self.batches));
+        let written =
+            entry.map(|entry| written_by(entry, &self.two_phase, &self.batches)).unwrap_or_default();
         let mut expired: Vec<Expired> =
             written.into_iter().filter_map(|key| self.state.settle(key)).collect();
         expired.extend(self.state.sweep(match entry {

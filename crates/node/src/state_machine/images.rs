@@ -149,6 +149,11 @@ impl Images {
         xxh3_64_with_seed(&id.client, self.seed ^ id.number)
     }
 
+    /// The key of the newest image, if it is this one. The images of a busy key can share it.
+    pub(super) fn newest_key(&self, key: &[u8]) -> Option<Bytes> {
+        self.queue.back().map(|image| &image.key).filter(|newest| *newest == key).cloned()
+    }
+
     pub(super) fn push(&mut self, image: Image) {
         let (number, hash) = (self.taken(), self.hash(&image.key));
         let of_key = self.by_key.entry(hash).or_default();

@@ -77,7 +77,8 @@ impl ShardMachine {
 
     /// A key with this item, before a change at this time.
     fn image_of(&self, key: &[u8], item: Option<Item>, at: Timestamp) -> Image {
-        let key = Bytes::copy_from_slice(key);
+        let key =
+            self.images().and_then(|it| it.newest_key(key)).unwrap_or_else(|| Bytes::copy_from_slice(key));
         let part = self.batches.prepared().filter(|part| part.locks.cover(Some([&key])));
         let item = part.and_then(|part| part.saved.get(&key).cloned()).or(item);
         let lock = part.map(|part| (part.locked_at, Timestamp(u64::MAX)));

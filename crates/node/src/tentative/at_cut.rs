@@ -19,6 +19,9 @@ use proto::log_entry::ClientRequestId;
 use proto::session::Session;
 use proto::tentative::Dots;
 
+/// The readers' view of a key is extended when the writers' view has this many more writes.
+const MAX_READER_LAG: usize = 4_096;
+
 /// The views of one shard, and what they are made of.
 pub(super) struct Views<'a> {
     pub(super) source: Source<'a>,
@@ -130,7 +133,7 @@ impl Views<'_> {
         }
         let view = self.newest.take(self.source, key, viewer)?;
         let shows_all = lens.allows(view.needs().hlc, &view.needs().dots) && !view.lacks_copy();
-        self.newest.put_back(key, viewer, view);
+        self.newest.put_back(viewer, view);
         Ok(shows_all)
     }
 
@@ -141,10 +144,28 @@ impl Views<'_> {
         key: &Bytes,
         viewer: Viewer,
     ) -> Result<TakenView, MissingDependency> {
+        if viewer == Viewer::Writer
+            && self.reader_lags(scene, key)
+            && let Ok(view) = self.take(scene, key, Viewer::Reader)
+        {
+            self.put_back(scene, Viewer::Reader, view);
+        }
         match scene.stable_source(self.source) {
             Some(source) => self.stable.take(source, key, viewer).map(TakenView::Stable),
             None => self.newest.take(self.source, key, viewer).map(TakenView::Newest),
         }
+    }
+
+    /// Whether the readers' view of a key should catch up with the writers'. Otherwise the first
+    /// read after very many writes would replay them all, and stall the node.
+    fn reader_lags(&self, scene: Scene<'_>, key: &Bytes) -> bool {
+        let writes = |viewer| match scene.stable_source(self.source) {
+            Some(source) => self.stable.cached_writes(source.lens, key, viewer),
+            None => self.newest.cached_writes(key, viewer),
+        };
+        self.source.holdings.len() >= MAX_READER_LAG
+            && (MAX_READER_LAG..2 * MAX_READER_LAG)
+                .contains(&writes(Viewer::Writer).saturating_sub(writes(Viewer::Reader)))
     }
 
     /// A writer's view of a key, without the attempts that have this request ID.
@@ -161,10 +182,10 @@ impl Views<'_> {
     }
 
     /// Returns a view from `take` to its cache.
-    pub(super) fn put_back(&mut self, scene: Scene<'_>, key: &Bytes, viewer: Viewer, view: TakenView) {
+    pub(super) fn put_back(&mut self, scene: Scene<'_>, viewer: Viewer, view: TakenView) {
         match (view, scene.lens) {
-            (TakenView::Newest(view), _) => self.newest.put_back(key, viewer, view),
-            (TakenView::Stable(view), Some(lens)) => self.stable.put_back(lens, key, viewer, view),
+            (TakenView::Newest(view), _) => self.newest.put_back(viewer, view),
+            (TakenView::Stable(view), Some(lens)) => self.stable.put_back(lens, viewer, view),
             (TakenView::Stable(_), None) => crate::impossible::impossible(),
         }
     }

@@ -76,7 +76,7 @@ impl Views<'_> {
                     estimate.lacks_copy = view.lacks_copy();
                     view.scratch()
                 });
-                self.put_back(scene, key, Viewer::Writer, view);
+                self.put_back(scene, Viewer::Writer, view);
                 state?
             }
         };

@@ -148,13 +148,18 @@ impl Overlays {
     }
 
     /// Caches a view from `take`, if that is worth its memory.
-    pub(super) fn put_back(&mut self, key: &Bytes, viewer: Viewer, mut view: Box<KeyView>) {
+    pub(super) fn put_back(&mut self, viewer: Viewer, mut view: Box<KeyView>) {
         if view.len() >= CACHED_WRITES {
             view.tidy();
             self.bytes += view.bytes();
             self.following += usize::from(view.len() > FOLLOWING_WRITES);
-            self.views.insert((Bytes::copy_from_slice(key), viewer), view);
+            self.views.insert((view.key().clone(), viewer), view);
         }
+    }
+
+    /// The number of writes in a key's cached view.
+    pub(super) fn cached_writes(&self, key: &Bytes, viewer: Viewer) -> usize {
+        self.views.get(&(key.clone(), viewer)).map_or(0, |view| view.len())
     }
 
     fn remove(&mut self, place: &(Bytes, Viewer)) -> Option<Box<KeyView>> {
@@ -188,7 +193,7 @@ impl Overlays {
                     && view.follow(machine.into(), change)
                     && view.len() > FOLLOWING_WRITES
                 {
-                    self.put_back(key, viewer, view);
+                    self.put_back(viewer, view);
                 }
             }
         }

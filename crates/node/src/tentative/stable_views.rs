@@ -201,7 +201,7 @@ impl StableViews {
     }
 
     /// Caches a view from `take`, if that is worth its memory.
-    pub(super) fn put_back(&mut self, lens: &Lens, key: &Bytes, viewer: Viewer, mut cached: Box<StableView>) {
+    pub(super) fn put_back(&mut self, lens: &Lens, viewer: Viewer, mut cached: Box<StableView>) {
         if !lens.is_shared() || cached.progress.count < CACHED_WRITES {
             return;
         }
@@ -211,7 +211,13 @@ impl StableViews {
         }
         cached.view.tidy();
         self.bytes += cached.view.bytes();
-        self.views.insert((Bytes::copy_from_slice(key), viewer), cached);
+        self.views.insert((cached.view.key().clone(), viewer), cached);
+    }
+
+    /// The number of writes that a key's cached view has examined.
+    pub(super) fn cached_writes(&self, lens: &Lens, key: &Bytes, viewer: Viewer) -> usize {
+        let cached = self.views.get(&(key.clone(), viewer)).filter(|_| self.lens.as_ref() == Some(lens));
+        cached.map_or(0, |cached| cached.progress.count)
     }
 
     /// Drops the views, unless they belong to the node's cut at this time.

@@ -97,7 +97,7 @@ impl Tentative {
             (taken.iter().all(|it| it.only_assigns()), taken.iter().any(|it| it.lacks_copy()));
         for (key, view) in keys.iter().zip(taken) {
             scene.join_hidden(source, key, &view, &mut hidden);
-            views.put_back(scene, key, Viewer::Reader, view);
+            views.put_back(scene, Viewer::Reader, view);
         }
         let (mut shown, now_ms, as_of) = (shown?, source.now_ms, turn.lens.map_or(safe, Lens::time));
         if let Some(version) = beneath {

@@ -109,6 +109,10 @@ impl KeyView {
         view
     }
 
+    pub(crate) fn key(&self) -> &Bytes {
+        &self.key
+    }
+
     /// Moves the view forward to this time. It fails if the value expires before one of the writes.
     pub(crate) fn advance(&mut self, now_ms: u64) -> bool {
         if now_ms <= self.state.last().wall_ms() || self.history.planted.is(Planted::WeakReadBySafeTime) {
