@@ -6,10 +6,11 @@
 //! fault, and during it where a majority is connected.
 
 use crate::support::TIMEOUT;
-use crate::support::harness::TestCluster;
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, run};
 use crate::support::hosts::Hosts;
 use crate::support::mixed::Mixed;
 use crate::support::web::get;
+use checker::Record;
 use cli::dev::Host;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
@@ -66,6 +67,36 @@ fn a_link_is_cut_while_a_node_is_killed_and_both_recover() {
         load.wait_for_ops(PROGRESS_OPS);
     }
     load.finish_and_check();
+}
+
+#[test]
+#[ignore = "soak: needs root and ip"]
+fn the_history_of_partitions_with_stable_reads_passes_the_check_command() {
+    for nodes in [3, 5] {
+        let hosts = Hosts::make(nodes);
+        let mut cluster = on_hosts(&hosts);
+        expect_exit(&cluster.quartet(&["settings", "--stable-reads", "on"]), 0);
+        let load = start(&cluster);
+        let mut partitions = Vec::new();
+        for lone in 1..=3 {
+            load.wait_for_ops(4 * PROGRESS_OPS);
+            cluster.ids().into_iter().filter(|id| *id != lone).for_each(|other| hosts.cut(lone, other));
+            let began_ns = load.started.elapsed().as_nanos() as u64;
+            load.wait_for_ops(8 * PROGRESS_OPS);
+            partitions.push((lone.to_string(), began_ns..load.started.elapsed().as_nanos() as u64));
+            hosts.heal();
+            cluster.wait_for_service();
+        }
+        let records = load.finish_and_check();
+        let is_from_isolated_node = |record: &&Record| {
+            let is_there = |node| record.node.as_ref() == Some(node);
+            partitions.iter().any(|(node, times)| is_there(node) && times.contains(&record.invoke_ns))
+        };
+        let mut isolated = records.iter().filter(is_from_isolated_node);
+        assert!(isolated.any(|record| record.level.as_deref() == Some("causal")), "no side was isolated");
+        let lines: String = records.iter().map(|record| record.to_line() + "\n").collect();
+        expect_exit(&run(Command::new(QUARTET).args(["check", "-"]), lines.as_bytes()), 0);
+    }
 }
 
 #[test]

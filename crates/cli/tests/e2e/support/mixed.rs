@@ -17,6 +17,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 const THREADS: u64 = 8;
+/// The others make no strong write or linearizable read, so their sessions stay within a node's cut.
+const STRONG_THREADS: u64 = 5;
 const KEYS: u64 = 6;
 /// How long a key is used, so that its history stays small enough for the checkers to search.
 const ERA: Duration = Duration::from_secs(4);
@@ -165,8 +167,9 @@ impl Worker {
     fn operation(&mut self, connection: &mut Connection, count: u64) -> bool {
         let era = self.started.elapsed().as_secs() / ERA.as_secs() * 1_000 + count / 150;
         let key = format!("mixed:{era}:{}", self.draw(KEYS));
-        let level = LEVELS[self.draw(4) as usize];
         let is_write = self.draw(2) == 0;
+        let strongest = if self.thread < STRONG_THREADS { 0 } else { 1 + u64::from(is_write) };
+        let level = LEVELS[(strongest + self.draw(4 - strongest)) as usize];
         let value = format!("{}-{count}", self.thread);
         let op = if is_write { OpName::Set } else { OpName::Get };
         let name = format!("{}.{}", self.thread, self.life);
