@@ -1,6 +1,6 @@
 //! The coordinator executes the requests of this node's clients.
 //!
-//! `plan` splits a command by shard, and the coordinator sends each part to a node that can serve
+//! `plan` splits a command by shard, and `parts` sends each one to a node that can serve
 //! it: strong writes through `write_channel`, weak writes through `tentative`, reads through
 //! `reads`. Linearizable reads go to the leader. Other reads go to any replica, preferably the
 //! local one. `replies` collects the results.
@@ -29,6 +29,7 @@ pub(crate) mod in_flight;
 #[cfg(debug_assertions)]
 mod invariants;
 mod out_of_reach;
+mod parts;
 pub(crate) mod pipelining;
 pub(crate) mod placed_reads;
 pub mod plan;
@@ -49,7 +50,7 @@ pub mod write_channel;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
-use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes, linearizable};
+use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
 use crate::coordinator::cut_sessions::KnownCut;
@@ -59,7 +60,7 @@ use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
 use crate::coordinator::short_path::ShortRequest;
 use crate::coordinator::stepped_down::SteppedDown;
-use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
+use crate::coordinator::tentative::PendingWeakWrites;
 use crate::coordinator::transactions::homes::Homes;
 use crate::coordinator::transactions::hot_keys::HotKeys;
 use crate::coordinator::wait_command::Waits;
@@ -67,11 +68,8 @@ use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::watching::Watching;
 use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::fast_paths::{FastPath, FastPaths};
-use crate::impossible::impossible;
 use crate::planted::Planted;
-use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
-use crate::tentative::WeakAction;
 use crate::tentative::watermarks::Watermarks;
 use bytes::Bytes;
 use metadata::routing::Routing;
@@ -79,17 +77,14 @@ use proto::blocking::Blocking;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, RequestId};
-use proto::level::Level;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
 use proto::log_entry::EntryAction;
 use proto::outcome::{Achieved, Certificate, Lookups, Outcome, WrittenKey};
-use proto::peer::ReadRequirement;
 use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
 use proto::time::Mono;
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::time::Duration;
 
 /// A request leaves the short path after this long, far before its deadline.
@@ -436,105 +431,6 @@ impl Coordinator {
         } else {
             self.begin_writes(flight, writes)
         }
-    }
-
-    /// Sends every part of a write, at the request's current ladder step.
-    pub(crate) fn begin_writes(&mut self, flight_id: u64, writes: Vec<EntryAction>) {
-        let Some(flight) = self.in_flight.get_mut(&flight_id) else { return impossible() };
-        let level = flight.ladder_position.level();
-        let mut connection = self.connections.get_mut(&flight.connection);
-        let mut failed = Vec::new();
-        for (number, (part, action)) in flight.parts.iter_mut().zip(writes).enumerate() {
-            let (waiter, group) = (PartId { flight: flight_id, part: number }, part.group);
-            let mut action = match if level.is_weak() { WeakAction::try_from(action) } else { Err(action) } {
-                Err(action) => action,
-                Ok(action) => {
-                    let id = self.tentative.ask(WeakWrite {
-                        part: waiter,
-                        connection: flight.connection,
-                        group,
-                        action,
-                        session: (level == Level::Causal).then(|| flight.session.clone()),
-                        client: flight.client.clone(),
-                        acks: flight.acks,
-                        until: flight.until,
-                    });
-                    part.what = PartOperation::Tentative(id);
-                    if let Some(connection) = connection.as_deref_mut() {
-                        connection.record_weak_write(group, id);
-                    }
-                    continue;
-                }
-            };
-            if self.has_no_room {
-                failed.push((waiter, no_room()));
-                continue;
-            }
-            self.unsent.insert(group);
-            let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
-            let client = flight.client.clone();
-            action.ask_for_keys(self.reports_commits);
-            match channel.add(waiter, action, client, flight.session.hlc, flight.deadline) {
-                Ok(place) => {
-                    part.what = PartOperation::Write(place);
-                    if let Some(connection) = connection.as_deref_mut() {
-                        connection.wrote(group, place);
-                    }
-                }
-                Err(failure) => failed.push((waiter, failure)),
-            }
-        }
-        for (waiter, failure) in failed {
-            self.part_done(waiter, Outcome::Failed(failure));
-        }
-    }
-
-    /// Sends these parts of a read, at the request's current ladder step.
-    pub(crate) fn begin_reads(&mut self, flight_id: u64, parts: Range<usize>) {
-        let Some(flight) = self.in_flight.get(&flight_id) else { return impossible() };
-        let (level, limit) = (flight.ladder_position.level(), self.fold_limit_of(flight_id));
-        let uses_cut = self.uses_cut(flight.connection, level);
-        let flight = &mut self.in_flight[&flight_id];
-        self.watermarks.fold_session_until(&mut flight.session, limit);
-        let ends_weak = flight.ladder_position.steps().last().is_some_and(|step| step.level.is_weak());
-        for (number, part) in flight.parts.iter_mut().enumerate().take(parts.end).skip(parts.start) {
-            let PartOperation::Read { read, after_write, id } = &mut part.what else { continue };
-            part.outcome = None;
-            let max_staleness_ms = flight.max_staleness_ms;
-            let awaited = || {
-                let mut dots = flight.session.dots.clone();
-                if ends_weak {
-                    self.stepped_down.add_to(part.group, &mut dots);
-                }
-                dots
-            };
-            let demand = match level {
-                Level::Linearizable => linearizable(flight.atomic_read.as_deref(), *after_write, &awaited()),
-                Level::Sequential if uses_cut => {
-                    let session = Session { hlc: flight.session.hlc, dots: awaited() };
-                    ReadRequirement::AtCut { session, max_staleness_ms }
-                }
-                Level::Sequential => {
-                    ReadRequirement::UpTo { at: flight.session.hlc, dots: awaited(), max_staleness_ms }
-                }
-                Level::Causal => {
-                    ReadRequirement::Session { session: flight.session.clone(), max_staleness_ms }
-                }
-                Level::Eventual => ReadRequirement::Nothing { max_staleness_ms },
-            };
-            let waiter = PartId { flight: flight_id, part: number };
-            *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
-        }
-    }
-
-    /// Resends a part of a linearizable read whose reply was older than that of an earlier read.
-    pub(crate) fn resend_read(&mut self, waiter: PartId) {
-        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
-        self.watermarks.fold_session(&mut flight.session);
-        let part = &mut flight.parts[waiter.part];
-        let PartOperation::Read { read, after_write, id } = &mut part.what else { return impossible() };
-        let demand = linearizable(flight.atomic_read.as_deref(), *after_write, &flight.session.dots);
-        *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
     }
 
     /// Records that the leader of some group has changed.

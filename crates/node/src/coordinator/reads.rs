@@ -97,18 +97,9 @@ impl PendingReads {
         demand: ReadRequirement,
         deadline: Mono,
     ) -> u64 {
-        let (only, target, timer) = (Some(node), None, ResendTimer::default());
-        self.insert(PendingRead {
-            part,
-            group,
-            read,
-            demand,
-            deadline,
-            only,
-            target,
-            timer,
-            rejections: Rejections::default(),
-        })
+        let id = self.ask(part, group, read, demand, deadline);
+        self.reads[&id].only = Some(node);
+        id
     }
 
     fn insert(&mut self, read: PendingRead) -> u64 {

@@ -19,6 +19,7 @@
 //! `node::state_machine::types` implements the commands, and `snapshot` the files.
 
 mod blob;
+mod copies;
 mod cursor;
 mod databases;
 mod elements;
@@ -32,6 +33,7 @@ mod item_chunks;
 mod item_trie;
 mod lazy_free;
 mod list;
+mod listing;
 mod past;
 mod prefetch;
 mod sampling;
@@ -61,10 +63,8 @@ pub use value::{Collection, Value};
 
 use expiries::Expiries;
 use field_expiries::FieldExpiries;
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::slots::slot_of;
 use std::sync::Arc;
 
@@ -476,66 +476,6 @@ impl ShardState {
         self.bytes = 0;
     }
 
-    /// Returns a shard with only these keys and the newest deletions of their slots. The overlay of
-    /// tentative writes executes writes speculatively on it.
-    pub fn excerpt(&self, keys: &[&[u8]]) -> ShardState {
-        let slots = || keys.iter().map(|key| slot_of(key).0);
-        let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
-        let mut excerpt = ShardState::new(Slot(first), last - first + 1);
-        (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
-        for &key in keys {
-            excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));
-            if let Some(item) = self.get(key) {
-                excerpt.put_with_past(key, item.clone());
-            }
-        }
-        excerpt
-    }
-
-    /// Returns a copy of the shard for speculative execution. It shares the slots with this one,
-    /// including overdue items. It has expiry counts but no expiry index, so its time must not
-    /// advance.
-    pub fn overlay(&self) -> ShardState {
-        let (slots, expiry) = (self.slots.clone(), self.expiry.counts());
-        ShardState {
-            slots,
-            expiry,
-            field_expiries: FieldExpiries::default(),
-            lazy_free: LazyFree::default(),
-            ..*self
-        }
-    }
-
-    /// Like [`ShardState::overlay`], for listing the keys that exist at a later time. Its counts
-    /// still include the keys that have expired since the last entry.
-    pub fn listing_at(&self, at: Timestamp) -> ShardState {
-        ShardState { last: at.max(self.last), ..self.overlay() }
-    }
-
-    /// Makes a key absent without a trace, in a copy that is turned back to an earlier time.
-    pub fn discard(&mut self, key: &[u8]) {
-        self.take_out(key, Timestamp::ZERO);
-    }
-
-    /// Records a deletion at this time in a key's slot.
-    pub fn note_deletion(&mut self, key: &[u8], at: Timestamp) {
-        let index = self.index(slot_of(key));
-        Arc::make_mut(&mut self.slots[index]).note_deletion(at);
-    }
-
-    /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
-    pub fn overlay_at(&self, at: Timestamp) -> ShardState {
-        let mut copy = self.overlay();
-        for (due_ms, slot, position) in self.expiry.due_by(at.wall_ms()) {
-            let due = keys_at(self.slot(Slot(slot)), position)
-                .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
-            due.for_each(|(key, _)| drop(copy.take_out(key, at)));
-        }
-        let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
-        copy.remove_fields(&self.field_expiries.due_by(at, limit), at, limit);
-        copy
-    }
-
     /// Returns the current slots for a snapshot. This only clones a few hundred pointers.
     pub fn freeze(&self) -> Vec<(Slot, Arc<SlotState>)> {
         self.slots().zip(self.slots.iter().cloned()).collect()
@@ -582,91 +522,6 @@ impl ShardState {
         self.slots.into_iter().for_each(|content| self.lazy_free.take_slot(content));
         self.lazy_free.take_expiries(self.expiry.take());
         self.lazy_free
-    }
-
-    /// Every key with its item, in the order of slots and positions.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &Item)> {
-        self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_overdue(item))
-    }
-
-    /// Every key of one slot with its item.
-    pub fn iter_slot(&self, slot: Slot) -> impl Iterator<Item = (&[u8], &Item)> {
-        self.slot(slot).iter().filter(|(_, item)| !self.is_overdue(item))
-    }
-
-    /// Runs one `SCAN` iteration over the keys of one database. A cursor before this shard starts
-    /// at its first slot. Examines about `count` items of that database, and stops early once the
-    /// keys total `max_bytes`. Items in the same place are returned together.
-    ///
-    /// Returns the items and the next cursor, which may point into the next shard, or is `None`
-    /// after the last slot of the key space.
-    pub fn scan(
-        &self,
-        database: Database,
-        from: Cursor,
-        count: usize,
-        max_bytes: usize,
-    ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
-        self.scan_in(Some(database), from, count, max_bytes)
-    }
-
-    /// Like [`ShardState::scan`]. `None` stands for all databases.
-    pub fn scan_in(
-        &self,
-        only: Option<Database>,
-        from: Cursor,
-        count: usize,
-        max_bytes: usize,
-    ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
-        // Database 0 spans all slots.
-        let database = only.unwrap_or(Database::MAIN);
-        let (mut found, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
-        let slots = || self.slots_of(database);
-        for slot in slots().filter(|&slot| slot >= from.slot()) {
-            let start = if slot == from.slot() { from.position() } else { 0 };
-            let mut items = self.slot(slot).iter_from(start).peekable();
-            while let Some((position, key, item)) = items.next() {
-                let is_its = only.is_none() || Database::of(key) == database;
-                looked_at += usize::from(is_its);
-                bytes += key.len();
-                if is_its && !self.is_overdue(item) {
-                    found.push((key, item));
-                }
-                let parted = items.peek().is_some_and(|&(next, ..)| cursor::is_one_place(next, position));
-                if (looked_at >= count || bytes >= max_bytes) && !parted {
-                    return (found, Cursor::after(slot, position));
-                }
-            }
-        }
-        let end = slots().next_back().filter(|_| database == Database::MAIN);
-        (found, end.and_then(Cursor::after_slot))
-    }
-
-    /// A key of a database, selected by `seed`; `None` if there is none.
-    pub fn random_key(&self, database: Database, seed: u64) -> Option<&[u8]> {
-        /// After this many samples hit overdue items or another database, the first key is used.
-        const TRIES: u64 = 64;
-        let drawn = (0..TRIES).filter_map(|number| {
-            let seed = seed.wrapping_add(number << 40 | number);
-            match database.slot() {
-                Some(_) => self.slots_of(database).next().and_then(|slot| self.slot(slot).pick(seed)),
-                None => self.pick(seed),
-            }
-        });
-        let mut left = drawn.filter(|key| Database::of(key) == database && self.get(key).is_some());
-        left.next().or_else(|| self.iter_database(database).next().map(|(key, _)| key))
-    }
-
-    fn pick(&self, seed: u64) -> Option<&[u8]> {
-        let mut number = seed.checked_rem(self.len as u64)?;
-        for content in &self.slots {
-            let len = content.len() as u64;
-            if number < len {
-                return content.pick(number.wrapping_add(seed / self.len as u64 * len));
-            }
-            number -= len;
-        }
-        None
     }
 }
 

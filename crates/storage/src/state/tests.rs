@@ -1,6 +1,7 @@
 //! Tests of a whole shard: expiry, counters, snapshots and scans.
 
 use super::*;
+use proto::database::Database;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 

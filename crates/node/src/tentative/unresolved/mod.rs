@@ -11,12 +11,12 @@
 //! * `prune` drops resolved writes. Until then, readers pass in the marks of the state that they
 //!   read.
 
+mod by_key;
+
 use super::renewals::Renewals;
 use crate::marks::{Mark, reached};
 use crate::small_map::SmallMap;
-use crate::state_machine::arbitration::overlay::Held;
 use crate::state_machine::origins::Origins;
-use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, NodeId};
 use proto::lifetime::Lifetime;
@@ -319,102 +319,6 @@ impl Unresolved {
         }
     }
 
-    /// An origin's writes of a key with numbers above `after` and up to `up_to`.
-    pub(super) fn of_origin<'a>(
-        &'a self,
-        key: &Bytes,
-        origin: Origin,
-        after: u64,
-        up_to: u64,
-    ) -> impl DoubleEndedIterator<Item = &'a UnresolvedWrite> {
-        let (hash, place) = (xxh3_64(key), |number| Dot { origin, number });
-        let alike =
-            (after < up_to).then(|| self.by_key.range((hash, place(after + 1))..=(hash, place(up_to))));
-        let held = alike.unwrap_or_default().filter_map(|(_, dot)| self.get(*dot));
-        held.filter(move |held| single_key(&held.operation.write) == Some(key))
-    }
-
-    fn in_order<'a>(&'a self, writes: impl Iterator<Item = &'a UnresolvedWrite>) -> Vec<Held<'a>> {
-        let with_lifetime = |held: &'a UnresolvedWrite| Held {
-            operation: &held.operation,
-            lifetime: self.lifetime_of(&held.operation),
-        };
-        let mut writes: Vec<Held<'a>> = writes.map(with_lifetime).collect();
-        writes.sort_unstable_by_key(|held| held.operation.stamp());
-        writes
-    }
-
-    /// The durable writes of a key that these dots do not cover, in the order of their stamps.
-    /// Those of the origin `unsure` count even if they are not durable yet.
-    pub(crate) fn visible(&self, key: &Bytes, after: &Dots, unsure: Option<Origin>) -> Vec<Held<'_>> {
-        self.visible_up_to(key, after, unsure, |_| u64::MAX)
-    }
-
-    /// The same, up to a number for each origin.
-    pub(super) fn visible_up_to(
-        &self,
-        key: &Bytes,
-        after: &Dots,
-        unsure: Option<Origin>,
-        last_of: impl Fn(Origin) -> u64,
-    ) -> Vec<Held<'_>> {
-        if self.count == 0 {
-            return Vec::new();
-        }
-        self.in_order(self.origins().flat_map(|origin| {
-            let writes = self.of_origin(key, origin, after.of(origin), last_of(origin));
-            writes.take_while(move |held| held.is_durable || unsure == Some(origin))
-        }))
-    }
-
-    /// The writes of a key that these dots cover, in the order of their stamps.
-    pub(super) fn covered_by(&self, key: &Bytes, dots: &Dots) -> Vec<Held<'_>> {
-        self.in_order(dots.iter().flat_map(|dot| self.of_origin(key, dot.origin, 0, dot.number)))
-    }
-
-    /// Whether a key has more than this many writes. Keys with the same hash count together.
-    pub(super) fn has_more_of_key(&self, key: &Bytes, count: usize) -> bool {
-        let hash = xxh3_64(key);
-        let mut from_here = self.by_key.range((hash, Dot { origin: Origin::default(), number: 0 })..);
-        from_here.nth(count).is_some_and(|(of, _)| *of == hash)
-    }
-
-    /// The newest write of a key from each origin, unless these dots cover it.
-    pub(super) fn newest_after<'a>(
-        &'a self,
-        key: &'a Bytes,
-        after: &'a Dots,
-    ) -> impl Iterator<Item = &'a Operation> {
-        let newest = |origin| self.of_origin(key, origin, after.of(origin), u64::MAX).next_back();
-        self.origins().filter_map(newest).map(|held| &*held.operation)
-    }
-
-    /// Whether a key has a write that these dots do not cover.
-    pub(super) fn has_key_after(&self, key: &Bytes, after: &Dots) -> bool {
-        self.count > 0 && self.newest_after(key, after).next().is_some()
-    }
-
-    /// Whether such a write continues a value that still lives at this time.
-    pub(super) fn continues(&self, key: &Bytes, after: &Dots, now_ms: u64) -> bool {
-        let lives =
-            |operation: &Operation| self.lifetime_of(operation).is_some_and(|it| !it.is_over_at(now_ms));
-        self.newest_after(key, after).any(|operation| operation.found().is_some() && lives(operation))
-    }
-
-    /// Whether any write found a value that expires, or renews one.
-    pub(super) fn has_expiring(&self) -> bool {
-        self.expiring > 0
-    }
-
-    /// The keys of those writes.
-    pub(super) fn expiring_keys(&self) -> BTreeSet<&Bytes> {
-        let all =
-            self.by_origin.values().filter(|_| self.has_expiring()).flat_map(|it| it.operations.values());
-        all.filter(|held| is_expiring(&held.operation))
-            .filter_map(|held| single_key(&held.operation.write))
-            .collect()
-    }
-
     /// The writes that a state with these `marks` has resolved.
     pub(super) fn resolved_by<'a>(&'a self, marks: &'a Dots) -> impl Iterator<Item = &'a Operation> {
         let of_origin =
@@ -633,129 +537,4 @@ impl Unresolved {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::ids::NodeId;
-    use proto::ops::StringWrite;
-
-    fn origin(node: u64) -> Origin {
-        Origin::first_of(NodeId(node))
-    }
-
-    fn dot(node: u64, number: u64) -> Dot {
-        Dot { origin: origin(node), number }
-    }
-
-    fn dots(all: &[Dot]) -> Dots {
-        all.iter().copied().collect()
-    }
-
-    /// The list of a shard that nodes 1 and 2 replicate.
-    fn origins() -> Origins {
-        Origins::bootstrap(&[NodeId(1), NodeId(2)])
-    }
-
-    fn operation(node: u64, number: u64, predecessor: u64) -> Operation {
-        Operation {
-            dot: dot(node, number),
-            predecessor,
-            time: Timestamp(number),
-            seen: Timestamp(number),
-            held: Dots::NONE,
-            dep_hlc: Timestamp::ZERO,
-            dots: Dots::NONE,
-            client: None,
-            details: None,
-            write: Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 }),
-        }
-    }
-
-    #[test]
-    fn only_durable_unresolved_writes_are_visible() {
-        let (mut holdings, key) = (Unresolved::default(), Bytes::from_static(b"k"));
-        holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
-        holdings.insert(operation(2, 7, 4).into(), LogIndex(2), Mono(0), false);
-        let shown = |holdings: &Unresolved, marks: &Dots, unsure: Option<Origin>| {
-            let held = holdings.visible(&key, marks, unsure);
-            held.iter().map(|held| held.operation.dot.number).collect::<Vec<_>>()
-        };
-        assert_eq!(shown(&holdings, &Dots::NONE, None), [4]);
-        assert_eq!(shown(&holdings, &Dots::NONE, Some(origin(2))), [4, 7]);
-        holdings.durable(dot(2, 7));
-        let marks = dots(&[dot(2, 4)]);
-        assert_eq!(shown(&holdings, &marks, None), [7], "the state has the other");
-        assert_eq!(holdings.least_seen(origin(2)), Some(Timestamp(4)));
-        assert_eq!(holdings.prune(&marks), [dot(2, 4)]);
-        assert_eq!(holdings.least_seen(origin(2)), Some(Timestamp(7)));
-        assert_eq!((holdings.len(), holdings.newest_of(origin(2), &marks)), (1, 7));
-    }
-
-    #[test]
-    fn a_dot_is_settled_when_no_write_that_it_covers_is_missing_or_unresolved() {
-        let mut holdings = Unresolved::default();
-        let own = dot(1, 9);
-        let wanted = dots(&[dot(2, 5)]);
-        assert!(
-            !holdings.has_all(&wanted, &Dots::NONE, &origins(), own),
-            "nothing was received from this origin"
-        );
-        holdings.insert(operation(2, 3, 0).into(), LogIndex(1), Mono(0), true);
-        holdings.cover(origin(2), 6);
-        assert!(holdings.has_all(&wanted, &Dots::NONE, &origins(), own));
-        assert!(!holdings.is_settled(&wanted, &Dots::NONE, &origins(), own), "3 is unresolved");
-        assert!(holdings.is_settled(&wanted, &dots(&[dot(2, 3)]), &origins(), own));
-        assert!(
-            holdings.is_settled(&dots(&[own]), &Dots::NONE, &origins(), own),
-            "nothing of its own is here"
-        );
-        assert!(!holdings.has_all(&dots(&[dot(1, 10)]), &Dots::NONE, &origins(), own));
-    }
-
-    #[test]
-    fn after_a_restart_coverage_stops_at_a_write_that_was_never_held() {
-        // When 6 came, 4 was resolved and had never been here. Then the state was set back to
-        // before 4.
-        let mut holdings = Unresolved::default();
-        holdings.recover(operation(2, 6, 4), LogIndex(1), &Dots::NONE);
-        let wanted = dots(&[dot(2, 5)]);
-        assert!(!holdings.has_all(&wanted, &Dots::NONE, &origins(), dot(1, 0)));
-        assert!(holdings.has_all(&wanted, &dots(&[dot(2, 4)]), &origins(), dot(1, 0)));
-    }
-
-    #[test]
-    fn only_durable_writes_are_forwarded_and_in_order() {
-        let mut holdings = Unresolved::default();
-        for (number, before, is_durable) in [(1, 0, true), (2, 1, true), (5, 2, false), (6, 5, true)] {
-            holdings.insert(operation(1, number, before).into(), LogIndex(number), Mono(0), is_durable);
-        }
-        let numbers = |after, bytes| {
-            let found = holdings.after(origin(1), after, bytes);
-            found.iter().map(|operation| operation.dot.number).collect::<Vec<_>>()
-        };
-        assert_eq!(numbers(0, 1 << 20), [1, 2], "6 must not overtake 5");
-        assert_eq!(numbers(1, 1 << 20), [2]);
-        assert_eq!(numbers(0, 1), [1], "one at least");
-        // When 4 came, 3 was resolved and had never been here.
-        holdings.insert(operation(2, 2, 0).into(), LogIndex(7), Mono(0), true);
-        holdings.insert(operation(2, 4, 3).into(), LogIndex(8), Mono(0), true);
-        let found = holdings.after(origin(2), 0, 1 << 20);
-        assert_eq!(found.len(), 1, "the writes stop at the gap");
-    }
-
-    #[test]
-    fn replicas_are_counted_by_their_acknowledgements() {
-        let mut holdings = Unresolved::default();
-        assert!(holdings.acknowledge(NodeId(2), 5));
-        assert!(!holdings.acknowledge(NodeId(2), 4));
-        assert_eq!((holdings.replica_count(5), holdings.replica_count(6)), (2, 1));
-    }
-
-    #[test]
-    #[cfg(debug_assertions)]
-    #[should_panic(expected = "could release an unresolved write")]
-    fn the_check_finds_a_write_that_the_journal_lacks() {
-        let mut holdings = Unresolved::default();
-        holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
-        holdings.check_invariants(proto::ids::GroupId(1), &crate::tentative::Journal::default());
-    }
-}
+mod tests;

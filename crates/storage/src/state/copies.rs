@@ -1,0 +1,70 @@
+//! Cheap copies of a state, for speculative writes and for reads of an earlier time.
+
+use super::{FieldExpiries, LazyFree, ShardState, keys_at};
+use proto::hlc::Timestamp;
+use proto::ids::Slot;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
+use proto::slots::slot_of;
+use std::sync::Arc;
+
+impl ShardState {
+    /// Returns a shard with only these keys and the newest deletions of their slots. The overlay of
+    /// tentative writes executes writes speculatively on it.
+    pub fn excerpt(&self, keys: &[&[u8]]) -> ShardState {
+        let slots = || keys.iter().map(|key| slot_of(key).0);
+        let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
+        let mut excerpt = ShardState::new(Slot(first), last - first + 1);
+        (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
+        for &key in keys {
+            excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));
+            if let Some(item) = self.get(key) {
+                excerpt.put_with_past(key, item.clone());
+            }
+        }
+        excerpt
+    }
+
+    /// Returns a copy of the shard for speculative execution. It shares the slots with this one,
+    /// including overdue items. It has expiry counts but no expiry index, so its time must not
+    /// advance.
+    pub fn overlay(&self) -> ShardState {
+        let (slots, expiry) = (self.slots.clone(), self.expiry.counts());
+        ShardState {
+            slots,
+            expiry,
+            field_expiries: FieldExpiries::default(),
+            lazy_free: LazyFree::default(),
+            ..*self
+        }
+    }
+
+    /// Like [`ShardState::overlay`], for listing the keys that exist at a later time. Its counts
+    /// still include the keys that have expired since the last entry.
+    pub fn listing_at(&self, at: Timestamp) -> ShardState {
+        ShardState { last: at.max(self.last), ..self.overlay() }
+    }
+
+    /// Makes a key absent without a trace, in a copy that is turned back to an earlier time.
+    pub fn discard(&mut self, key: &[u8]) {
+        self.take_out(key, Timestamp::ZERO);
+    }
+
+    /// Records a deletion at this time in a key's slot.
+    pub fn note_deletion(&mut self, key: &[u8], at: Timestamp) {
+        let index = self.index(slot_of(key));
+        Arc::make_mut(&mut self.slots[index]).note_deletion(at);
+    }
+
+    /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
+    pub fn overlay_at(&self, at: Timestamp) -> ShardState {
+        let mut copy = self.overlay();
+        for (due_ms, slot, position) in self.expiry.due_by(at.wall_ms()) {
+            let due = keys_at(self.slot(Slot(slot)), position)
+                .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
+            due.for_each(|(key, _)| drop(copy.take_out(key, at)));
+        }
+        let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
+        copy.remove_fields(&self.field_expiries.due_by(at, limit), at, limit);
+        copy
+    }
+}

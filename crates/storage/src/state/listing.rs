@@ -1,0 +1,92 @@
+//! Lists a shard's keys: all of them, a batch of a scan, or a random one.
+
+use super::{Cursor, Item, ShardState, cursor};
+use proto::database::Database;
+use proto::ids::Slot;
+
+impl ShardState {
+    /// Every key with its item, in the order of slots and positions.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &Item)> {
+        self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_overdue(item))
+    }
+
+    /// Every key of one slot with its item.
+    pub fn iter_slot(&self, slot: Slot) -> impl Iterator<Item = (&[u8], &Item)> {
+        self.slot(slot).iter().filter(|(_, item)| !self.is_overdue(item))
+    }
+
+    /// Runs one `SCAN` iteration over the keys of one database. A cursor before this shard starts
+    /// at its first slot. Examines about `count` items of that database, and stops early once the
+    /// keys total `max_bytes`. Items in the same place are returned together.
+    ///
+    /// Returns the items and the next cursor, which may point into the next shard, or is `None`
+    /// after the last slot of the key space.
+    pub fn scan(
+        &self,
+        database: Database,
+        from: Cursor,
+        count: usize,
+        max_bytes: usize,
+    ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
+        self.scan_in(Some(database), from, count, max_bytes)
+    }
+
+    /// Like [`ShardState::scan`]. `None` stands for all databases.
+    pub fn scan_in(
+        &self,
+        only: Option<Database>,
+        from: Cursor,
+        count: usize,
+        max_bytes: usize,
+    ) -> (Vec<(&[u8], &Item)>, Option<Cursor>) {
+        // Database 0 spans all slots.
+        let database = only.unwrap_or(Database::MAIN);
+        let (mut found, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
+        let slots = || self.slots_of(database);
+        for slot in slots().filter(|&slot| slot >= from.slot()) {
+            let start = if slot == from.slot() { from.position() } else { 0 };
+            let mut items = self.slot(slot).iter_from(start).peekable();
+            while let Some((position, key, item)) = items.next() {
+                let is_its = only.is_none() || Database::of(key) == database;
+                looked_at += usize::from(is_its);
+                bytes += key.len();
+                if is_its && !self.is_overdue(item) {
+                    found.push((key, item));
+                }
+                let parted = items.peek().is_some_and(|&(next, ..)| cursor::is_one_place(next, position));
+                if (looked_at >= count || bytes >= max_bytes) && !parted {
+                    return (found, Cursor::after(slot, position));
+                }
+            }
+        }
+        let end = slots().next_back().filter(|_| database == Database::MAIN);
+        (found, end.and_then(Cursor::after_slot))
+    }
+
+    /// A key of a database, selected by `seed`; `None` if there is none.
+    pub fn random_key(&self, database: Database, seed: u64) -> Option<&[u8]> {
+        /// After this many samples hit overdue items or another database, the first key is used.
+        const TRIES: u64 = 64;
+        let drawn = (0..TRIES).filter_map(|number| {
+            let seed = seed.wrapping_add(number << 40 | number);
+            match database.slot() {
+                Some(_) => self.slots_of(database).next().and_then(|slot| self.slot(slot).pick(seed)),
+                None => self.pick(seed),
+            }
+        });
+        let mut left = drawn.filter(|key| Database::of(key) == database && self.get(key).is_some());
+        left.next().or_else(|| self.iter_database(database).next().map(|(key, _)| key))
+    }
+
+    fn pick(&self, seed: u64) -> Option<&[u8]> {
+        let mut number = seed.checked_rem(self.len as u64)?;
+        for content in &self.slots {
+            let len = content.len() as u64;
+            if number < len {
+                return content.pick(number.wrapping_add(seed / self.len as u64 * len));
+            }
+            number -= len;
+        }
+        None
+    }
+}
