@@ -4,6 +4,7 @@ use super::Driver;
 use crate::error::ServerError;
 use crate::faults::{FaultClient, FaultCommand, FaultMessage};
 use crate::workers::Worker;
+use node::stable::StableStatus;
 use proto::commands::{parse_request, resolve};
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -20,6 +21,10 @@ impl Driver {
             asked.chain(self.runtime.calls.fault_commands()).collect();
         let links = &mut self.runtime.links;
         for (client, command) in asked {
+            let has_cut = self.worker.core.stable_reads().status == StableStatus::On;
+            self.held_faults.push(client, command, has_cut, now);
+        }
+        while let Some((client, command)) = self.held_faults.pop(now) {
             let members = self.worker.core.metadata().members.keys().copied().collect();
             let is_allowed = links.faults().is_allowed();
             self.pending_faults.begin(client, command, &members, is_allowed, now);

@@ -25,7 +25,7 @@ pub(crate) mod watchdog;
 use crate::admin::Admin;
 use crate::disk::threads::DiskThreads;
 use crate::error::ServerError;
-use crate::faults::{PendingFaults, Playground};
+use crate::faults::{FaultClient, HeldFaults, PendingFaults, Playground};
 use crate::frontends::resp::{FaultRequest, MasterWatch, is_foreign};
 use crate::links::LinkEvent;
 use crate::security::users::UsersPhase;
@@ -100,6 +100,7 @@ pub(crate) struct Driver {
     next_bootstrap_tick: Mono,
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
+    held_faults: HeldFaults<FaultClient>,
     pending_faults: PendingFaults,
     playground: Playground,
     master_watch: MasterWatch,
@@ -138,6 +139,7 @@ impl Driver {
             was_member: false,
             next_bootstrap_tick: now,
             link_events: Vec::new(),
+            held_faults: HeldFaults::new(),
             pending_faults: PendingFaults::new(me),
             master_watch: MasterWatch::default(),
             playground: Playground::new(crate::os::random::number()),
@@ -225,7 +227,13 @@ impl Driver {
             Phase::Delaying { until } | Phase::Stopping { until } => until,
             Phase::Draining { .. } => now + DRAIN_POLL_INTERVAL,
         };
-        let pending_faults = self.pending_faults.deadline().unwrap_or(stop);
+        let pending_faults = self
+            .pending_faults
+            .deadline()
+            .into_iter()
+            .chain(self.held_faults.deadline())
+            .min()
+            .unwrap_or(stop);
         let first = [
             self.worker.next_deadline(),
             self.runtime.links.deadline(now),

@@ -42,6 +42,7 @@
 mod command;
 mod cuts;
 mod delays;
+mod held;
 mod message;
 mod pending;
 mod playground;
@@ -50,6 +51,7 @@ mod state;
 pub(crate) use command::{FaultCommand, FaultError, FaultErrorKind};
 pub(crate) use cuts::Direction;
 pub(crate) use delays::Delay;
+pub(crate) use held::HeldFaults;
 pub(crate) use message::{ActiveFaults, FaultMessage, FaultReply, FaultRequest};
 pub(crate) use pending::{FaultClient, PendingFaults, Report};
 pub(crate) use playground::Playground;
