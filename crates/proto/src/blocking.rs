@@ -1,7 +1,9 @@
 //! Blocking commands, and the messages about them between the coordinator and the shard leader.
 
 use crate::ids::{Incarnation, Slot};
-use crate::ops::{ListWrite, Read, SortedSetWrite, Step, StreamCursor, StreamRead, StreamWrite, Write};
+use crate::ops::{
+    ListWrite, Read, SortedSetWrite, Step, StreamCursor, StreamRead, StreamWrite, StringWrite, Write,
+};
 
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;
@@ -26,6 +28,12 @@ impl Blocking {
             _ => None,
         };
         self.tries.iter().flat_map(|(slot, step)| std::iter::once(*slot).chain(to(step))).collect()
+    }
+
+    /// Whether it takes a lock. It then joins the queue before its first attempt, so that it
+    /// overtakes no other client.
+    pub fn takes_lock(&self) -> bool {
+        matches!(self.tries[..], [(_, Step::Write(Write::String(_)))])
     }
 
     /// All operations as one, for a shard that has all slots.
@@ -83,6 +91,8 @@ pub enum Awaited {
     Entry(StreamId),
     /// A stream entry that has not been delivered to this consumer group.
     EntryFor(Bytes),
+    /// The absence of the key. Since `Versions::LOCK_QUEUES`.
+    Absence,
 }
 
 /// The keys that an operation blocks on, each with the awaited event.
@@ -95,6 +105,7 @@ pub fn awaited(step: &Step) -> Vec<(Bytes, Awaited)> {
         Step::Write(Write::List(ListWrite::Move { from, .. })) => {
             all(std::slice::from_ref(from), Awaited::Element)
         }
+        Step::Write(Write::String(StringWrite::Set { key, .. })) => vec![(key.clone(), Awaited::Absence)],
         Step::Write(Write::SortedSet(
             SortedSetWrite::PopFirst { keys, .. } | SortedSetWrite::MultiPop { keys, .. },
         )) => all(keys, Awaited::Member),

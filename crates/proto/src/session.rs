@@ -221,6 +221,19 @@ impl std::fmt::Debug for TokenKey {
     }
 }
 
+/// The error for a stranded session, up to the token. Clients match on it.
+const STRANDED: &str = "this session depends on tentative writes that only an unreachable node has; nothing was applied: retry when it returns, or give them up with the session token ";
+
+/// The error for a session that cannot continue unless it becomes the session of this token.
+pub fn stranded_message(token: &str) -> String {
+    format!("{STRANDED}{token}")
+}
+
+/// The token in such an error.
+pub fn token_without_stranded_writes(message: &str) -> Option<&str> {
+    message.split_once(STRANDED).map(|(_, token)| token)
+}
+
 impl std::fmt::Display for BadToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {

@@ -29,6 +29,8 @@ impl Versions {
     pub const LIFETIMES: u8 = 14;
     /// The first version in which nodes serve causal requests from a cut.
     pub const STABLE_READS: u8 = 14;
+    /// Leaders queue the clients that wait for a key to be absent.
+    pub const LOCK_QUEUES: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

@@ -79,3 +79,47 @@ fn a_master_that_is_cut_off_sends_its_clients_away() {
     split::heal(&mut cluster);
     agreed_master(&cluster);
 }
+
+/// Connects, and sends these commands.
+fn client(address: &str, lines: &[&str]) -> Socket {
+    let mut socket = Socket::connect(address);
+    lines.iter().for_each(|line| assert!(!socket.call(line).is_error(), "{line}"));
+    socket
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_node_without_the_majority_closes_only_plain_connections() {
+    let mut cluster = start();
+    let first = agreed_master(&cluster);
+    let (address, other) = (standalone(&cluster, first).to_owned(), first % 3 + 1);
+    let mut plain =
+        [&["PING"][..], &["SET k v"], &["SUBSCRIBE news"], &["GET k"]].map(|it| client(&address, it));
+    plain[3].send("BLPOP jobs 0");
+    let named = [&["GET@linearizable k"][..], &["CONSISTENCY causal", "RESET"], &["SESSION TOKEN"]];
+    let mut kept: Vec<Socket> = named.iter().map(|lines| client(&address, lines)).collect();
+    kept.push(client(&cluster.node(first).resp, &["GET k"]));
+    kept.push(client(standalone(&cluster, other), &["GET k"]));
+    split::isolate(&mut cluster, first);
+    assert_eq!(plain.each_mut().map(Socket::try_reply), [None, None, None, None]);
+    kept.push(client(&address, &["PING", "SELECT 0", "GET@eventual k"]));
+    let mut late = client(&address, &["SUBSCRIBE news"]);
+    assert_eq!(late.try_reply(), None, "a new connection that stays plain is closed too");
+    kept.iter_mut().for_each(|socket| assert_eq!(socket.call("ECHO open"), Reply::bulk("open")));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn without_a_standalone_port_the_master_closes_those_of_its_main_port() {
+    let mut cluster = TestCluster::start_with(3, |plan| {
+        plan.has_standalone_ports = false;
+        plan.flags.extend(["--shards", "2"].map(Into::into));
+    });
+    let reply = Socket::connect(&cluster.node(1).resp).call("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster");
+    let is_named =
+        |id: &u64| format!("{reply:?}").contains(cluster.node(*id).resp.rsplit(':').next().unwrap());
+    let first = cluster.ids().into_iter().find(is_named).expect("a master");
+    let mut plain = client(&cluster.node(first).resp, &["SET k v"]);
+    split::isolate(&mut cluster, first);
+    assert_eq!(plain.try_reply(), None);
+}

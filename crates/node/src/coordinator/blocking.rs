@@ -13,6 +13,7 @@
 //! flight, the element is lost with the reply, as in Redis.
 
 use crate::coordinator::waiting::RequestPart;
+use crate::coordinator::write_channel::no_quorum;
 use crate::coordinator::{ClientReply, Coordinator, plain, stop_waiting, stream_reads};
 use crate::impossible::impossible;
 use crate::planted::Planted;
@@ -35,6 +36,7 @@ use proto::session::Session;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use proto::time::Mono;
+use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -191,7 +193,11 @@ impl Coordinator {
         let blocked = &mut self.blocked;
         let id = blocked.next;
         blocked.next += 1;
-        let until = blocking.timeout_ms.map(|ms| now + Duration::from_millis(ms));
+        let until = match blocking.takes_lock() && routing.protocol() < Versions::LOCK_QUEUES {
+            true => Some(now),
+            false => blocking.timeout_ms.map(|ms| now + Duration::from_millis(ms)),
+        };
+        let queues_first = blocking.takes_lock() && until != Some(now);
         blocked.deadlines.extend(until.map(|until| (until, id)));
         blocked.by_connection.insert(connection, id);
         let nothing = plain(Reply::NilArray);
@@ -209,7 +215,7 @@ impl Coordinator {
             request,
             body,
             session,
-            to_try: (0..tries.len()).collect(),
+            to_try: (0..tries.len()).filter(|_| !queues_first).collect(),
             tries,
             nothing,
             achieved: Achieved::default(),
@@ -350,6 +356,20 @@ impl Coordinator {
                 let BlockedClient { connection, request, nothing: outcome, achieved, .. } = client;
                 self.answers.push(ClientReply { connection, request, outcome, achieved });
             }
+        }
+    }
+
+    /// Fails the waiting clients that have chosen a strong level, so that they can try another
+    /// node. No leader will wake them here.
+    pub(crate) fn fail_blocked(&mut self) {
+        let is_hopeless = |client: &BlockedClient| {
+            let is_strong = client.body.ladder.steps().iter().all(|step| !step.level.is_weak());
+            client.trying.is_none() && client.body.level_chosen && is_strong
+        };
+        let hopeless = self.blocked.clients.iter().filter(|(_, client)| is_hopeless(client));
+        for id in hopeless.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let Some(BlockedClient { connection, request, .. }) = self.blocked.end(id) else { continue };
+            self.answers.push(ClientReply::at_once(connection, request, Outcome::Failed(no_quorum())));
         }
     }
 

@@ -40,6 +40,7 @@ mod short_path;
 mod step_down;
 mod stepped_down;
 pub(crate) mod stop_waiting;
+mod stranded;
 pub mod stream_reads;
 pub(crate) mod tentative;
 pub(crate) mod transactions;
@@ -60,6 +61,7 @@ use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
 use crate::coordinator::short_path::ShortRequest;
 use crate::coordinator::stepped_down::SteppedDown;
+use crate::coordinator::stranded::StrandedOrigins;
 use crate::coordinator::tentative::PendingWeakWrites;
 use crate::coordinator::transactions::homes::Homes;
 use crate::coordinator::transactions::hot_keys::HotKeys;
@@ -136,6 +138,7 @@ pub struct Coordinator {
     pub(crate) tentative: PendingWeakWrites,
     pub(crate) watermarks: Watermarks,
     cut: KnownCut,
+    pub(crate) stranded: StrandedOrigins,
     pub(crate) stepped_down: SteppedDown,
     pub(crate) waits: Waits,
     /// Clients in blocking commands.
@@ -199,6 +202,7 @@ impl Coordinator {
             tentative: PendingWeakWrites::default(),
             watermarks: Watermarks::default(),
             cut: KnownCut::default(),
+            stranded: StrandedOrigins::default(),
             stepped_down: SteppedDown::default(),
             waits: Waits::default(),
             blocked: BlockedClients::default(),

@@ -408,6 +408,9 @@ impl Coordinator {
             }
         }
         let mut outcome = plan::gather(flight.gather, writes, outcomes);
+        if let Outcome::Failed(failure) = &mut outcome {
+            self.explain(failure, &flight.session);
+        }
         if let Some(scripts) = flight.scripts {
             self.homes.observe(scripts, &mut outcome, false);
         }

@@ -74,20 +74,23 @@ impl Coordinator {
         let of_connection = part.body.session == InSession::Connection;
         let session = if of_connection { &mut connection.session } else { &mut part.session };
         self.watermarks.fold_session(session);
-        if let Some(failure) = blocker(session, planned.ordering, planned.ladder_position.level()) {
-            match now >= part.until {
+        let session = session.clone();
+        if let Some(failure) = blocker(&session, planned.ordering, planned.ladder_position.level()) {
+            match now >= part.until || self.waits_in_vain(&part.body, &session) {
                 true => self.reject_part(&part, failure),
                 false => self.parts_waiting.push(part),
             }
             return;
         }
-        let session = session.clone();
         let RequestPart { connection, request, body, until, .. } = part;
         let waited = QueuedRequest { request, body, arrived: now, timeout: until - now };
         self.start(connection, waited, planned, session, now, routing);
     }
 
-    fn reject_part(&mut self, part: &RequestPart, failure: Failure) {
+    fn reject_part(&mut self, part: &RequestPart, mut failure: Failure) {
+        let of_connection = self.connections.get(&part.connection).map(|connection| &connection.session);
+        let of_connection = of_connection.filter(|_| part.body.session == InSession::Connection);
+        self.explain(&mut failure, of_connection.unwrap_or(&part.session));
         self.answered(ClientReply::at_once(part.connection, part.request, Outcome::Failed(failure)));
     }
 
@@ -239,8 +242,13 @@ impl Coordinator {
                 Readiness::Rejected(failure) => self.reject_first(id, failure),
                 Readiness::Waits(until) => {
                     reached(Mark::SessionAwaitsDecision);
+                    let (wake, blocker) = (connection.wake, planned.blocker.clone());
                     connection.planned = Some(planned);
-                    if connection.wake != Some(until) {
+                    if let Some(failure) = blocker.filter(|_| self.first_waits_in_vain(id)) {
+                        self.reject_first(id, failure);
+                        continue;
+                    }
+                    if wake != Some(until) {
                         self.stop_waking(id);
                         self.wakes.insert((until, id));
                         self.connections.entry(id).or_default().wake = Some(until);
@@ -257,6 +265,17 @@ impl Coordinator {
         }
     }
 
+    /// Whether the first queued request of a connection should not wait for its session.
+    fn first_waits_in_vain(&self, id: ConnectionId) -> bool {
+        let Some(connection) = self.connections.get(&id).filter(|_| !self.stranded.is_empty()) else {
+            return false;
+        };
+        connection.waiting.front().is_some_and(|QueuedRequest { body, .. }| {
+            let session = session_of(body, &connection.session, (&self.watermarks, None), &self.key);
+            session.is_ok_and(|session| self.waits_in_vain(body, &session))
+        })
+    }
+
     fn stop_waking(&mut self, id: ConnectionId) {
         if let Some(wake) = self.connections.get_mut(&id).and_then(|connection| connection.wake.take()) {
             self.wakes.remove(&(wake, id));
@@ -264,13 +283,17 @@ impl Coordinator {
     }
 
     /// Fails the first queued request of a connection without starting it.
-    fn reject_first(&mut self, id: ConnectionId, failure: Failure) {
+    fn reject_first(&mut self, id: ConnectionId, mut failure: Failure) {
         self.stop_waking(id);
         let Some(connection) = self.connections.get_mut(&id) else { return impossible() };
         connection.planned = None;
-        if let Some(QueuedRequest { request, .. }) = connection.waiting.pop_front() {
-            self.answers.push(ClientReply::at_once(id, request, Outcome::Failed(failure)));
+        let Some(QueuedRequest { request, body, .. }) = connection.waiting.pop_front() else { return };
+        if !self.stranded.is_empty()
+            && let Ok(session) = session_of(&body, &connection.session, (&self.watermarks, None), &self.key)
+        {
+            self.explain(&mut failure, &session);
         }
+        self.answers.push(ClientReply::at_once(id, request, Outcome::Failed(failure)));
     }
 
     /// Checks the queued requests whose ladder step or deadline has expired.
@@ -282,7 +305,9 @@ impl Coordinator {
         let late: Vec<ConnectionId> = self
             .connections
             .iter()
-            .filter(|(_, connection)| is_late(connection))
+            .filter(|(id, connection)| {
+                is_late(connection) || connection.wake.is_some() && self.first_waits_in_vain(**id)
+            })
             .map(|(id, _)| *id)
             .collect();
         for id in late {
@@ -344,6 +369,10 @@ fn readiness(
                 None => return Readiness::Rejected(planned.blocker.take().unwrap_or_else(no_quorum)),
             },
         };
+        // Each attempt of a blocking command waits for the session, until its own deadline.
+        if matches!(body.command, Command::Blocking(_)) {
+            return Readiness::Ready(session);
+        }
         let level = planned.ladder_position.level();
         if blocker(&session, planned.ordering, level).is_some() {
             watermarks.fold_session(&mut session);
@@ -397,7 +426,7 @@ fn blocker(session: &Session, ordering: OrderingClass, level: Level) -> Option<F
 fn unresolved_dependencies() -> Failure {
     Failure::new(
         ErrorKind::NoQuorum,
-        "this session depends on tentative writes that were not resolved before the deadline; nothing was applied: retry when the nodes are reachable again, or write in a new session",
+        "this session depends on tentative writes that were not resolved before the deadline, its own or those that it has read; nothing was applied: retry when their nodes are reachable and have caught up, or write in a new session",
     )
 }
 

@@ -39,6 +39,7 @@ pub mod inspect;
 mod invariants;
 mod members;
 mod network;
+mod partitions;
 mod prefetch;
 mod sibling_reads;
 mod subscribers;

@@ -47,9 +47,7 @@ impl Core {
         self.outbox.follow_echoes();
         self.outbox.follow_absences(self.routing.members().keys().copied(), now);
         self.with_stable(|stable, ctx| stable.tick(ctx));
-        if self.outbox.has_absences() {
-            self.coordinator.give_up_unreachable(now, &self.routing, &self.outbox);
-        }
+        self.follow_partitions();
         self.expire_broadcasts();
         self.poll_changes();
         self.watch_sources.retain(|id| self.groups.contains_key(id));

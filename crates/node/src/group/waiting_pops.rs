@@ -3,7 +3,8 @@
 //! The leader inspects values, never commands: after every entry that touches an awaited key, and
 //! whenever a client registers. So a move, a script or a resolved weak write wakes clients just as
 //! a push does. It wakes as many clients as there are elements, in FIFO order. A stream entry wakes
-//! every client that reads the stream without a consumer group.
+//! every client that reads the stream without a consumer group. An absent key wakes the first
+//! client that waits to set it.
 //!
 //! A woken client keeps its turn until its coordinator responds, however far away that node is. The
 //! leader also wakes the next client only if the node is unreachable or silent, or after
@@ -223,6 +224,7 @@ fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
             })
         }
         (Awaited::EntryFor(_), _) => usize::MAX,
+        (Awaited::Absence, None) => 1,
         _ => 0,
     }
 }

@@ -32,7 +32,12 @@ impl Absences {
 
     /// Whether a member was absent at the last update.
     pub(crate) fn has(&self, node: NodeId) -> bool {
-        self.from.get(&node).is_some_and(|from| Some(*from) <= self.updated)
+        self.has_for(node, Duration::ZERO)
+    }
+
+    /// Whether it had been absent for this long by then.
+    pub(crate) fn has_for(&self, node: NodeId, span: Duration) -> bool {
+        self.from.get(&node).is_some_and(|from| Some(*from + span) <= self.updated)
     }
 
     /// Whether every member was reachable at the last update.

@@ -171,6 +171,11 @@ impl Outbox {
         self.absences.has(node) && !self.may_hand_to(node)
     }
 
+    /// Whether it has been absent for this long.
+    pub(crate) fn is_absent_for(&self, node: NodeId, span: std::time::Duration) -> bool {
+        self.absences.has_for(node, span) && !self.may_hand_to(node)
+    }
+
     /// Whether any member may be absent.
     pub(crate) fn has_absences(&self) -> bool {
         !self.absences.is_empty()

@@ -1,12 +1,15 @@
 //! The rules of blocking commands.
 
 use super::{A, B, CLIENT, each_leads_its_shard, group, story};
-use crate::cluster::Cluster;
 use crate::cluster::lines::{transaction, words};
+use crate::cluster::{Cluster, text};
 use node::core::inspect::whole_node::WholeNode;
 use node::planted::Planted;
 use proto::command::{Command, Request};
 use proto::commands::parse;
+use proto::error::ErrorKind;
+use proto::ids::ConnectionId;
+use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::watch::WatchRequest;
@@ -86,4 +89,60 @@ fn a_watch_that_counts_as_blocked_gets_the_next_change() {
     cluster.until("the client counts", |cluster| blocked(cluster) == 1);
     cluster.call(A, "SET a 1");
     assert!(matches!(cluster.reply_to(CLIENT, request), Reply::ByKey(_)));
+}
+
+/// Lets a client on a new connection wait for the lock `b`.
+fn queue_for_lock(cluster: &mut Cluster, node: usize, name: &str, ttl_ms: u64) -> u64 {
+    let command = parse(&words(&format!("BSETNX b {name} {ttl_ms} 0"))).expect("a command");
+    cluster.next_request += 1;
+    cluster.send_by(node, ConnectionId(1_000 + cluster.next_request), Request::new(command))
+}
+
+#[test]
+fn waiters_get_a_lock_in_the_order_of_their_arrival() {
+    let cluster = &mut each_leads_its_shard(Planted::Nothing);
+    cluster.call(B, "SET b holder");
+    let waiters = [(A, "first"), (CLIENT, "second"), (A, "third")].map(|(node, name)| {
+        let request = queue_for_lock(cluster, node, name, 60_000);
+        cluster.pass(20);
+        (node, name, request)
+    });
+    // The holder queues again at the leader, just as it releases the lock.
+    cluster.send(B, "DEL b");
+    let again = queue_for_lock(cluster, B, "holder", 60_000);
+    for (node, name, request) in waiters.into_iter().chain([(B, "holder", again)]) {
+        assert_eq!(cluster.reply_to(node, request), Reply::OK);
+        assert_eq!(cluster.call(B, "GETDEL b"), text(name));
+    }
+}
+
+#[test]
+fn a_lock_passes_on_when_it_expires_and_through_a_failover() {
+    let cluster = &mut each_leads_its_shard(Planted::Nothing);
+    cluster.call(B, "SET b holder PX 3000");
+    let first = queue_for_lock(cluster, A, "first", 500);
+    cluster.pass(20);
+    let second = queue_for_lock(cluster, CLIENT, "second", 60_000);
+    cluster.pass(20);
+    cluster.kill(B);
+    assert_eq!(cluster.reply_to(A, first), Reply::OK);
+    assert_eq!(cluster.call(A, "GET b"), text("first"));
+    assert_eq!(cluster.reply_to(CLIENT, second), Reply::OK);
+    assert_eq!(cluster.call(A, "BSETNX b late 1000 0.05"), Reply::NilArray);
+    assert_eq!(cluster.call(A, "GET b"), text("second"));
+}
+
+#[test]
+fn an_isolated_node_fails_only_the_blocked_clients_that_chose_a_strong_level() {
+    let cluster = &mut each_leads_its_shard(Planted::Nothing);
+    let command = parse(&words("BLPOP a 0")).expect("a command");
+    let plain = cluster.send_by(CLIENT, ConnectionId(1_000), Request::new(command));
+    let named = cluster.send(CLIENT, "BLPOP@linearizable a 0");
+    cluster.pass(100);
+    cluster.part(&[CLIENT]);
+    let outcome = cluster.outcome_of(CLIENT, named, "a reply");
+    assert!(matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::NoQuorum));
+    cluster.part(&[]);
+    cluster.call(A, "RPUSH a element");
+    assert_eq!(cluster.reply_to(CLIENT, plain), Reply::Array(vec![text("a"), text("element")]));
 }

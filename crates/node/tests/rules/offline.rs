@@ -12,6 +12,7 @@ use proto::level::{Ladder, Level};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
+use proto::session::token_without_stranded_writes;
 use proto::superseded::Superseded;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -648,4 +649,24 @@ fn a_copy_omits_a_duplicate_whose_verdict_only_a_snapshot_has() {
     cluster.lost = None;
     heal(cluster);
     assert_eq!(cluster.call(HOME, "GET hits"), text("1"));
+}
+
+#[test]
+fn a_session_with_a_stranded_write_is_offered_a_token_without_it() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cut_off(cluster);
+    cluster.call(AWAY, "INCR@causal stranded");
+    let token = cluster.token(AWAY);
+    let mut offer = |at, command: &str| {
+        let level = if command == "GET k" { "causal" } else { "linearizable" };
+        match cluster.outcome(at, &format!("WITH k {level} AFTER {token} DO {command}")) {
+            Outcome::Failed(failure) => token_without_stranded_writes(&failure.message).map(str::to_owned),
+            done @ Outcome::Done { .. } => panic!("{done:?}"),
+        }
+    };
+    assert_eq!(offer(AWAY, "SET k 1"), None, "the minority side would fail it anyway");
+    let offers = ["SET k 1", "GET k", "BLPOP k 0"].map(|command| offer(HOME, command).expect(command));
+    for offered in offers {
+        assert_eq!(cluster.call(HOME, &format!("WITH k linearizable AFTER {offered} DO SET k 1")), Reply::OK);
+    }
 }

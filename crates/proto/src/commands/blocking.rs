@@ -1,16 +1,17 @@
-//! Rows and parsers of the blocking pops: BLPOP, BLMOVE, BZPOPMIN and related commands. XREAD is in
-//! `streams`.
+//! Rows and parsers of BSETNX and of the blocking pops: BLPOP, BLMOVE, BZPOPMIN and related
+//! commands. XREAD is in `streams`.
 
 use super::arguments::{one_slot, syntax};
 use super::lists::{end, pop_count};
 use super::number::is_float;
 use super::sets::{counted_keys, numkeys_too_few};
 use super::sorted_sets::score_end;
+use super::strings::{Unit, expiry};
 use super::{Family, Levels, Row};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::ids::Slot;
-use crate::ops::{End, ListWrite, ScoreEnd, SortedSetWrite, Step, Write};
+use crate::ops::{Condition, End, ListWrite, ScoreEnd, SortedSetWrite, Step, StringWrite, Write};
 use crate::reply::Reply;
 use crate::score::parse_hexadecimal;
 use crate::slots::slot_of;
@@ -43,6 +44,11 @@ pub(super) const ROWS: &[Row] = &[
         .docs("list", "2.2.0", "Like RPOPLPUSH, but blocks while the source is empty.")
         .syntax("source destination timeout")
         .keys(1, 2, 1, &["RW access delete", "RW insert"])
+        .levels(Levels::Strong),
+    Row::new("bsetnx", 5, &["write", "denyoom", "blocking"], Family::Data(bsetnx))
+        .docs("string", "quartet", "Like SET NX PX, but waits in a queue while the key exists.")
+        .syntax("key value milliseconds timeout")
+        .keys(1, 1, 1, &["OW insert"])
         .levels(Levels::Strong),
     Row::new("bzmpop", -5, &["write", "blocking", "movablekeys"], Family::Data(bzmpop))
         .docs("sorted-set", "7.0.0", "Like ZMPOP, but blocks while all sorted sets are empty.")
@@ -106,6 +112,18 @@ fn blpop(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn brpop(_: &Row, argv: &[Bytes]) -> ParseResult {
     first(argv, |keys| Write::List(ListWrite::PopFirst { keys, end: End::Right }))
+}
+
+fn bsetnx(row: &Row, argv: &[Bytes]) -> ParseResult {
+    let set = StringWrite::Set {
+        key: argv[1].clone(),
+        value: argv[2].clone(),
+        expiry: expiry(row, Unit::Px, &argv[3])?,
+        condition: Condition::Absent,
+        get: false,
+        integer_reply: false,
+    };
+    blocking(vec![(slot_of(&argv[1]), Write::String(set))], timeout(&argv[4])?)
 }
 
 fn bzpopmin(_: &Row, argv: &[Bytes]) -> ParseResult {

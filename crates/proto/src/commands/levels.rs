@@ -45,7 +45,7 @@ mod tests {
 
     /// Each write with its simplest arguments. Lines that start with `!` repeat a write with
     /// options that require a strong level.
-    const WRITES: &str = "append k v,blmove {l} {l}2 left left 1,blmpop 1 1 l left,blpop l 1,brpop l 1,brpoplpush {l} {l}2 1,bzmpop 1 1 z min,bzpopmax z 1,bzpopmin z 1,copy {k} {k}2,decr k,decrby k 1,del a b,delifeq k v,expire k 1,expire k 1 NX,expireat k 9,!expireat k 9 GT,flushall,flushdb,getdel k,getex k,getex k EX 5,getset k v,hdel h f,\
+    const WRITES: &str = "append k v,blmove {l} {l}2 left left 1,blmpop 1 1 l left,blpop l 1,brpop l 1,brpoplpush {l} {l}2 1,bsetnx k v 1 1,bzmpop 1 1 z min,bzpopmax z 1,bzpopmin z 1,copy {k} {k}2,decr k,decrby k 1,del a b,delifeq k v,expire k 1,expire k 1 NX,expireat k 9,!expireat k 9 GT,flushall,flushdb,getdel k,getex k,getex k EX 5,getset k v,hdel h f,\
         hexpire h 1 fields 1 f,hexpireat h 9 fields 1 f,hpexpire h 1 fields 1 f,hpexpireat h 9 fields 1 f,hpersist h fields 1 f,\
         hincrby h f 1,hincrbyfloat h f 1,hmset h f v,hset h f v,hsetnx h f v,incr k,incrby k 1,incrbyfloat k 1,linsert l before a b,lmove {l} {l}2 left right,lmpop 1 l left,lpop l,lpush l a,\
         lpushx l a,lrem l 0 a,lset l 0 a,ltrim l 0 1,ltrim l -2 -1,!ltrim l 1 -1,mset a 1 b 2,msetnx {a} 1 {a}2 2,persist k,pexpire k 1,!pexpire k 1 XX,pexpireat k 9,!pexpireat k 9 LT,psetex k 1 v,rename {k} {k}2,\

@@ -319,6 +319,8 @@ pub enum Meta {
     Integers,
     /// `META TEXT`: timestamps are strings, for clients that would round them.
     Text,
+    /// `META LINE`: one string, for clients that decode nested replies slowly.
+    Line,
 }
 
 /// Parses a data command of a client that has selected a database, as [`parse`] does.

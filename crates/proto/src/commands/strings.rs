@@ -169,7 +169,7 @@ struct Options {
 }
 
 /// Parses the argument of `EX`, `PX`, `EXAT` or `PXAT`, with the range checks of SET.
-fn expiry(row: &Row, unit: Unit, argument: &[u8]) -> Result<SetExpiry, Reply> {
+pub(super) fn expiry(row: &Row, unit: Unit, argument: &[u8]) -> Result<SetExpiry, Reply> {
     let number = integer(argument)?;
     let in_ms = if unit.seconds() { number.checked_mul(1000) } else { Some(number) };
     let limit = if unit.relative() { i64::MAX - LAST_WALL_MS } else { i64::MAX };

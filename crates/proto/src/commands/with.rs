@@ -1,5 +1,5 @@
 //! Row and parser of `WITH key <ladder> [AFTER token] [ID client:n] [MAXSTALE ms] [DEADLINE ms]
-//! [ACKS n] [META [TEXT]] [CHANGES] DO command…`, which sets the options of one request.
+//! [ACKS n] [META [TEXT | LINE]] [CHANGES] DO command…`, which sets the options of one request.
 //!
 //! The key is first so that cluster clients and proxies route the whole command by it. It must be
 //! one of the keys of the command after DO. A ladder with spaces is one quoted argument. `AFTER
@@ -21,7 +21,7 @@ pub(super) const ROWS: &[Row] = &[Row::new("with", -5, &["write", "denyoom"], Fa
     .docs("quartet", "quartet", "Runs one command with its own level, session, request ID or deadline.")
     .syntax(
         "key ladder [AFTER token] [ID client-and-number] [MAXSTALE milliseconds] [DEADLINE \
-             milliseconds] [ACKS nodes] [META [TEXT]] [CHANGES] DO command [argument...]",
+             milliseconds] [ACKS nodes] [META [TEXT | LINE]] [CHANGES] DO command [argument...]",
     )
     .keys(1, 1, 1, &["RW update"])
     .acl(&[])];
@@ -42,6 +42,9 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
             at += 1;
         } else if is(word, "TEXT") && meta == Meta::Integers {
             meta = Meta::Text;
+            at += 1;
+        } else if is(word, "LINE") && meta == Meta::Integers {
+            meta = Meta::Line;
             at += 1;
         } else if is(word, "CHANGES") {
             reads_changes = true;

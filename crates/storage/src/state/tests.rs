@@ -1,8 +1,8 @@
 //! Tests of a whole shard: expiry, counters, snapshots and scans.
 
 use super::*;
-use proto::database::Database;
 use bytes::Bytes;
+use proto::database::Database;
 use std::collections::BTreeSet;
 
 fn shard() -> ShardState {

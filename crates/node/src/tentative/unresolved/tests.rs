@@ -1,6 +1,7 @@
 //! Tests of the unresolved writes of one shard.
 
 use super::*;
+use bytes::Bytes;
 use proto::ids::NodeId;
 use proto::ops::StringWrite;
 

@@ -378,6 +378,7 @@ impl RespFrontend {
             }
             _ => None,
         };
+        connection.usage.record(&parsed.request, now.mono);
         connection.session.consistency.fill(&mut parsed.request);
         self.shared.trace.record_command(connection.trace_number(), argv);
         let row = &table()[meta.row];

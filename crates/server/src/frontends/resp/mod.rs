@@ -5,6 +5,7 @@
 //! * `access`: logins, permissions and audit records.
 //! * `connection`: one client's socket, buffers, session and commands in flight.
 //! * `execution`: dispatches one command.
+//! * `failover`: sends plain clients away from a node without the majority.
 //! * `commands`: the commands that the frontend handles or translates itself.
 //! * `state`: settings, counters and other state that a worker's connections share.
 //! * `siblings`: cooperation with the frontends of the node's other workers.
@@ -23,6 +24,7 @@ mod admission;
 mod commands;
 mod connection;
 mod execution;
+mod failover;
 mod siblings;
 mod state;
 
@@ -140,6 +142,7 @@ pub(crate) struct RespFrontend {
     /// The one connection that may continue a large command while the budget is exhausted.
     privileged: Option<usize>,
     last_sweep: Mono,
+    failover: failover::Failover,
     tally: Tally,
     me: NodeId,
     layout: Layout,
@@ -207,6 +210,7 @@ impl RespFrontend {
             open,
             privileged: None,
             last_sweep: Mono::default(),
+            failover: Default::default(),
             tally: Tally::default(),
             me: core.node(),
             layout: core.layout(),

@@ -38,6 +38,7 @@ impl RespFrontend {
     pub(crate) fn turn(&mut self, registry: &Registry, core: &mut Core, now: Now, scratch: &mut [u8]) {
         self.shared.backups.expire(now.mono);
         self.follow_users(core, now);
+        self.follow_majority(core, now);
         self.resume_logins(core, now);
         if !self.paused.is_empty() && !self.shared.pause.is_active(now.mono) {
             self.retry_paused(core, now);

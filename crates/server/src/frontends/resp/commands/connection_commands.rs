@@ -7,6 +7,7 @@ use super::pubsub;
 use crate::frontends::resp::access::login::authenticate;
 use crate::frontends::resp::connection::dispatch::{Dispatch, misrouted};
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
+use crate::frontends::resp::failover::Usage;
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
@@ -95,7 +96,7 @@ fn consistency(connection: &mut Connection, arguments: &[Bytes]) -> Reply {
     }
     match Consistency::parse(arguments) {
         Ok(consistency) => {
-            connection.session.consistency = consistency;
+            (connection.session.consistency, connection.usage) = (consistency, Usage::Named);
             Reply::OK
         }
         Err(rejection) => rejection,

@@ -41,6 +41,11 @@ impl Sentinel {
         }
     }
 
+    /// Whether this node has no standalone port to advertise.
+    pub(crate) fn advertises_main_port(&self) -> bool {
+        self.own_standalone.is_none()
+    }
+
     /// Records the standalone addresses that linked members have announced.
     pub(crate) fn learn(&self, addresses: impl Iterator<Item = (NodeId, Option<Address>)>) {
         locked(&self.standalone).extend(addresses);

@@ -408,6 +408,7 @@ impl RespFrontend {
             return connection.finish_exec(exec, now);
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
+        connection.usage.record(&request, now.mono);
         connection.session.consistency.fill(&mut request);
         let parsed = ParsedRequest { request, meta: Meta::Off };
         let mut transform = ReplyTransform::Transaction { own: known, transforms };

@@ -64,6 +64,7 @@ impl RespFrontend {
                 return Dispatch::Reply(rejection);
             }
         };
+        connection.usage.record(&parsed.request, now.mono);
         connection.session.consistency.fill(&mut parsed.request);
         self.shared.trace.record_command(connection.trace_number(), argv);
         let submitted = self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now);

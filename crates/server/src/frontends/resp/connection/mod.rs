@@ -25,6 +25,7 @@ use super::admission::listeners::Port;
 use super::admission::negotiation::NewClient;
 use super::commands::scripts::ScriptCache;
 use super::commands::transactions::Transaction;
+use super::failover::Usage;
 use crate::security::users::Account;
 use bytes::{Bytes, BytesMut};
 use mio::net::TcpStream;
@@ -173,6 +174,8 @@ pub(crate) struct Connection {
     pub denial: Option<Reply>,
     /// The port that the client connected to.
     pub port: Port,
+    /// How it has used the data. RESET keeps this.
+    pub usage: Usage,
     /// Set by RESET. The next command starts a new session in the core, after all earlier commands
     /// have completed.
     pub wants_new_session: bool,
@@ -263,6 +266,7 @@ impl Connection {
             denial: None,
             session: Session { consistency: port.consistency, ..Session::default() },
             port,
+            usage: Usage::default(),
             wants_new_session: false,
             awaited: None,
             stored_script: None,

@@ -64,6 +64,9 @@ pub(crate) fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
 /// write, as in the conflict log. `dots` are the possibly unresolved writes that the reply depends
 /// on. `age_ms` is nil if the age is unknown.
 fn metadata(certificate: &Certificate, achieved: &Achieved, format: Meta) -> Reply {
+    if format == Meta::Line {
+        return metadata_line(certificate, achieved);
+    }
     let number = |value: u64| Reply::Int(i64::try_from(value).unwrap_or(i64::MAX));
     let time = |value: u64| if format == Meta::Text { Reply::bulk(value.to_string()) } else { number(value) };
     let pair = |name: &'static str, value| (Reply::bulk(name), value);
@@ -78,6 +81,15 @@ fn metadata(certificate: &Certificate, achieved: &Achieved, format: Meta) -> Rep
         pair("dot", achieved.dot.map_or(Reply::Nil, |dot| Reply::bulk(dot.to_string()))),
         pair("dots", Reply::Array(achieved.dots.iter().map(|dot| Reply::bulk(dot.to_string())).collect())),
     ])
+}
+
+/// `level state node version as_of age_ms token`, with `-` for an unknown age or no token.
+fn metadata_line(certificate: &Certificate, achieved: &Achieved) -> Reply {
+    let (level, state) = (achieved.level.name(), achieved.state.name());
+    let (node, version, as_of) = (certificate.served_by.0, certificate.version.0, certificate.as_of.0);
+    let age = known_age_ms(achieved).map_or_else(|| "-".to_owned(), |ms| ms.to_string());
+    let token = achieved.token.as_deref().unwrap_or("-");
+    Reply::bulk(format!("{level} {state} {node} {version} {as_of} {age} {token}"))
 }
 
 #[cfg(test)]

@@ -1,0 +1,129 @@
+//! Closes the connections of plain Redis clients at a node that has lost the majority.
+//!
+//! Such clients ask Sentinel for another node only when their connection closes. An error reply
+//! keeps them here, or ends them. This concerns the port that Sentinel advertises: the standalone
+//! port, or else the main port of a node that has been the master during the connection.
+//!
+//! A connection stays open if it can use the node in a partition, or knows its errors: it has a
+//! weaker default level, or has named a level or a session.
+
+use super::RespFrontend;
+use super::connection::{Connection, ConnectionEnd};
+use node::core::Core;
+use proto::command::{Command, Request};
+use proto::level::Level;
+use proto::time::{Mono, Now};
+use std::time::Duration;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// A connection that was opened in the partition may be used for this long.
+const FIRST_COMMANDS: Duration = Duration::from_secs(4);
+/// Other sentinels may name this node for this long after it has ceased to be the master.
+const STALE_MASTER: Duration = Duration::from_secs(2);
+
+/// How a connection has used the data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Usage {
+    #[default]
+    Unused,
+    /// Like a Redis server, since this time.
+    Plain(Mono),
+    /// It has named a level, a ladder or a session.
+    Named,
+}
+
+impl Usage {
+    /// Records a request, before the connection's defaults are filled in.
+    #[inline]
+    pub(super) fn record(&mut self, request: &Request, now: Mono) {
+        if request.level_chosen
+            || matches!(request.command, Command::SessionToken | Command::SessionResume { .. })
+        {
+            *self = Usage::Named;
+        }
+        self.begin(now);
+    }
+
+    #[inline]
+    fn begin(&mut self, now: Mono) {
+        if *self == Usage::Unused {
+            *self = Usage::Plain(now);
+        }
+    }
+}
+
+/// What one worker knows about the node's role.
+#[derive(Debug, Default)]
+pub(super) struct Failover {
+    next_check: Mono,
+    /// When the node last was the master, if Sentinel advertises its main port.
+    last_master: Option<Mono>,
+    /// Since when it has lacked the majority.
+    isolated_since: Option<Mono>,
+}
+
+impl Failover {
+    fn must_close(&self, connection: &Connection, now: Mono) -> bool {
+        let is_advertised = match connection.port.standalone {
+            Some(_) => true,
+            None => {
+                connection.port.consistency.ladder.is_none()
+                    && self.last_master.is_some_and(|last| connection.opened <= last + STALE_MASTER)
+            }
+        };
+        let steps = connection.session.consistency.ladder.iter().flat_map(|ladder| ladder.steps());
+        let is_weaker = steps.into_iter().any(|step| step.level < Level::Linearizable);
+        let is_old = self.isolated_since.is_some_and(|since| connection.opened < since);
+        let is_due = match connection.usage {
+            Usage::Unused => is_old,
+            Usage::Plain(since) => is_old || now - since >= FIRST_COMMANDS,
+            Usage::Named => false,
+        };
+        is_advertised && is_due && !is_weaker && !connection.is_closing && !follows_master(connection)
+    }
+}
+
+/// Whether a connection waits for a sentinel's message that the master has changed.
+fn follows_master(connection: &Connection) -> bool {
+    connection.session.subscriptions.iter().any(|subscription| subscription.name() == "+switch-master")
+}
+
+impl RespFrontend {
+    /// Closes the connections that should fail over.
+    #[inline]
+    pub(super) fn follow_majority(&mut self, core: &mut Core, now: Now) {
+        if now.mono >= self.failover.next_check {
+            self.check_majority(core, now);
+        }
+    }
+
+    fn check_majority(&mut self, core: &mut Core, now: Now) {
+        self.failover.next_check = now.mono + CHECK_INTERVAL;
+        if self.shared.sentinel.advertises_main_port() && core.metadata_leader() == Some(self.me) {
+            self.failover.last_master = Some(now.mono);
+        }
+        if !core.has_lost_majority() {
+            self.failover.isolated_since = None;
+            return;
+        }
+        let (is_first, mut closed) = (self.failover.isolated_since.is_none(), 0);
+        self.failover.isolated_since.get_or_insert(now.mono);
+        for at in 0..self.connections.len() {
+            let closing = self.connections[at].take_if(|connection| {
+                if !connection.session.subscriptions.is_empty() {
+                    connection.usage.begin(now.mono);
+                }
+                self.failover.must_close(connection, now.mono)
+            });
+            if let Some(connection) = closing {
+                closed += 1;
+                self.settle(at, connection, Err(ConnectionEnd::Closed), core, now);
+            }
+        }
+        if is_first && closed > 0 {
+            tracing::warn!(
+                "this node has lost the majority; closed {closed} client connections so that they fail over"
+            );
+        }
+    }
+}
