@@ -67,7 +67,7 @@ pub use proto::outcome::State;
 pub use proto::reply::Reply;
 pub use proto::stream_id::StreamId;
 pub use proto::watch::{Change, ItemSummary, WatchEvent};
-pub use session::Session;
+pub use session::{Session, SessionReset};
 pub use terms::Terms;
 pub use tls::ClientTls;
 pub use tls::files::FileError;

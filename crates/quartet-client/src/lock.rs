@@ -3,6 +3,8 @@
 //! A lock is a key with a unique value and an expiry. The version of the write that took it is the
 //! fencing token. The holder counts the time to live from when it *sent* a write, on its monotonic
 //! clock, and subtracts a margin for the differences between the nodes' clocks.
+//!
+//! Waiters queue at the key's leader, with BSETNX.
 
 use crate::answer::Answer;
 use crate::core::{Access, Command};
@@ -11,13 +13,15 @@ use crate::operations;
 use crate::options::SetOptions;
 use bytes::Bytes;
 use proto::limits::{MAX_CLOCK_OFFSET_MS, MAX_WATCH_PREFIX_BYTES};
-use proto::watch::WatchEvent;
+use proto::reply::Reply;
 use std::time::{Duration, Instant};
 
 /// The range of a lock's time to live.
 const TTLS: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(365 * 86_400);
-/// The pause before a lock is tried again while the cluster is unavailable.
-pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The pause before a lock is tried again while the cluster is unavailable, or keeps no queue.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// A client that waits without a limit joins the queue again after this time.
+const LONGEST_QUEUEING: Duration = Duration::from_secs(365 * 86_400);
 
 /// Options for a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,13 +50,39 @@ impl LockOptions {
     }
 }
 
+/// The next step of a client that takes a lock.
+pub(crate) enum Next {
+    /// Run this command after the pause, and pass its result to `Claim::handle`.
+    Run(Duration, Box<Command>),
+    /// The client has the lock, or has waited in vain.
+    Done { is_held: bool },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// A read, so that an unavailable cluster is an error at first.
+    Contacting,
+    Queueing,
+    /// The cluster or the user lacks BSETNX.
+    Polling,
+    /// The wait is over. The lock may be free although the queue has not reached this client.
+    LastAttempt,
+    /// The client may have the lock, or does not know for how long. A renewal tells both.
+    Confirming,
+    Done {
+        is_held: bool,
+    },
+}
+
 /// One client's claim on a lock.
 #[derive(Debug)]
 pub(crate) struct Claim {
     key: Bytes,
     value: Bytes,
-    ttl: Duration,
+    options: LockOptions,
     waits_until: Option<Instant>,
+    phase: Phase,
+    pause: Duration,
     pub(crate) token: u64,
     pub(crate) valid_until: Instant,
 }
@@ -67,48 +97,99 @@ impl Claim {
         if !TTLS.contains(&options.ttl) {
             return Err(Error::invalid("the time to live of a lock must be from one second to one year"));
         }
-        let owner = options.owner.as_ref().map(|owner| format!("{owner}:")).unwrap_or_default();
-        let (value, now) = (format!("{owner}{:032x}", crate::name::random_name()?).into(), Instant::now());
-        let waits_until = options.wait.and_then(|wait| now.checked_add(wait));
+        let now = Instant::now();
         Ok(Claim {
             key: Bytes::copy_from_slice(key),
-            value,
-            ttl: options.ttl,
-            waits_until,
+            value: Bytes::new(),
+            options: options.clone(),
+            waits_until: options.wait.and_then(|wait| now.checked_add(wait)),
+            phase: Phase::Contacting,
+            pause: Duration::ZERO,
             token: 0,
             valid_until: now,
         })
     }
 
-    /// How long the next read of the watch may block; `None` if the wait is over.
-    pub(crate) fn next_wait(&self) -> Option<Duration> {
-        let left =
-            self.waits_until.map_or(Duration::MAX, |until| until.saturating_duration_since(Instant::now()));
-        (!left.is_zero()).then(|| left.min(crate::watch::BLOCK))
+    fn wait_left(&self) -> Duration {
+        self.waits_until.map_or(LONGEST_QUEUEING, |until| until.saturating_duration_since(Instant::now()))
     }
 
-    pub(crate) fn acquire(&self) -> Result<Command, Error> {
-        operations::set(&self.key, &self.value, &SetOptions::new().if_absent().ttl(self.ttl))
+    pub(crate) fn next(&mut self) -> Result<Next, Error> {
+        let pause = std::mem::take(&mut self.pause).min(self.wait_left());
+        let left = self.wait_left().saturating_sub(pause).min(LONGEST_QUEUEING);
+        if left.as_millis() == 0 && matches!(self.phase, Phase::Contacting | Phase::Queueing | Phase::Polling)
+        {
+            self.phase = Phase::LastAttempt;
+        }
+        let command = match self.phase {
+            Phase::Done { is_held } => return Ok(Next::Done { is_held }),
+            Phase::Contacting => operations::exists(&self.key)?,
+            Phase::Confirming => self.renew()?,
+            Phase::Queueing => {
+                let (ttl_ms, timeout_s) = (self.options.ttl.as_millis(), left.as_secs_f64());
+                let mut words = vec!["BSETNX".into(), self.key.clone(), self.new_value()?];
+                words.extend([ttl_ms.to_string().into(), format!("{timeout_s:.3}").into()]);
+                Command::new(words, 1, Access::Bare)?.queued(left)
+            }
+            Phase::Polling | Phase::LastAttempt => {
+                let value = self.new_value()?;
+                operations::set(&self.key, &value, &SetOptions::new().if_absent().ttl(self.options.ttl))?
+            }
+        };
+        Ok(Next::Run(pause, Box::new(command)))
+    }
+
+    /// Each attempt has its own value, so that one which is applied late is never renewed.
+    fn new_value(&mut self) -> Result<Bytes, Error> {
+        let owner = self.options.owner.as_ref().map(|owner| format!("{owner}:")).unwrap_or_default();
+        (self.value, self.token) = (format!("{owner}{:032x}", crate::name::random_name()?).into(), 0);
+        Ok(self.value.clone())
+    }
+
+    /// Handles the result of the command from `next`.
+    pub(crate) fn handle(&mut self, sent: Instant, result: Result<Answer, Error>) -> Result<(), Error> {
+        let may_retry = !self.wait_left().is_zero();
+        self.phase = match (self.phase, result) {
+            (Phase::Contacting, Err(error)) if error.is_temporary() => return Err(error),
+            (Phase::Contacting, _) => Phase::Queueing,
+            (phase, Ok(answer)) => match self.written(sent, answer)? {
+                true if self.is_stale() => Phase::Confirming,
+                true => Phase::Done { is_held: true },
+                false if phase == Phase::LastAttempt => Phase::Done { is_held: false },
+                false if phase == Phase::Confirming => Phase::Queueing,
+                false => self.after_pause(phase),
+            },
+            (Phase::Queueing, Err(error)) if error.kind == ErrorKind::Invalid => Phase::Polling,
+            (Phase::Queueing, Err(error)) if error.kind == ErrorKind::Unknown => Phase::Confirming,
+            (_, Err(error)) if error.kind == ErrorKind::Unknown && may_retry => {
+                self.after_pause(Phase::Confirming)
+            }
+            (phase, Err(error)) if error.is_temporary() && may_retry => self.after_pause(phase),
+            (_, Err(error)) => return Err(error),
+        };
+        Ok(())
+    }
+
+    fn after_pause(&mut self, phase: Phase) -> Phase {
+        self.pause = RETRY_DELAY;
+        phase
     }
 
     pub(crate) fn renew(&self) -> Result<Command, Error> {
-        operations::set(
-            &self.key,
-            &self.value,
-            &SetOptions::new().if_equals(self.value.clone()).ttl(self.ttl),
-        )
+        let options = SetOptions::new().if_equals(self.value.clone()).ttl(self.options.ttl);
+        operations::set(&self.key, &self.value, &options)
     }
 
     pub(crate) fn release(&self) -> Result<Command, Error> {
         Command::new(vec!["DELIFEQ".into(), self.key.clone(), self.value.clone()], 1, Access::Numbered)
     }
 
-    /// Handles the reply to `acquire` or `renew`. Returns whether the write took effect.
+    /// Handles the reply to a write of the key. Returns whether the write took effect.
     pub(crate) fn written(&mut self, sent: Instant, answer: Answer) -> Result<bool, Error> {
         let version = answer.achieved.as_ref().map_or(0, |achieved| achieved.version.0);
-        let is_held = answer.took_effect()?;
-        let margin = Duration::from_millis(MAX_CLOCK_OFFSET_MS).min(self.ttl / 4) + self.ttl / 100;
-        self.valid_until = if is_held { sent + (self.ttl - margin) } else { sent };
+        let (ttl, is_held) = (self.options.ttl, answer.reply != Reply::NilArray && answer.took_effect()?);
+        let margin = Duration::from_millis(MAX_CLOCK_OFFSET_MS).min(ttl / 4) + ttl / 100;
+        self.valid_until = if is_held { sent + (ttl - margin) } else { sent };
         self.token = match self.token {
             0 if is_held => version,
             token => token,
@@ -117,22 +198,7 @@ impl Claim {
     }
 
     /// Whether taking the lock has used up so much of its time that it must be renewed first.
-    pub(crate) fn is_stale(&self) -> bool {
-        self.valid_until < Instant::now() + self.ttl / 2
+    fn is_stale(&self) -> bool {
+        self.valid_until < Instant::now() + self.options.ttl / 2
     }
-}
-
-/// Whether the lock may be free after this event of its key.
-pub(crate) fn may_be_free(event: &WatchEvent) -> bool {
-    match event {
-        WatchEvent::Change(change) => change.item.is_none(),
-        WatchEvent::Progress(_) => false,
-        WatchEvent::Ready(_) | WatchEvent::Synced(_) | WatchEvent::Reset => true,
-    }
-}
-
-/// Whether a client that waits for a lock continues after this error. If it has taken the lock
-/// without knowing, it waits for the expiry like all others.
-pub(crate) fn keeps_waiting(error: &Error) -> bool {
-    error.is_temporary() || error.is_too_old() || error.kind == ErrorKind::Unknown
 }

@@ -25,6 +25,14 @@ impl Default for Options {
     }
 }
 
+impl Options {
+    /// When a command that the node holds has had no reply for this long, the client checks that
+    /// the node still responds.
+    pub(crate) fn silence_timeout(&self) -> Duration {
+        self.attempt.saturating_mul(5) / 2
+    }
+}
+
 /// The password is never shown.
 impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

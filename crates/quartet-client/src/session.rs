@@ -13,8 +13,8 @@
 //! sent with it completes, or when a new token covers it. There are rarely more than two, and never
 //! more than there were concurrent operations.
 //!
-//! Invariant: a session never loses a dependency. Nodes verify that tokens are authentic; the
-//! client does not.
+//! Invariant: a session never loses a dependency, except in a [`SessionReset`]. Nodes verify that
+//! tokens are authentic; the client does not.
 
 use crate::error::Error;
 use proto::limits::{MAX_JOINED_TOKENS, MAX_TOKEN_BYTES};
@@ -55,6 +55,18 @@ pub struct Session {
     kept: Arc<Mutex<TokenSet>>,
 }
 
+/// Why a client has given up dependencies of its own session, which would have failed its
+/// operations. Its reads may then miss its earlier writes. A session of `in_session` is never
+/// reset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SessionReset {
+    /// The cluster was restored from a backup, or created again.
+    Restore,
+    /// The session depended on a tentative write that only an unreachable node has.
+    StrandedWrite,
+}
+
 /// The tokens of a session, the newest last. None of them is known to cover another.
 #[derive(Debug, Default)]
 struct TokenSet {
@@ -82,8 +94,12 @@ impl TokenSet {
         if !is_covered {
             self.tokens.push((token.into(), claim.unwrap_or_default()));
         }
+        self.join();
+    }
+
+    fn join(&mut self) {
         let all: Vec<&str> = self.tokens.iter().map(|(token, _)| &**token).collect();
-        self.joined = Some(all.join(&SEPARATOR.to_string()).into());
+        self.joined = (!all.is_empty()).then(|| all.join(&SEPARATOR.to_string()).into());
     }
 }
 
@@ -112,9 +128,13 @@ impl Session {
         self.locked().take(token, after);
     }
 
-    /// Clears the session, because the cluster that issued its tokens no longer exists.
-    pub(crate) fn clear(&self) {
-        *self.locked() = TokenSet::default();
+    /// Drops the `rejected` tokens. Returns `false` if another operation has already done that.
+    pub(crate) fn give_up(&self, rejected: &str) -> bool {
+        let mut kept = self.locked();
+        let count = kept.tokens.len();
+        kept.tokens.retain(|(token, _)| !rejected.split(SEPARATOR).any(|it| it == &**token));
+        kept.join();
+        kept.tokens.len() < count
     }
 
     /// Locks the tokens and ignores poisoning: no critical section leaves them inconsistent.

@@ -3,11 +3,11 @@
 //! They are stored in the handle, so operations need no extra argument:
 //! `client.at(Level::Sequential).get("k")`.
 
-use crate::answer::Answer;
-use crate::error::Error;
-use crate::session::Session;
+use crate::core::Call;
+use crate::session::{Session, SessionReset};
 use proto::level::Ladder;
-use proto::session::BadToken;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, RefUnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,6 +35,7 @@ pub(crate) struct Settings {
     pub session: Session,
     /// Whether the client created the session, rather than the caller.
     pub has_own_session: bool,
+    pub on_reset: Option<ResetListener>,
 }
 
 impl Settings {
@@ -46,6 +47,7 @@ impl Settings {
             deadline,
             session: Session::new(),
             has_own_session: true,
+            on_reset: None,
         }
     }
 
@@ -59,35 +61,35 @@ impl Settings {
         }
     }
 
-    /// Updates the session with the token that an operation returned. `after` holds the tokens that
-    /// the operation was sent with.
-    pub(crate) fn ended(&self, result: &Result<Answer, Error>, token: Option<&str>, after: Option<&str>) {
-        if let Some(token) = token {
-            self.session.observe(token, after);
+    /// Updates the session after a call that began with the tokens `after`.
+    pub(crate) fn ended(&self, call: &Call, after: Option<&str>) {
+        let mut after = after;
+        if let Some((reset, replacement)) = call.session_reset() {
+            let is_new = self.session.give_up(after.unwrap_or_default());
+            replacement.into_iter().for_each(|token| self.session.observe(token, None));
+            after = replacement;
+            self.on_reset.iter().filter(|_| is_new).for_each(|listener| listener.0(reset));
         }
-        // The cluster was bootstrapped again during the client's lifetime. The session is internal,
-        // so clearing it breaks no guarantee that a caller asked for.
-        if let Err(error) = result
-            && self.has_own_session
-            && error.message.contains(&BadToken::Foreign.to_string())
-        {
-            self.session.clear();
+        if let Some(token) = call.token() {
+            self.session.observe(token, after);
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::error::ErrorKind;
+/// The function that is told of each reset of a client's own session.
+#[derive(Clone)]
+pub(crate) struct ResetListener(Arc<dyn Fn(SessionReset) + Send + Sync + RefUnwindSafe>);
 
-    #[test]
-    fn errors_advance_the_session_and_a_foreign_token_clears_it() {
-        let settings = Settings::new(Duration::from_secs(1));
-        let refused = Err(Error::new(ErrorKind::Refused, "WRONGTYPE"));
-        settings.ended(&refused, Some("abc"), None);
-        assert_eq!(settings.terms().after.as_deref(), Some("abc"));
-        settings.ended(&Err(Error::invalid(format!("ERR {}", BadToken::Foreign))), None, Some("abc"));
-        assert_eq!(settings.terms().after, None);
+impl ResetListener {
+    /// Clients stay unwind-safe, whatever the function captures.
+    pub(crate) fn new(listener: impl Fn(SessionReset) + Send + Sync + 'static) -> ResetListener {
+        let listener = AssertUnwindSafe(listener);
+        ResetListener(Arc::new(move |reset| (*listener)(reset)))
+    }
+}
+
+impl fmt::Debug for ResetListener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ResetListener")
     }
 }

@@ -6,14 +6,13 @@ use crate::error::{Error, ErrorKind};
 use bytes::Bytes;
 use proto::limits::MAX_WATCH_SILENCE_MS;
 use proto::reply::Reply;
-use proto::session::BadToken;
 use proto::stream_id::StreamId;
 use proto::watch::{Follower, WatchEvent, WatchTarget, position};
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How long one read waits for a change. A node that hangs is noticed a few seconds later.
-pub(crate) const BLOCK: Duration = Duration::from_secs(2);
+const BLOCK: Duration = Duration::from_secs(2);
 
 /// What to watch, and from where. By default, a watch starts at the present.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,35 +57,23 @@ impl WatchOptions {
 #[derive(Debug)]
 pub(crate) struct WatchState {
     follower: Follower,
-    /// Whether the cluster has rejected the session of the last command.
-    was_foreign: bool,
     pub(crate) events: VecDeque<WatchEvent>,
 }
 
 impl WatchState {
     pub(crate) fn new(WatchOptions { target, after, lists }: WatchOptions) -> WatchState {
-        WatchState {
-            follower: Follower::new(target, after, lists),
-            was_foreign: false,
-            events: VecDeque::new(),
-        }
+        WatchState { follower: Follower::new(target, after, lists), events: VecDeque::new() }
     }
 
-    /// The next command. It waits for a change for at most `block`.
-    pub(crate) fn command(&self, block: Duration) -> Result<Command, Error> {
-        let command = Command::from_words(self.follower.command(block.as_millis() as u64))?;
-        let wait = block + Duration::from_millis(MAX_WATCH_SILENCE_MS);
+    /// The next command. It waits for a change for at most `BLOCK`.
+    pub(crate) fn command(&self) -> Result<Command, Error> {
+        let command = Command::from_words(self.follower.command(BLOCK.as_millis() as u64))?;
+        let wait = BLOCK + Duration::from_millis(MAX_WATCH_SILENCE_MS);
         Ok(command.of_watch(if self.follower.blocks() { wait } else { Duration::ZERO }))
     }
 
     /// Handles the command's result. After an error, the same command is next.
     pub(crate) fn handle(&mut self, result: Result<Answer, Error>) -> Result<(), Error> {
-        // After a restore, the client drops its own session, so a second attempt succeeds.
-        let is_foreign =
-            result.as_ref().is_err_and(|error| error.message.contains(&BadToken::Foreign.to_string()));
-        if !std::mem::replace(&mut self.was_foreign, is_foreign) && is_foreign {
-            return Ok(());
-        }
         let (reply, reached) = match result {
             Ok(Answer { reply, achieved }) => {
                 (reply, achieved.map(|achieved| position::after(achieved.as_of)))
@@ -98,18 +85,5 @@ impl WatchState {
         self.events
             .extend(self.follower.handle(reply, reached).map_err(|_| Error::new(ErrorKind::Refused, why))?);
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_session_of_another_cluster_gets_one_more_attempt() {
-        let mut state = WatchState::new(WatchOptions::prefix(""));
-        let mut is_repeated =
-            || state.handle(Err(Error::invalid(format!("ERR {}", BadToken::Foreign)))).is_ok();
-        assert_eq!([is_repeated(), is_repeated()], [true, false]);
     }
 }

@@ -105,6 +105,17 @@ impl Connection {
         commands: &[Vec<Bytes>],
         until: Instant,
     ) -> Result<Vec<Reply>, (Failed, String)> {
+        self.exchange_while(commands, until, Duration::MAX, &|| true)
+    }
+
+    /// The same, but after each `silence` it gives up unless `is_alive`.
+    pub(crate) fn exchange_while(
+        &mut self,
+        commands: &[Vec<Bytes>],
+        until: Instant,
+        silence: Duration,
+        is_alive: &dyn Fn() -> bool,
+    ) -> Result<Vec<Reply>, (Failed, String)> {
         let mut out = BytesMut::new();
         for words in commands {
             let words = words.iter().cloned().map(Reply::Bulk).collect();
@@ -118,11 +129,14 @@ impl Connection {
             match self.decoder.decode(&mut self.inbox) {
                 Ok(Some(reply)) => replies.push(reply),
                 Ok(None) => {
-                    self.set_timeouts(until)?;
+                    let check = Instant::now().checked_add(silence).filter(|check| *check < until);
+                    self.set_timeouts(check.unwrap_or(until))?;
                     match self.stream.read(&mut buffer) {
                         Ok(0) => return Err((Failed::Broken, "the node closed the connection".to_owned())),
                         Ok(count) => self.inbox.extend_from_slice(&buffer[..count]),
                         Err(error) if error.kind() == IoErrorKind::Interrupted => {}
+                        Err(error)
+                            if check.is_some() && failure(&error).0 == Failed::TimedOut && is_alive() => {}
                         Err(error) => return Err(failure(&error)),
                     }
                 }

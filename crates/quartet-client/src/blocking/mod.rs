@@ -36,8 +36,8 @@ use crate::core::{Attempt, Call, Command, Core, Failed, Step};
 use crate::error::Error;
 use crate::operations;
 use crate::options::{Options, SetOptions};
-use crate::session::Session;
-use crate::terms::Settings;
+use crate::session::{Session, SessionReset};
+use crate::terms::{ResetListener, Settings};
 use bytes::Bytes;
 use proto::level::Ladder;
 use proto::reply::Reply;
@@ -201,6 +201,13 @@ impl Client {
     #[must_use]
     pub fn without_touch(&self) -> Client {
         Client { state: ConnectionState { is_no_touch: true, ..self.state }, ..self.clone() }
+    }
+
+    /// Returns a handle that calls `listener` whenever one of its operations resets the client's
+    /// own session.
+    #[must_use]
+    pub fn on_session_reset(&self, listener: impl Fn(SessionReset) + Send + Sync + 'static) -> Client {
+        self.with(|settings| settings.on_reset = Some(ResetListener::new(listener)))
     }
 
     /// The session that the operations of this handle belong to.
@@ -396,11 +403,14 @@ impl Client {
         let after = terms.after.clone();
         let call = locked(&shared.core).begin(shared.now(), command, terms, deadline, shared.options.attempt);
         let mut running = Running { shared, call };
+        if self.settings.has_own_session {
+            running.call.allow_session_reset();
+        }
         loop {
             let step = running.call.next(shared.now(), locked(&shared.core).routing());
             match step {
                 Step::Done(result) => {
-                    self.settings.ended(&result, running.call.token(), after.as_deref());
+                    self.settings.ended(&running.call, after.as_deref());
                     return result;
                 }
                 Step::Wait(until) => std::thread::sleep(until - shared.now()),
@@ -445,7 +455,8 @@ impl Shared {
                 if state.is_no_touch { opened.without_touch(until)? } else { opened }
             }
         };
-        match connection.exchange(&attempt.commands, until) {
+        let is_alive = || self.attempt(&attempt.probe(self.now() + self.options.attempt), state).is_ok();
+        match connection.exchange_while(&attempt.commands, until, self.options.silence_timeout(), &is_alive) {
             Ok(replies) => {
                 let mut idle = locked(&self.idle);
                 let idle = idle.entry(endpoint).or_default();

@@ -4,15 +4,17 @@
 //! sent without a reply, the call ends either with the result of executing the command or as
 //! `Unknown`. Reads, and attempts that a node explicitly rejected, cause no such ambiguity.
 
-use super::command::{Access, Command};
+use super::command::{Access, Command, Wait};
 use super::lanes::RequestId;
 use super::routing::{Choice, Routing, slot_map_request};
 use super::verdict::{Verdict, classify, rejects_request_id};
 use crate::answer::{self, Answer};
 use crate::error::{Error, ErrorKind};
+use crate::session::SessionReset;
 use crate::terms::Terms;
 use bytes::Bytes;
 use proto::reply::Reply;
+use proto::session::{BadToken, token_without_stranded_writes};
 use proto::time::Mono;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +42,13 @@ pub struct Attempt {
     pub commands: Vec<Vec<Bytes>>,
     /// The time at which the driver must report `Failed::TimedOut`.
     pub until: Mono,
+}
+
+impl Attempt {
+    /// The check that the node of this attempt still responds.
+    pub(crate) fn probe(&self, until: Mono) -> Attempt {
+        Attempt { to: self.to.clone(), commands: vec![vec![Bytes::from_static(b"PING")]], until }
+    }
 }
 
 /// How an attempt failed.
@@ -76,6 +85,9 @@ pub struct Call {
     last_error: String,
     /// The token of the last reply that had one.
     token: Option<String>,
+    /// Whether the call may give up a session that the cluster cannot serve, and why it has.
+    may_reset: bool,
+    reset: Option<SessionReset>,
     end: Option<Result<Answer, Error>>,
 }
 
@@ -102,6 +114,8 @@ impl Call {
             behind: false,
             last_error: "the deadline expired before the first attempt".to_owned(),
             token: None,
+            may_reset: false,
+            reset: None,
             end: None,
         }
     }
@@ -133,7 +147,8 @@ impl Call {
                 if routing.should_refresh_map(now) {
                     commands.push(slot_map_request());
                 }
-                Step::Attempt(Attempt { to, commands, until })
+                let queued = if let Wait::Queue(wait) = self.command.wait() { wait } else { Duration::ZERO };
+                Step::Attempt(Attempt { to, commands, until: until + queued })
             }
         }
     }
@@ -151,6 +166,12 @@ impl Call {
         self.behind = false;
         if let Some(token) = answer::token(&reply).filter(|_| self.command.wrapped()) {
             self.token = Some(token.to_owned());
+        }
+        if let Reply::Error(message) = &reply
+            && self.resets_session(message)
+        {
+            self.last_error.clone_from(message);
+            return;
         }
         match classify(reply, self.command.wrapped()) {
             Verdict::Final(answer) => self.end = Some(Ok(answer)),
@@ -173,7 +194,7 @@ impl Call {
             }
             Verdict::Behind(message) => {
                 self.behind = true;
-                if self.command.wait.is_some() {
+                if self.command.wait() != Wait::None {
                     // The next read of the watch should not wait at this node again.
                     routing.failed(now, &from);
                 }
@@ -181,6 +202,9 @@ impl Call {
             }
             Verdict::Elsewhere(message) => {
                 routing.mark_stale();
+                if matches!(self.command.wait(), Wait::Queue(_)) {
+                    routing.failed(now, &from);
+                }
                 self.again(now, message, Some(from));
             }
             Verdict::Moved(slot, address) => {
@@ -222,6 +246,28 @@ impl Call {
     /// of the key, so it carries a token too.
     pub(crate) fn token(&self) -> Option<&str> {
         self.token.as_deref()
+    }
+
+    /// Lets the call give up its session, which the program has not asked for.
+    pub(crate) fn allow_session_reset(&mut self) {
+        self.may_reset = true;
+    }
+
+    /// Why the call has given up its session, and the token with which it has continued.
+    pub(crate) fn session_reset(&self) -> Option<(SessionReset, Option<&str>)> {
+        self.reset.map(|reset| (reset, self.terms.after.as_deref()))
+    }
+
+    /// Gives up the session if this error says that it cannot continue. Returns whether it did.
+    fn resets_session(&mut self, error: &str) -> bool {
+        let (reset, after) = match token_without_stranded_writes(error) {
+            _ if !self.may_reset || !self.command.wrapped() => return false,
+            Some(token) => (SessionReset::StrandedWrite, Some(token.into())),
+            None if error.ends_with(&BadToken::Foreign.to_string()) => (SessionReset::Restore, None),
+            None => return false,
+        };
+        (self.reset, self.terms.after, self.may_reset) = (Some(reset), after, false);
+        true
     }
 
     /// Takes the request ID, to free its lane.
@@ -530,6 +576,25 @@ mod tests {
         let second = attempt(&mut core, &mut call, &mut now);
         assert_eq!(&*second.to, "leader:9");
         assert_eq!(second.commands.len(), 1);
+    }
+
+    #[test]
+    fn only_an_implicit_session_is_given_up() {
+        let stranded = format!("NOQUORUM {}", proto::session::stranded_message("smaller"));
+        for (error, next) in [(stranded, "smaller"), (format!("ERR {}", BadToken::Foreign), "new")] {
+            for is_implicit in [false, true] {
+                let (mut core, mut now) = (core(), Mono(0));
+                let mut call = begin(&mut core, "SET k v");
+                (call.terms.after, call.may_reset) = (Some("old".into()), is_implicit);
+                let first = attempt(&mut core, &mut call, &mut now);
+                answer(&mut core, &mut call, now, &first, Reply::error(error.clone()));
+                assert_eq!(call.session_reset().is_some(), is_implicit);
+                if is_implicit {
+                    let line = command_line(&attempt(&mut core, &mut call, &mut now));
+                    assert!(line.contains(&format!("AFTER {next} ID")), "{line}");
+                }
+            }
+        }
     }
 
     #[test]

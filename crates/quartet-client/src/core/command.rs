@@ -46,8 +46,17 @@ pub struct Command {
     /// The level suffix of the command name (`GET@sequential`).
     ladder: Option<Ladder>,
     access: Access,
-    /// How long the node may hold it, if it belongs to a watch.
-    pub(crate) wait: Option<Duration>,
+    wait: Wait,
+}
+
+/// How long the node may hold a command, in addition to the timeouts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wait {
+    None,
+    /// A read of a watch.
+    Watch(Duration),
+    /// A place in the queue of a lock.
+    Queue(Duration),
 }
 
 impl Command {
@@ -66,7 +75,7 @@ impl Command {
                 first.len()
             )));
         }
-        Command { words, key: Some(first), ladder: None, access, wait: None }.within_limits()
+        Command { words, key: Some(first), ladder: None, access, wait: Wait::None }.within_limits()
     }
 
     /// Creates a command without a key.
@@ -77,7 +86,7 @@ impl Command {
         if words.is_empty() {
             return Err(Error::invalid("the command is empty; specify a command name, such as PING"));
         }
-        Command { words, key: None, ladder: None, access, wait: None }.within_limits()
+        Command { words, key: None, ladder: None, access, wait: Wait::None }.within_limits()
     }
 
     /// Creates a command from its name and arguments. The command table determines its keys and
@@ -188,17 +197,26 @@ impl Command {
         if key.is_none() {
             return Err(Error::invalid("the transaction is empty; specify at least one command"));
         }
-        Command { words, key, ladder: None, access, wait: None }.within_limits()
+        Command { words, key, ladder: None, access, wait: Wait::None }.within_limits()
     }
 
     /// Marks a watch's read, which the node may hold for this long in addition to the timeouts.
     pub(crate) fn of_watch(self, wait: Duration) -> Command {
-        Command { access: Access::Read, wait: Some(wait), ..self }
+        Command { access: Access::Read, wait: Wait::Watch(wait), ..self }
+    }
+
+    /// Marks a command that waits in the queue of a lock for this long.
+    pub(crate) fn queued(self, wait: Duration) -> Command {
+        Command { wait: Wait::Queue(wait), ..self }
+    }
+
+    pub(super) fn wait(&self) -> Wait {
+        self.wait
     }
 
     /// A command whose first key is `words[1]`. The node checks the limits.
     pub(crate) fn unchecked(words: Vec<Bytes>, access: Access) -> Command {
-        Command { key: words.get(1).cloned(), words, ladder: None, access, wait: None }
+        Command { key: words.get(1).cloned(), words, ladder: None, access, wait: Wait::None }
     }
 
     fn within_limits(self) -> Result<Command, Error> {
@@ -277,7 +295,7 @@ impl Command {
             words.extend([Bytes::from_static(b"ID"), Bytes::from(id)]);
         }
         words.extend([Bytes::from_static(b"DEADLINE"), Bytes::from(deadline_ms.to_string())]);
-        words.extend(self.wait.map(|_| Bytes::from_static(b"CHANGES")));
+        words.extend(matches!(self.wait, Wait::Watch(_)).then(|| Bytes::from_static(b"CHANGES")));
         words.extend([Bytes::from_static(b"META"), Bytes::from_static(b"DO")]);
         words.extend(self.words.iter().cloned());
         words

@@ -34,6 +34,7 @@ pub use routing::Routing;
 
 use crate::error::Error;
 use crate::terms::Terms;
+use command::Wait;
 use lanes::Lanes;
 use proto::time::Mono;
 use std::time::Duration;
@@ -65,7 +66,7 @@ impl Core {
         attempt: Duration,
     ) -> Call {
         let number = command.needs_request_id().then(|| self.lanes.take());
-        let wait = command.wait.unwrap_or_default();
+        let wait = if let Wait::Watch(wait) = command.wait() { wait } else { Duration::ZERO };
         // A second node must get its turn after the first has used up the wait.
         let (deadline, attempt) = (deadline + 2 * wait, attempt + wait);
         Call::new(command, terms, number, now + deadline, attempt)

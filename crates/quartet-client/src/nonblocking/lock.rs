@@ -1,9 +1,8 @@
-//! Locks of the async client: it runs the commands of `crate::lock`, and waits with a watch.
+//! Locks of the async client: it runs the commands of `crate::lock`.
 
 use super::Client;
 use crate::error::Error;
-use crate::lock::{Claim, LockOptions, RETRY_DELAY, keeps_waiting, may_be_free};
-use crate::watch::WatchOptions;
+use crate::lock::{Claim, LockOptions, Next};
 use proto::level::Level;
 use std::time::Instant;
 
@@ -17,24 +16,23 @@ pub struct Lock {
 }
 
 impl Client {
-    /// Takes a lock, and waits with a watch while another client holds it. Returns `None` if the
+    /// Takes a lock, and waits in a queue while another client holds it. Returns `None` if the
     /// wait of the options has passed.
     ///
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind). Once it waits, it outlasts an unavailable cluster.
     pub async fn lock(&self, key: impl AsRef<[u8]>, options: &LockOptions) -> Result<Option<Lock>, Error> {
-        let key = key.as_ref();
-        let mut lock = Lock { client: self.at(Level::Linearizable), claim: Claim::new(key, options)? };
-        let mut is_held = lock.acquire().await?;
-        while !is_held && lock.claim.next_wait().is_some() {
-            match lock.acquire_when_free(key).await {
-                Err(error) if keeps_waiting(&error) && lock.claim.next_wait().is_some() => {
-                    tokio::time::sleep(RETRY_DELAY).await
-                }
-                result => is_held = result?,
+        let (client, mut claim) = (self.at(Level::Linearizable), Claim::new(key.as_ref(), options)?);
+        loop {
+            let (pause, command) = match claim.next()? {
+                Next::Run(pause, command) => (pause, *command),
+                Next::Done { is_held } => return Ok(is_held.then_some(Lock { client, claim })),
+            };
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
             }
+            claim.handle(Instant::now(), client.run(command).await)?;
         }
-        Ok(is_held.then_some(lock))
     }
 }
 
@@ -65,22 +63,5 @@ impl Lock {
     /// Any [`ErrorKind`](crate::ErrorKind). The lock then expires.
     pub async fn release(self) -> Result<bool, Error> {
         self.client.run(self.claim.release()?).await?.truth()
-    }
-
-    async fn acquire(&mut self) -> Result<bool, Error> {
-        let sent = Instant::now();
-        let answer = self.client.run(self.claim.acquire()?).await?;
-        self.claim.token = 0;
-        Ok(self.claim.written(sent, answer)? && (!self.claim.is_stale() || self.renew().await?))
-    }
-
-    async fn acquire_when_free(&mut self, key: &[u8]) -> Result<bool, Error> {
-        let mut watch = self.client.watch(WatchOptions::key(key)).await?;
-        while let Some(block) = self.claim.next_wait() {
-            if may_be_free(&watch.next_within(block).await?) && self.acquire().await? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 }

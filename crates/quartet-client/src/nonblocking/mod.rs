@@ -35,8 +35,8 @@ use crate::core::{Attempt, Call, Command, Core, Failed, Step};
 use crate::error::Error;
 use crate::operations;
 use crate::options::{Options, SetOptions};
-use crate::session::Session;
-use crate::terms::Settings;
+use crate::session::{Session, SessionReset};
+use crate::terms::{ResetListener, Settings};
 use bytes::Bytes;
 use proto::level::Ladder;
 use proto::reply::Reply;
@@ -167,6 +167,13 @@ impl Client {
     /// share one session.
     pub fn in_session(&self, session: &Session) -> Client {
         self.with(|settings| (settings.session, settings.has_own_session) = (session.clone(), false))
+    }
+
+    /// Returns a handle that calls `listener` whenever one of its operations resets the client's
+    /// own session.
+    #[must_use]
+    pub fn on_session_reset(&self, listener: impl Fn(SessionReset) + Send + Sync + 'static) -> Client {
+        self.with(|settings| settings.on_reset = Some(ResetListener::new(listener)))
     }
 
     /// The session that the operations of this handle belong to.
@@ -363,16 +370,19 @@ impl Client {
         let after = terms.after.clone();
         let call = locked(&shared.core).begin(shared.now(), command, terms, deadline, shared.options.attempt);
         let mut running = Running { shared, call };
+        if self.settings.has_own_session {
+            running.call.allow_session_reset();
+        }
         loop {
             let step = running.call.next(shared.now(), locked(&shared.core).routing());
             match step {
                 Step::Done(result) => {
-                    self.settings.ended(&result, running.call.token(), after.as_deref());
+                    self.settings.ended(&running.call, after.as_deref());
                     return result;
                 }
                 Step::Wait(until) => tokio::time::sleep(until - shared.now()).await,
                 Step::Attempt(attempt) => {
-                    let outcome = shared.attempt(&attempt).await;
+                    let outcome = shared.attempt_while_alive(&attempt).await;
                     let mut core = locked(&shared.core);
                     match outcome {
                         Ok(replies) => running.call.answered(shared.now(), core.routing(), replies),
@@ -399,6 +409,19 @@ impl Drop for Running<'_> {
 impl Shared {
     fn now(&self) -> Mono {
         Mono(0) + self.created_at.elapsed()
+    }
+
+    /// Runs an attempt, but gives it up if its node stops responding.
+    async fn attempt_while_alive(&self, attempt: &Attempt) -> Result<Vec<Reply>, (Failed, String)> {
+        let mut replies = std::pin::pin!(self.attempt(attempt));
+        loop {
+            if let Ok(outcome) = tokio::time::timeout(self.options.silence_timeout(), &mut replies).await {
+                return outcome;
+            }
+            if let Err((_, what)) = self.attempt(&attempt.probe(self.now() + self.options.attempt)).await {
+                return Err((Failed::TimedOut, what));
+            }
+        }
     }
 
     async fn attempt(&self, attempt: &Attempt) -> Result<Vec<Reply>, (Failed, String)> {

@@ -2,9 +2,8 @@
 
 use super::Client;
 use crate::error::Error;
-use crate::watch::{BLOCK, WatchOptions, WatchState};
+use crate::watch::{WatchOptions, WatchState};
 use proto::watch::WatchEvent;
-use std::time::Duration;
 
 /// Every committed change of a key or a prefix, once and in order. It continues at another node if
 /// its own fails.
@@ -22,7 +21,7 @@ impl Client {
     pub async fn watch(&self, options: WatchOptions) -> Result<Watch, Error> {
         let mut watch = Watch { client: self.clone(), state: WatchState::new(options) };
         while watch.state.events.is_empty() {
-            watch.fetch(BLOCK).await?;
+            watch.fetch().await?;
         }
         Ok(watch)
     }
@@ -36,20 +35,16 @@ impl Watch {
     /// After a [temporary](Error::is_temporary) error, call this again: no change is lost. A watch
     /// that is [too old](Error::is_too_old) cannot continue.
     pub async fn next_event(&mut self) -> Result<WatchEvent, Error> {
-        self.next_within(BLOCK).await
-    }
-
-    pub(super) async fn next_within(&mut self, block: Duration) -> Result<WatchEvent, Error> {
         loop {
             if let Some(event) = self.state.events.pop_front() {
                 return Ok(event);
             }
-            self.fetch(block).await?;
+            self.fetch().await?;
         }
     }
 
-    async fn fetch(&mut self, block: Duration) -> Result<(), Error> {
-        let result = self.client.run(self.state.command(block)?).await;
+    async fn fetch(&mut self) -> Result<(), Error> {
+        let result = self.client.run(self.state.command()?).await;
         self.state.handle(result)
     }
 }
