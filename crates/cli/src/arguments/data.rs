@@ -189,9 +189,12 @@ pub(crate) struct Lock {
     /// Database of the key
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..16))]
     pub(crate) db: u8,
-    /// Become the command, as the child of this holder
+    /// Become the command, as the child of this guard
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) held_by: Option<u32>,
+    /// Run as a helper process of a holder
+    #[arg(long, value_enum, hide = true)]
+    pub(crate) helper: Option<crate::lock::Helper>,
     /// Command to run, with the fencing token in $QUARTET_LOCK_TOKEN
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,

@@ -1,17 +1,21 @@
 //! `lock KEY -- COMMAND`: runs a command while this process holds a lock.
 //!
-//! One thread renews the lock. The main thread does no network I/O meanwhile, so that it can always
-//! end the command (`job`) before the lock can have expired.
+//! This process is the *holder*. One thread renews the lock, and the main thread passes deadlines
+//! and `signals` to the `guard`, which runs the command.
 
-mod job;
+mod eviction;
+mod guard;
+mod signals;
+mod tree;
 
 use crate::arguments::Lock;
 use crate::connect;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use job::Job;
+use guard::{End, Guard, Order};
 use quartet_client::{LockOptions, blocking};
 use signal_hook::consts::SIGINT;
+use signals::{Arrivals, Witness};
 use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -20,10 +24,28 @@ use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// A process that the holder starts from this program.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(crate) enum Helper {
+    Guard,
+    Witness,
+}
+
+fn cannot_start(error: std::io::Error) -> Failure {
+    Failure::bad_input(format!("cannot start the command: {error}"))
+}
+
 /// Returns the command's exit code.
 pub(crate) fn run(arguments: &Lock) -> Result<ExitCode, Failure> {
-    if let Some(holder) = arguments.held_by {
-        return job::exec(holder, &arguments.command);
+    match (arguments.held_by, arguments.helper) {
+        (Some(guard), _) => return guard::exec(guard, &arguments.command),
+        (_, Some(Helper::Guard)) => {
+            return guard::run(&arguments.command).map(ExitCode::from).map_err(cannot_start);
+        }
+        (_, Some(Helper::Witness)) => {
+            return signals::witness().map(|()| ExitCode::SUCCESS).map_err(cannot_start);
+        }
+        (None, None) => {}
     }
     let options = arguments.wait.into_iter().fold(LockOptions::new(arguments.ttl), LockOptions::wait);
     let options = arguments.owner.iter().fold(options, LockOptions::owner);
@@ -31,7 +53,7 @@ pub(crate) fn run(arguments: &Lock) -> Result<ExitCode, Failure> {
     let Some(mut lock) = client.lock(arguments.key.as_bytes(), &options)? else {
         return Err(Failure::new(Exit::Rejected, "the lock has another holder; the command was not run"));
     };
-    let result = hold(&mut lock, arguments);
+    let result = hold(&mut lock, arguments, &client);
     let was_valid = Instant::now() < lock.valid_until();
     let released = lock.release();
     let code = result?;
@@ -53,24 +75,46 @@ pub(crate) fn run(arguments: &Lock) -> Result<ExitCode, Failure> {
 }
 
 /// Runs the command to its end, or until the lock may be lost.
-fn hold(lock: &mut blocking::Lock, arguments: &Lock) -> Result<ExitCode, Failure> {
-    let mut job = Job::start(&arguments.key, lock.token(), &arguments.command)?;
-    let (valid_until, grace) = (&Mutex::new(lock.valid_until()), arguments.ttl / 10);
+fn hold(lock: &mut blocking::Lock, arguments: &Lock, client: &blocking::Client) -> Result<ExitCode, Failure> {
+    let deadline =
+        |until: Instant| Order::Deadline(until.checked_sub(arguments.ttl / 10).unwrap_or(until), until);
+    let mut witness = Witness::start().map_err(cannot_start)?;
+    let mut guard = Guard::start(&arguments.key, lock.token(), &arguments.command).map_err(cannot_start)?;
+    let (arrivals, mut told) = (Arrivals::catch().map_err(cannot_start)?, lock.valid_until());
+    guard.begin(deadline(told)).map_err(cannot_start)?;
+    let valid_until = &Mutex::new(told);
     std::thread::scope(|scope| {
         let (_keeps_renewing, stop) = sync_channel(0);
         scope.spawn(move || renew(lock, arguments.ttl / 4, valid_until, &stop));
-        loop {
-            if let Some(code) = job.poll() {
-                return Ok(code);
+        scope.spawn(|| eviction::warn_if_evictable(client, arguments));
+        let end = loop {
+            let arrived = arrivals.take();
+            // Meanwhile, a signal to the group reaches the witness too.
+            std::thread::sleep(POLL_INTERVAL);
+            for place in arrived {
+                guard.send(Order::Signal { place, is_for_group: witness.has_received(place) });
             }
             let until = *valid_until.lock().unwrap_or_else(PoisonError::into_inner);
-            if Instant::now() + grace >= until {
-                job.terminate(until);
-                let why = "the lock was lost, or could not be renewed in time; the command was terminated";
-                return Err(Failure::new(Exit::Rejected, why));
+            if std::mem::replace(&mut told, until) != until {
+                guard.send(deadline(until));
             }
-            std::thread::sleep(POLL_INTERVAL);
-        }
+            match guard.poll() {
+                Some(end) => break end,
+                // The guard has been stopped.
+                None if Instant::now() >= until + 3 * POLL_INTERVAL => break End::Terminated,
+                None => {}
+            }
+        };
+        drop(witness);
+        let why = match end {
+            End::Finished(code) => return Ok(ExitCode::from(code)),
+            End::Terminated => {
+                "the lock was lost, or could not be renewed in time; the command was terminated"
+            }
+            End::Killed => "the process that guards the command was killed; the command was terminated",
+        };
+        guard.kill_all();
+        Err(Failure::new(Exit::Rejected, why))
     })
 }
 

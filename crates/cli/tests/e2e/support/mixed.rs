@@ -17,7 +17,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 const THREADS: u64 = 8;
-/// The others make no strong write or linearizable read, so their sessions stay within a node's cut.
+/// The others make no strong write or linearizable read, so their sessions stay within a node's
+/// cut.
 const STRONG_THREADS: u64 = 5;
 const KEYS: u64 = 6;
 /// How long a key is used, so that its history stays small enough for the checkers to search.
