@@ -2,6 +2,7 @@
 
 import asyncio
 
+import anyio
 import pytest
 import redis.asyncio
 from support import HOST, LIMIT_S, PORTS
@@ -31,8 +32,29 @@ def test_a_call_can_be_cancelled_at_any_step(key, is_connected):
         asyncio.run(cancel_after(steps))
 
 
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_an_anyio_scope_recognises_its_cancellation_at_any_step(key, is_connected):
+    async def cancel_after(steps):
+        async def cancel(scope):
+            for _ in range(steps):
+                await asyncio.sleep(0)
+            scope.cancel()
+
+        async with connect() as db:
+            if is_connected:
+                await db.blpop([key], 0.001)
+            with anyio.CancelScope() as scope:
+                task = asyncio.create_task(cancel(scope))
+                await db.blpop([key])
+            await task
+            assert scope.cancelled_caught and await db.get(key) is None
+
+    for steps in range(24):
+        asyncio.run(cancel_after(steps))
+
+
 def test_a_cancelled_attempt_does_not_keep_the_lock(key, monkeypatch):
-    write = Claim._set
+    write = Claim._write
 
     async def write_and_cancel(*args):
         await write(*args)
@@ -44,5 +66,5 @@ def test_a_cancelled_attempt_does_not_keep_the_lock(key, monkeypatch):
                 await db.lock(key, ttl=600).__aenter__()
             assert not await db.exists(key)
 
-    monkeypatch.setattr(Claim, "_set", write_and_cancel)
+    monkeypatch.setattr(Claim, "_write", write_and_cancel)
     asyncio.run(attempt())

@@ -9,7 +9,7 @@ import pytest
 import redis.asyncio
 from support import HOST, LIMIT_S, PORTS, forged, plain, until
 
-from quartet_client import AsyncQuartet, Session, SessionError
+from quartet_client import AsyncQuartet, Quartet, Session, SessionError
 from quartet_client._core.request_ids import request_id
 
 
@@ -96,3 +96,17 @@ def test_later_writes_do_not_displace_an_open_request_id():
     with request_id() as slow:
         names = [name_of_next() for _ in range(200)]
     assert (names.count(slow.split(":")[0]), len(set(names))) == (63, 2)
+
+
+def test_only_the_implicit_session_drops_a_token_of_another_cluster(key):
+    resets = []
+    with Quartet(plain(PORTS[0]), on_session_reset=resets.append) as db:
+        db.set(key, 1)
+        token = db.current_session.token
+        foreign = token[:4] + ("B" if token[4] == "A" else "A") + token[5:]
+        with db.session(foreign), pytest.raises(SessionError):
+            db.get(key)
+        for read in (lambda: db.get(key), lambda: db.pipeline().get(key).execute()[0]):
+            db.current_session.observe(foreign, db.current_session.token)
+            assert read() == b"1"
+    assert resets == ["restore"] * 2

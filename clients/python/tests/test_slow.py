@@ -4,9 +4,9 @@ import os
 import signal
 
 import pytest
-from support import NODES, PORTS, isolated, next_event, plain, until
+from support import LIMIT_S, NODES, PORTS, isolated, next_event, plain, until
 
-from quartet_client import BehindError, LockLostError
+from quartet_client import BehindError, LockLostError, NoQuorumError, Quartet, UnknownOutcomeError
 
 pytestmark = pytest.mark.slow
 both = pytest.mark.parametrize("flavour", ["sync", "async"])
@@ -40,6 +40,30 @@ def test_a_silent_node_ends_a_lock_and_is_reported_by_a_watch(connect_as, flavou
 @both
 def test_a_blocking_command_outlasts_the_socket_timeout(connect_as, flavour, key):
     assert connect_as(flavour, socket_timeout=1).blpop([key], 2) is None
+
+
+@both
+def test_a_blocking_command_ends_at_a_silent_node(connect_as, flavour, proxy, key):
+    db = connect_as(flavour, proxy.port)
+    db.get(key)
+    proxy.is_silent = True
+    with pytest.raises(UnknownOutcomeError):
+        db.blpop([key])
+    proxy.is_silent = False
+
+
+def test_only_the_implicit_session_gives_up_a_stranded_write(connect_as, key):
+    resets = []
+    db = Quartet(plain(PORTS[0]), retry_for=LIMIT_S, on_session_reset=resets.append)
+    with db, isolated(3):
+        with connect_as("sync", PORTS[2]).session() as stranded:
+            connect_as("sync", PORTS[2]).at("causal").incr(f"{key}-stranded")
+        for write in (lambda: db.set(key, 1), lambda: db.pipeline().set(key, 1).execute()):
+            db.current_session.observe(stranded.token)
+            assert write()
+        with db.session(stranded.token), pytest.raises(NoQuorumError):
+            db.at("linearizable", deadline=0.25).set(key, 2)
+    assert resets == ["stranded-write"] * 2
 
 
 def test_a_watch_at_an_isolated_node_reports_it_and_catches_up(connect_as, key):

@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from redis.exceptions import NoPermissionError
 from support import PORTS, REPLY_FORMATS, isolated, plain, until
 
 from quartet_client import BehindError, NoQuorumError, UnknownOutcomeError
@@ -124,3 +125,16 @@ def test_a_write_without_a_request_id_is_not_resent(connect, proxy, key):
     with pytest.raises(UnknownOutcomeError):
         db.blpop([key])
     assert db.llen(key) == 2
+
+
+def test_a_transaction_applies_nothing_if_the_user_may_not_send_multi(connect_as, key):
+    plain(PORTS[0]).execute_command("ACL", "SETUSER", key, "on", ">pw", "~*", "+@all", "-@transaction")
+    db = connect_as("sync", username=key, password="pw")
+    with pytest.raises(NoPermissionError):
+        db.pipeline().incr(key).execute()
+    assert db.get(key) is None
+
+
+def test_a_reply_larger_than_the_buffers_arrives_whole(connect, key):
+    value = bytes(range(256)) * 16_000
+    assert connect().pipeline(False).set(key, value).get(key).execute() == [True, value]

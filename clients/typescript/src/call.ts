@@ -6,18 +6,16 @@
  */
 
 import { type Context, limitsOf, retry } from './context';
-import {
-  ConnectionError,
-  isTemporary,
-  rejectsRequestId,
-  unknownOutcome,
-  UnknownOutcomeError,
-} from './errors';
+import { ConnectionError, rejectsRequestId, unknownOutcome, UnknownOutcomeError } from './errors';
 import { RawCommand } from './ioredis';
+import type { Node } from './node';
 import { type Achieved, checked, fields, parseAchieved } from './replies';
 import type { Request } from './request';
 import { withRequestId } from './request-ids';
 import { termWords } from './terms';
+
+/** Shards remember request IDs for ten minutes, and the process may be suspended for longer. */
+const MAX_ID_AGE_MS = 480_000;
 
 interface Answer {
   readonly reply: unknown;
@@ -31,7 +29,7 @@ export function call(context: Context, request: Request): Promise<Answer> {
 
 class Call {
   #maybeApplied = false;
-  #attempts = 0;
+  readonly #expiresAt = performance.now() + MAX_ID_AGE_MS;
 
   constructor(
     private readonly context: Context,
@@ -40,20 +38,29 @@ class Call {
   ) {}
 
   async run(): Promise<Answer> {
-    const canResend = () => this.id !== undefined || !this.#maybeApplied;
-    const answer = await retry(this.context, (token) => this.#attempt(token), canResend).catch((error) => {
-      throw this.#maybeApplied ? unknownOutcome(error) : error;
-    });
+    const { context, request } = this;
+    const isSafe = () => this.id !== undefined || !this.#maybeApplied;
+    // Watches and locks stay at a node that works, instead of returning to a failed leader.
+    const policy = {
+      key: context.timeoutMs === undefined ? request.key : undefined,
+      isSafe,
+      blocks: request.blocks,
+    };
+    const answer = await retry(context, (node, token) => this.#attempt(node, token), policy).catch(
+      (error) => {
+        throw this.#maybeApplied ? unknownOutcome(error) : error;
+      },
+    );
     checked(answer.reply);
     return answer;
   }
 
-  async #attempt(token: string): Promise<Answer> {
-    let pair = await this.#exchange(token);
+  async #attempt(node: Node, token: string): Promise<Answer> {
+    let pair = await this.#exchange(node, token);
     if (rejectsRequestId(pair) && !this.#maybeApplied) {
       // Only the node knows whether the keys share a shard, and which step of a ladder applies.
       this.id = undefined;
-      pair = await this.context.transport.inTurn(() => this.#exchange(token));
+      pair = await this.#exchange(node, token);
     }
     const [reply, metadata] = checked(pair) as unknown[];
     const meta = fields(metadata);
@@ -63,32 +70,24 @@ class Call {
     return { reply, achieved: session.achieved };
   }
 
-  async #exchange(token: string): Promise<unknown> {
+  async #exchange(node: Node, token: string): Promise<unknown> {
     const { key = '', words, mayWrite, blocks } = this.request;
-    const { transport, terms, timeoutMs } = this.context;
+    const { terms, timeoutMs } = this.context;
     const options = [...termWords(terms), 'AFTER', token, ...(this.id ? ['ID', this.id] : [])];
     if (this.context.isWatch) options.push('CHANGES');
-    const command = new RawCommand(['with', key, ...options, 'META', 'TEXT', 'DO', ...words], !mayWrite);
-    // ioredis resends on its own connections, which is safe only for reads and writes with an ID.
-    const isShared = !blocks && timeoutMs === undefined && (!mayWrite || this.id !== undefined);
-    const reply = await (isShared
-      ? command.sendTo(transport.shared(this.#attempts++))
-      : this.#sendPrivately(command));
-    // A command that timed out in the queue of ioredis can still be sent later.
-    const isUnanswered = reply instanceof ConnectionError || command.transmissions > 1;
-    this.#maybeApplied ||= mayWrite && (isUnanswered || reply instanceof UnknownOutcomeError);
-    return reply;
-  }
-
-  async #sendPrivately(command: RawCommand): Promise<unknown> {
-    const { transport } = this.context;
-    const link = await transport.take(this.context);
+    const command = new RawCommand(['with', key, ...options, 'META', 'TEXT', 'DO', ...words]);
+    const [limits, isShared] = [limitsOf(this.context, blocks), !blocks && timeoutMs === undefined];
+    const link = await (isShared ? node.shared() : node.take(limits));
     try {
-      const [reply] = await link.exchange([command], limitsOf(this.context, this.request.blocks));
-      if (isTemporary(reply) && !this.context.signal?.aborted) transport.avoid(link);
+      if (this.#maybeApplied && performance.now() > this.#expiresAt)
+        throw new ConnectionError('the request ID has expired');
+      if (!link.isOpen) throw new ConnectionError('the connection is closed');
+      const [reply] = await link.exchange([command], limits);
+      this.#maybeApplied ||=
+        mayWrite && (reply instanceof ConnectionError || reply instanceof UnknownOutcomeError);
       return reply;
     } finally {
-      transport.release(link);
+      if (!isShared) node.release(link);
     }
   }
 }

@@ -2,7 +2,8 @@
  * The commands of a lock: a key with a unique value and an expiry.
  *
  * The holder counts the time to live from when it sent a write, on its monotonic clock, and
- * subtracts a margin for the differences between the nodes' clocks.
+ * subtracts a margin for the differences between the nodes' clocks. Waiters queue at the key's
+ * leader, with BSETNX.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -10,13 +11,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { RedisKey } from 'ioredis';
 import { call } from './call';
 import { type Context, MAX_DELAY_MS } from './context';
-import { isTemporary, LockTimeoutError } from './errors';
-import type { WatchEvent } from './events';
+import { isTemporary, LockTimeoutError, UnknownOutcomeError } from './errors';
 import { prefixOf } from './ioredis';
-import { concat, request } from './request';
+import { concat, request, type Words } from './request';
 import { Session } from './session';
 import { LINEARIZABLE } from './terms';
-import { BLOCK_MS, Follower } from './watch';
 
 /** Node's timers overflow after 24.8 days. */
 const MAX_TTL_MS = 24 * 86_400_000;
@@ -35,14 +34,13 @@ export interface LockOptions {
   readonly signal?: AbortSignal;
 }
 
-const mayBeFree = (event: WatchEvent) =>
-  event.kind === 'change' ? event.type === 'none' : event.kind === 'ready';
-
 export class Claim {
   readonly ttlMs: number;
   readonly #context: Context;
   readonly #key: Buffer;
-  readonly #value: string;
+  readonly #prefix: string;
+  #value = '';
+  #mayQueue = true;
   #validUntil = 0;
 
   constructor(
@@ -59,7 +57,7 @@ export class Claim {
     if (this.#key.length === 0 || this.#key.length > MAX_KEY_BYTES) {
       throw new RangeError(`the key of a lock must have 1 to ${MAX_KEY_BYTES} bytes`);
     }
-    this.#value = (owner ? `${owner}:` : '') + randomBytes(16).toString('hex');
+    this.#prefix = owner ? `${owner}:` : '';
   }
 
   get remainingMs(): number {
@@ -69,18 +67,29 @@ export class Claim {
   /** Returns the fencing token, which is the version of the write that took the lock. */
   async acquire({ waitMs = Infinity, signal }: LockOptions): Promise<bigint> {
     const until = performance.now() + waitMs;
-    const follower = new Follower(this.#context, this.name, { exact: true, initial: true, signal });
-    for (;;) {
-      signal?.throwIfAborted();
+    for (let mayHold = false; ;) {
+      const leftMs = until - performance.now();
       try {
-        const token = await this.#set(this.#context, 'NX');
-        if (token !== undefined && (this.remainingMs > this.ttlMs / 2 || (await this.renew()))) return token;
-        await this.#waitUntilFree(follower, until);
+        signal?.throwIfAborted();
+        // A renewal shows whether an attempt has taken the lock, and for how long it is valid.
+        const token: bigint | undefined = mayHold
+          ? await this.#set(this.#context, 'IFEQ', this.#value)
+          : await this.#take(leftMs, signal);
+        if (token !== undefined && this.remainingMs > this.ttlMs / 2) return token;
+        if (token === undefined && !mayHold && leftMs <= 0) {
+          throw new LockTimeoutError(
+            `cannot take the lock '${String(this.name)}': it did not become free in time`,
+          );
+        }
+        mayHold = token !== undefined;
+        if (mayHold) continue;
       } catch (error) {
-        // A client that took the lock without knowing waits for the expiry like all others.
-        if (!isTemporary(error) || performance.now() >= until) throw error;
-        await sleep(MAX_DELAY_MS);
+        if (signal?.aborted && this.#value) await this.#abandon();
+        signal?.throwIfAborted();
+        if (!isTemporary(error) || leftMs <= 0) throw error;
+        mayHold ||= error instanceof UnknownOutcomeError;
       }
+      await sleep(Math.max(0, Math.min(MAX_DELAY_MS, until - performance.now())));
     }
   }
 
@@ -92,25 +101,43 @@ export class Claim {
   }
 
   /** Returns whether the key still had this claim's value. */
-  async release(): Promise<boolean> {
-    const { reply } = await call(this.#context, request(['delifeq', this.#key, this.#value], this.#key));
+  async release(context = this.#context): Promise<boolean> {
+    const { reply } = await call(context, request(['delifeq', this.#key, this.#value], this.#key));
     return Number(reply) === 1;
   }
 
-  async #set(context: Context, ...condition: string[]): Promise<bigint | undefined> {
+  /** Tries once to undo an interrupted write, which may have taken the lock. */
+  async #abandon(): Promise<void> {
+    await this.release({ ...this.#context, session: new Session(), retryForMs: 0 }).catch(() => false);
+  }
+
+  async #take(waitMs: number, signal?: AbortSignal): Promise<bigint | undefined> {
+    // An attempt that is applied late must never be renewed, so each has its own value.
+    this.#value = this.#prefix + randomBytes(16).toString('hex');
+    if (this.#mayQueue && waitMs > 0) {
+      const queueMs = Math.ceil(Math.min(waitMs, MAX_TTL_MS));
+      const context = { ...this.#context, retryForMs: 0, timeoutMs: queueMs + TIMEOUT_MS, signal };
+      try {
+        return await this.#write(context, ['bsetnx', this.#key, this.#value, this.ttlMs, queueMs / 1000]);
+      } catch (error) {
+        if (isTemporary(error) || signal?.aborted) throw error;
+        // The cluster or the user lacks the command. Any other cause fails SET too.
+        this.#mayQueue = false;
+      }
+    }
+    return this.#set(this.#context, 'NX');
+  }
+
+  #set(context: Context, ...condition: string[]): Promise<bigint | undefined> {
+    return this.#write(context, ['set', this.#key, this.#value, ...condition, 'PX', this.ttlMs]);
+  }
+
+  async #write(context: Context, words: Words): Promise<bigint | undefined> {
     const sent = performance.now();
-    const set = request(['set', this.#key, this.#value, ...condition, 'PX', this.ttlMs], this.#key);
-    const { reply, achieved } = await call(context, set);
+    const { reply, achieved } = await call(context, request(words, this.#key));
     if (reply === null) return undefined;
     const marginMs = Math.min(MAX_CLOCK_OFFSET_MS, this.ttlMs / 4) + this.ttlMs / 100;
     this.#validUntil = sent + this.ttlMs - marginMs;
     return achieved.version;
-  }
-
-  async #waitUntilFree(follower: Follower, until: number): Promise<void> {
-    for (let left; (left = until - performance.now()) > 0;) {
-      if ((await follower.poll(Math.min(left, BLOCK_MS))).some(mayBeFree)) return;
-    }
-    throw new LockTimeoutError(`cannot take the lock '${String(this.name)}': it did not become free in time`);
   }
 }

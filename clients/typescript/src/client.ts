@@ -1,20 +1,20 @@
 /** The client. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Cluster, Command, Redis, RedisKey } from 'ioredis';
+import type { Callback, Cluster, Command, Redis, RedisKey } from 'ioredis';
 import { Batch, runBatch } from './batch';
 import { Claim, type LockOptions } from './claim';
 import { PLAIN } from './command-table';
 import { type Chain, Commands } from './commands';
 import type { Context } from './context';
-import { execute } from './dispatch';
+import { execute, executePlain } from './dispatch';
 import type { WatchEvent } from './events';
 import { type Client, copyScripts, prefixOf, type ReplyMapping, settle, sourceOf } from './ioredis';
 import { HeldLock, type Lock } from './lock';
 import { type CommandList, Pipeline, type Results } from './pipeline';
 import { checked } from './replies';
 import { concat, type Request, request, requestOf } from './request';
-import { Session } from './session';
+import { ImplicitSession, type ResetCause, Session } from './session';
 import { type Ladder, type LevelOptions, LINEARIZABLE } from './terms';
 import { runTransaction } from './transaction';
 import { Transport } from './transport';
@@ -23,6 +23,15 @@ import { Follower, type WatchOptions } from './watch';
 export interface QuartetOptions {
   /** How long temporary failures are retried. The default is 5 seconds. */
   readonly retryForMs?: number;
+  /** A node that does not answer a check in this time counts as failed. The default is 2 seconds. */
+  readonly nodeTimeoutMs?: number;
+  /** Replaces the process warning that is emitted when the client's own session is reset. */
+  readonly onSessionReset?: (cause: ResetCause) => void;
+}
+
+function warnOfReset(cause: ResetCause): void {
+  const message = `the client's session was reset (${cause}); its reads may miss its earlier writes`;
+  process.emitWarning(message, 'QuartetSessionReset');
 }
 
 /** The commands of ioredis, at a consistency level and in a session. The default is `linearizable`. */
@@ -32,14 +41,17 @@ export class Quartet<Mapping extends ReplyMapping = 'legacy'> extends Commands<M
   readonly #client: Client;
   #defaults: Context;
   #sessions = new AsyncLocalStorage<Session>();
+  #running = new Set<Promise<unknown>>();
 
-  constructor(client: Redis<Mapping> | Cluster<Mapping>, { retryForMs = 5000 }: QuartetOptions = {}) {
+  constructor(client: Redis<Mapping> | Cluster<Mapping>, options: QuartetOptions = {}) {
     super(client);
+    const { retryForMs = 5000, nodeTimeoutMs = 2000, onSessionReset = warnOfReset } = options;
+    if (!(nodeTimeoutMs > 0)) throw new RangeError('nodeTimeoutMs must be a positive number');
     this.client = client;
     this.#client = client;
     this.#defaults = {
-      transport: new Transport(client),
-      session: new Session(),
+      transport: new Transport(client, nodeTimeoutMs),
+      session: new ImplicitSession(onSessionReset),
       terms: LINEARIZABLE,
       retryForMs,
     };
@@ -50,6 +62,7 @@ export class Quartet<Mapping extends ReplyMapping = 'legacy'> extends Commands<M
     const view = new Quartet<Mapping>(this.client);
     view.#defaults = { ...this.#defaults, terms: { ...options, level } };
     view.#sessions = this.#sessions;
+    view.#running = this.#running;
     return view;
   }
 
@@ -120,20 +133,39 @@ export class Quartet<Mapping extends ReplyMapping = 'legacy'> extends Commands<M
     this.#defaults.transport.close();
   }
 
+  /** Waits for the commands and pipelines in flight, and then disconnects. */
+  async quit(callback?: Callback<'OK'>): Promise<'OK'> {
+    await Promise.allSettled(this.#running);
+    this.disconnect();
+    callback?.(null, 'OK');
+    return 'OK';
+  }
+
   /** Every command method calls this. */
   sendCommand(command: Command): unknown {
-    if (PLAIN.has(command.name.toLowerCase())) return this.#client.sendCommand(command);
-    this.#execute(command).catch((error: Error) => command.reject(error));
+    this.#track(this.#execute(command)).catch((error: Error) => command.reject(error));
     return command.promise;
   }
 
   async #execute(command: Command): Promise<void> {
+    if (PLAIN.has(command.name.toLowerCase())) {
+      const words = [command.name, ...(command.args as RedisKey[])] as const;
+      return settle(this.#client, command, await executePlain(this.#context(), words));
+    }
     const sent = requestOf(command, prefixOf(this.#client));
     settle(this.#client, command, await execute(this.#context(), sent, sourceOf(this.#client, command)));
   }
 
   #chain(run: (requests: Request[]) => Promise<unknown[]>, isAtomic: boolean, commands?: CommandList) {
-    return new Pipeline(this.#client, run, isAtomic, commands) as unknown as Chain<Mapping>;
+    const tracked = (requests: Request[]) => this.#track(run(requests));
+    return new Pipeline(this.#client, tracked, isAtomic, commands) as unknown as Chain<Mapping>;
+  }
+
+  #track<T>(work: Promise<T>): Promise<T> {
+    const forget = () => this.#running.delete(work);
+    this.#running.add(work);
+    work.then(forget, forget);
+    return work;
   }
 
   #context(): Context {

@@ -18,19 +18,21 @@ export const READS = names(`
 `);
 /** The writes that WITH accepts. */
 export const WRITES = names(`
-  append bitfield bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr decrby
-  del delex delifeq eval evalsha expire expireat fcall geoadd georadius georadiusbymember geosearchstore
-  getdel getex getset hdel hexpire hexpireat hgetdel hgetex hincrby hincrbyfloat hmset hpersist hpexpire
-  hpexpireat hset hsetex hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop lpush lpushx lrem lset
-  ltrim move mset msetex msetnx persist pexpire pexpireat pfadd pfmerge psetex rename renamenx rpop
-  rpoplpush rpush rpushx sadd sdiffstore set setbit setex setnx setrange sinterstore smove sort spop
-  srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex xgroup xreadgroup xsetid xtrim
-  zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore zrem zremrangebylex
+  append bitfield bitop blmove blmpop blpop brpop brpoplpush bsetnx bzmpop bzpopmax bzpopmin copy decr
+  decrby del delex delifeq eval evalsha expire expireat fcall geoadd georadius georadiusbymember
+  geosearchstore getdel getex getset hdel hexpire hexpireat hgetdel hgetex hincrby hincrbyfloat hmset
+  hpersist hpexpire hpexpireat hset hsetex hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop lpush
+  lpushx lrem lset ltrim move mset msetex msetnx persist pexpire pexpireat pfadd pfmerge psetex rename
+  renamenx rpop rpoplpush rpush rpushx sadd sdiffstore set setbit setex setnx setrange sinterstore smove
+  sort spop srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex xgroup xreadgroup
+  xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore zrem zremrangebylex
   zremrangebyrank zremrangebyscore zunionstore
 `);
 export const OTHER_READS = names('dbsize dump keys randomkey scan wait waitaof watch');
-export const BLOCKING = names('blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin wait waitaof');
-/** These have no level, so the wrapped client runs them. */
+export const BLOCKING = names(`
+  blmove blmpop blpop brpop brpoplpush bsetnx bzmpop bzpopmax bzpopmin wait waitaof
+`);
+/** These have no level. */
 export const PLAIN = names(`
   acl bgrewriteaof bgsave client cluster command config echo function info lastsave latency module ping
   publish pubsub quartet role save script sentinel slowlog spublish time
@@ -41,4 +43,6 @@ export const REJECTED = names(`
   ssubscribe subscribe sunsubscribe unsubscribe unwatch watch with
 `);
 /** The number of leading keys of the commands that ioredis does not know. */
-export const KEY_COUNTS = new Map(Object.entries({ conflicts: 1, delifeq: 1, describe: Infinity }));
+export const KEY_COUNTS = new Map(
+  Object.entries({ bsetnx: 1, conflicts: 1, delifeq: 1, describe: Infinity }),
+);

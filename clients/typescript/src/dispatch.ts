@@ -2,10 +2,12 @@
 
 import { runBatch } from './batch';
 import { call } from './call';
-import { type Context, retry } from './context';
-import { matches } from './errors';
+import { type Context, limitsOf, retry } from './context';
+import { ConnectionError, matches } from './errors';
+import { RawCommand } from './ioredis';
+import type { Node } from './node';
 import { checked } from './replies';
-import { type Request, withSource } from './request';
+import { type Request, withSource, type Words } from './request';
 
 /** Returns the raw reply. `lua` is the source of an EVALSHA, in case the cluster lacks it. */
 export async function execute(context: Context, request: Request, lua?: string): Promise<unknown> {
@@ -17,4 +19,16 @@ export async function execute(context: Context, request: Request, lua?: string):
     if (lua === undefined || !matches(error, /^NOSCRIPT /)) throw error;
     return execute(context, withSource(request, lua));
   }
+}
+
+/** Runs a command without a level. It is resent only if no node has received it. */
+export function executePlain(context: Context, words: Words): Promise<unknown> {
+  let isSent = false;
+  const attempt = async (node: Node) => {
+    const link = await node.shared();
+    if (!link.isOpen) throw new ConnectionError('the connection is closed');
+    isSent = true;
+    return checked((await link.exchange([new RawCommand(words)], limitsOf(context)))[0]);
+  };
+  return retry(context, attempt, { isSafe: () => !isSent });
 }

@@ -49,6 +49,12 @@ export function isTemporary(error: unknown): error is Error {
   );
 }
 
+/** If a session failed for writes that only an unreachable node has: its token without them. */
+export function tokenWithoutStrandedWrites(error: unknown): string | undefined {
+  if (!(error instanceof Error)) return undefined;
+  return /that only an unreachable node has; .* session token ([\w-]+)$/.exec(error.message)?.[1];
+}
+
 /** Whether the node applied nothing because this write cannot have a request ID. */
 export function rejectsRequestId(reply: unknown): boolean {
   // A script's error comes with metadata.

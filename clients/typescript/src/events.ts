@@ -1,6 +1,6 @@
 /** The events of a watch. */
 
-import type { Fields } from './replies';
+import { type Fields, withToJSON } from './replies';
 
 export type WatchEvent = Change | Status;
 
@@ -21,6 +21,8 @@ export interface Change {
   /** The value, if it is a string of at most 64 KiB. */
   readonly value: string | undefined;
   readonly valueBuffer: Buffer | undefined;
+  /** For `JSON.stringify`: the event without its buffers, and with `version` as a string. */
+  toJSON?(): object;
 }
 
 /** The state of a watch. */
@@ -40,7 +42,7 @@ export interface Status {
 export function parseChange(entry: Fields, prefixBytes: number, id?: string): Change {
   const keyBuffer = (entry.key as Buffer).subarray(prefixBytes);
   const valueBuffer = entry.value as Buffer | undefined;
-  return {
+  const change = {
     kind: 'change',
     id,
     key: keyBuffer.toString(),
@@ -51,5 +53,6 @@ export function parseChange(entry: Fields, prefixBytes: number, id?: string): Ch
     expiresAtMs: entry.expires_at_ms ? Number(entry.expires_at_ms) : undefined,
     value: valueBuffer?.toString(),
     valueBuffer,
-  };
+  } as const;
+  return withToJSON(change);
 }

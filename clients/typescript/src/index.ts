@@ -14,7 +14,7 @@ export {
   UnknownOutcomeError,
 } from './errors';
 export { sessions } from './middleware';
-export { Session } from './session';
+export { type ResetCause, Session } from './session';
 export type { LockOptions } from './claim';
 export type { Change, Status, WatchEvent } from './events';
 export type { Lock } from './lock';

@@ -7,9 +7,6 @@ import type { Words } from './request';
 export type ReplyMapping = 'legacy' | 'resp3';
 export type Client = Redis | Cluster;
 
-/** ioredis can queue a command indefinitely, but must not resend it after its request ID expires. */
-const MAX_QUEUED_MS = 240_000;
-
 interface Scripts {
   scriptsSet: Record<string, { sha: string; lua: string }>;
 }
@@ -69,12 +66,8 @@ export function settle(client: Client, command: Command, reply: unknown): void {
 
 /** A command whose reply is not converted. */
 export class RawCommand extends Command {
-  /** How often ioredis has written it to a socket. It resends commands after a reconnect. */
-  transmissions = 0;
-  readonly #expiresAt = performance.now() + MAX_QUEUED_MS;
-
-  constructor([name, ...args]: Words, readOnly = false) {
-    super(name, args, { readOnly });
+  constructor([name, ...args]: Words) {
+    super(name, args);
   }
 
   /** Sends the command, and returns its reply or its typed error. */
@@ -84,16 +77,6 @@ export class RawCommand extends Command {
 
   override getKeys(): RedisKey[] {
     return this.name === 'with' ? [this.args[0] as RedisKey] : [];
-  }
-
-  override toWritable(socket: object): string | Buffer {
-    if (performance.now() > this.#expiresAt) {
-      this.reject(new Error('the command waited too long for a connection'));
-      // ioredis expects a reply, which it now discards.
-      return new Command('ping').toWritable(socket);
-    }
-    this.transmissions++;
-    return super.toWritable(socket);
   }
 
   override transformReply(reply: Buffer | Buffer[]): Buffer | Buffer[] {

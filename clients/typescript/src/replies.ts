@@ -19,6 +19,20 @@ export interface Achieved {
   readonly ageMs: number | undefined;
   /** The node whose state was used. */
   readonly node: number;
+  /** For `JSON.stringify`: the timestamps become strings. */
+  toJSON?(): object;
+}
+
+function toJSON(this: object): object {
+  const kept = Object.entries(this).filter(([, value]) => !Buffer.isBuffer(value));
+  return Object.fromEntries(
+    kept.map(([name, value]) => [name, typeof value === 'bigint' ? String(value) : value]),
+  );
+}
+
+/** Lets `JSON.stringify` accept an object with `bigint` fields. The method is not enumerable. */
+export function withToJSON<T extends object>(value: T): T {
+  return Object.defineProperty(value, 'toJSON', { value: toJSON });
 }
 
 /** Reads a map, or an array of names and values. */
@@ -36,12 +50,12 @@ export function checked(reply: unknown): unknown {
 }
 
 export function parseAchieved(meta: Fields): Achieved {
-  return {
+  return withToJSON({
     level: String(meta.level) as Level,
     tentative: String(meta.state) === 'tentative',
     version: BigInt(String(meta.version)),
     asOf: BigInt(String(meta.as_of)),
     ageMs: meta.age_ms === null ? undefined : Number(meta.age_ms),
     node: Number(meta.node),
-  };
+  });
 }

@@ -1,14 +1,21 @@
-/** Sessions. Invariant: a session never loses a dependency, in whatever order replies arrive. */
+/**
+ * Sessions.
+ *
+ * Invariant: a session never loses a dependency, in whatever order replies arrive, except in a reset.
+ */
 
-import { SessionError } from './errors';
+import { SessionError, tokenWithoutStrandedWrites } from './errors';
 import type { Achieved } from './replies';
-import { covers, isWellFormed } from './tokens';
+import { type Counters, countersOf, covers, hasTentativeWrites, isWellFormed } from './tokens';
+
+/** Why the client's own session has given up dependencies. */
+export type ResetCause = 'restore' | 'stranded-write';
 
 /** What a program has written and read. Concurrent calls can share one. */
 export class Session {
   /** The metadata of the latest reply; `undefined` after pipelines and commands without a key. */
   achieved: Achieved | undefined;
-  #issued: string[] = [];
+  readonly #issued = new Map<string, Counters>();
   #unverified: string[] = [];
   readonly #droppable: string[];
 
@@ -27,21 +34,53 @@ export class Session {
 
   /** The text that continues this session elsewhere; `undefined` for a new session. */
   get token(): string | undefined {
-    return [...this.#unverified, ...this.#issued].join('.') || undefined;
+    return [...this.#unverified, ...this.#issued.keys()].join('.') || undefined;
   }
 
   /** Records the token that a node returned for a request with the tokens `sent`. */
   observe(token: string, sent = ''): void {
-    const replaced = sent.split('.');
-    this.#unverified = this.#unverified.filter((old) => !replaced.includes(old));
-    const kept = this.#issued.filter((old) => !replaced.includes(old) && !covers(token, old));
-    this.#issued = kept.some((old) => covers(old, token)) ? kept : [...kept, token];
+    this.drop(sent);
+    const counters = countersOf(token);
+    let isCovered = false;
+    for (const [old, ofOld] of this.#issued) {
+      if (covers(counters, ofOld)) this.#issued.delete(old);
+      else isCovered ||= covers(ofOld, counters);
+    }
+    if (!isCovered) this.#issued.set(token, counters);
   }
 
   /** Drops the initial token, if allowed. Returns whether the rejected request can be repeated. */
-  recover(rejected: string): boolean {
+  recover(rejected: string, error?: unknown): boolean {
+    if (error !== undefined && !(error instanceof SessionError)) return false;
     if (!rejected.split('.').some((token) => this.#droppable.includes(token))) return false;
     this.#unverified = [];
     return (this.token ?? 'new') !== rejected;
+  }
+
+  /** Returns whether the session had one of these tokens from a node. */
+  protected drop(joined: string): boolean {
+    const tokens = joined.split('.');
+    this.#unverified = this.#unverified.filter((old) => !tokens.includes(old));
+    return tokens.filter((token) => this.#issued.delete(token)).length > 0;
+  }
+}
+
+/** A session that the program has not asked for. It gives up what the cluster cannot provide. */
+export class ImplicitSession extends Session {
+  constructor(private readonly onReset?: (cause: ResetCause) => void) {
+    super();
+  }
+
+  override recover(rejected: string, error?: unknown): boolean {
+    const replacement = tokenWithoutStrandedWrites(error);
+    const isForeign = error instanceof SessionError && error.message.includes('another cluster');
+    if (rejected === 'new') return false;
+    if (!isForeign && !(replacement && rejected.split('.').some(hasTentativeWrites))) return false;
+    // A concurrent call may have reset the session already.
+    if (this.drop(rejected)) {
+      if (replacement) this.observe(replacement);
+      this.onReset?.(isForeign ? 'restore' : 'stranded-write');
+    }
+    return true;
   }
 }

@@ -11,15 +11,22 @@ export function isWellFormed(joined: string): boolean {
   return /^[\w-]{1,256}(\.[\w-]{1,256}){0,255}$/.test(joined);
 }
 
-/** Whether `token` certainly has all dependencies of `other`. Both must come from a node. */
-export function covers(token: string, other: string): boolean {
-  const [ours, theirs] = [counters(token), counters(other)];
-  if (!ours || !theirs) return token === other;
-  return [...theirs].every(([name, counter]) => (ours.get(name) ?? 0n) >= counter);
+/** The time, and the number of each origin's latest write. `undefined` for a newer format. */
+export type Counters = ReadonlyMap<string, bigint> | undefined;
+
+/** Whether the first token certainly has all dependencies of the second. */
+export function covers(ours: Counters, theirs: Counters): boolean {
+  if (!ours || !theirs) return false;
+  for (const [name, counter] of theirs) if ((ours.get(name) ?? 0n) < counter) return false;
+  return true;
 }
 
-/** The time, and the number of each origin's latest write. `undefined` for a newer format. */
-function counters(token: string): Map<string, bigint> | undefined {
+export function hasTentativeWrites(token: string): boolean {
+  return (countersOf(token)?.size ?? 0) > 1;
+}
+
+/** Decodes a token that a node has issued. */
+export function countersOf(token: string): Counters {
   const data = Buffer.from(token, 'base64url');
   if (data[0] !== FORMAT) return undefined;
   const result = new Map([['time', data.readBigUInt64BE(TIME_OFFSET)]]);

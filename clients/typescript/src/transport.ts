@@ -1,57 +1,53 @@
-/** The nodes that a wrapped client knows, and a pool of private connections to them. */
+/** Chooses the node for each attempt, and avoids those that have failed. */
 
-import type { Redis } from 'ioredis';
 import { ConnectionError, QuartetError } from './errors';
-import { type Client, databaseOf, isCluster, RawCommand } from './ioredis';
-import { type Limits, Link } from './link';
-import { checked } from './replies';
+import type { Client } from './ioredis';
+import { Node } from './node';
+import type { Word } from './request';
+import { type Topology, topologyOf } from './topology';
 
-const POOL_SIZE = 32;
-const DISCOVERY_TIMEOUT_MS = 5000;
-
-const addressOf = (node: Redis) => `${node.options.host}:${node.options.port}/${databaseOf(node)}`;
+const MAX_TURNS = 32;
+const AVOID_MS = 5000;
+const REFRESH_MS = 1000;
+const FORGET_MS = 600_000;
 
 export class Transport {
-  readonly #links = new Set<Link>();
-  readonly #idle = new Set<Link>();
-  readonly #failedAt = new Map<string, number>();
+  readonly #topology: Topology;
+  readonly #nodes = new Map<string, Node>();
   readonly #waiting: (() => void)[] = [];
-  #turns = POOL_SIZE;
+  /** Spreads processes over the nodes. */
+  readonly #offset = Math.random();
+  #turns = MAX_TURNS;
+  #refreshedAt = -Infinity;
   #isClosed = false;
 
-  constructor(readonly client: Client) {}
+  constructor(
+    readonly client: Client,
+    private readonly nodeTimeoutMs: number,
+  ) {
+    this.#topology = topologyOf(client, nodeTimeoutMs);
+  }
 
-  /** The shared connection for an attempt. Any node serves any key, so retries rotate over them. */
-  shared(attempt: number): Client {
+  /** Prefers the key's leader. Any node serves any key, so an outdated slot map costs one hop. */
+  async choose(key?: Word): Promise<Node> {
     this.#checkOpen();
-    if (attempt === 0 || !isCluster(this.client)) return this.client;
-    this.client.refreshSlotsCache();
-    const nodes = this.client.nodes();
-    return nodes[attempt % nodes.length] ?? this.client;
-  }
-
-  /** Takes a private connection to the node whose last failure is the oldest. */
-  async take(limits: Limits): Promise<Link> {
-    const failedAt = (node: Redis) => this.#failedAt.get(addressOf(node)) ?? 0;
-    const [node] = (await this.#nodes()).sort((a, b) => failedAt(a) - failedAt(b));
+    const preferred = this.#topology.preferred(key);
+    if (preferred !== undefined && this.#works(this.#node(preferred))) return this.#node(preferred);
+    const names = await this.#topology.nodes();
     this.#checkOpen();
-    if (!node) throw new ConnectionError('no node of the cluster is reachable');
-    const address = addressOf(node);
-    const idle = [...this.#idle].find((link) => link.address === address && link.isOpen);
-    if (!idle) return this.#connect(node, limits);
-    this.#idle.delete(idle);
-    return idle;
+    this.#forgetAllBut(names);
+    const first = Math.floor(this.#offset * names.length);
+    const nodes = [...names.slice(first), ...names.slice(0, first)].map((name) => this.#node(name));
+    if (nodes.length === 0) throw new ConnectionError('no node of the cluster is reachable');
+    return nodes.reduce((best, node) => (node.failedAt < best.failedAt ? node : best));
   }
 
-  release(link: Link): void {
-    if (link.isOpen && this.#idle.size < POOL_SIZE) this.#idle.add(link);
-    else link.close();
-  }
-
-  /** Closes a connection, and directs the next requests to other nodes. */
-  avoid(link: Link): void {
-    this.#failedAt.set(link.address, performance.now());
-    for (const other of [link, ...this.#idle]) if (other.address === link.address) other.close();
+  /** Directs the next requests to other nodes. */
+  avoid(node: Node | undefined): void {
+    node?.fail();
+    if (this.#isClosed || performance.now() - this.#refreshedAt < REFRESH_MS) return;
+    this.#refreshedAt = performance.now();
+    this.#topology.refresh();
   }
 
   /** Limits concurrent work, so that a burst does not open a connection for each call. */
@@ -67,34 +63,28 @@ export class Transport {
 
   close(): void {
     this.#isClosed = true;
-    for (const link of this.#links) link.close();
+    for (const node of this.#nodes.values()) node.close();
     this.client.disconnect();
   }
 
-  async #connect(node: Redis, limits: Limits): Promise<Link> {
-    const link = new Link(addressOf(node), node, () => {
-      this.#links.delete(link);
-      this.#idle.delete(link);
-    });
-    this.#links.add(link);
-    try {
-      await link.connect(limits);
-      return link;
-    } catch (error) {
-      this.avoid(link);
-      throw error;
-    }
+  #node(name: string): Node {
+    let node = this.#nodes.get(name);
+    if (!node) this.#nodes.set(name, (node = new Node(this.#topology.optionsOf(name), this.nodeTimeoutMs)));
+    return node;
   }
 
-  async #nodes(): Promise<Redis[]> {
-    this.#checkOpen();
-    if (!isCluster(this.client)) return [this.client];
-    if (this.client.status !== 'ready') {
-      const ping = new RawCommand(['ping']);
-      ping.setTimeout(DISCOVERY_TIMEOUT_MS);
-      checked(await ping.sendTo(this.client));
+  /** A node that has failed is used again once it has answered a probe, after a pause. */
+  #works(node: Node): boolean {
+    if (node.answeredAt >= node.failedAt + AVOID_MS) return true;
+    if (performance.now() >= node.failedAt + AVOID_MS) void node.isAlive();
+    return false;
+  }
+
+  #forgetAllBut(names: string[]): void {
+    for (const [name, node] of this.#nodes) {
+      const hasLeft = !names.includes(name) && Number.isFinite(node.failedAt);
+      if (hasLeft && node.failedAt < performance.now() - FORGET_MS && this.#nodes.delete(name)) node.close();
     }
-    return this.client.nodes();
   }
 
   #checkOpen(): void {

@@ -14,12 +14,12 @@ import { isTemporary, TooOldError } from './errors';
 import { type Change, parseChange, type WatchEvent } from './events';
 import { prefixOf } from './ioredis';
 import { later, positionAfter } from './positions';
-import { fields } from './replies';
+import { fields, withToJSON } from './replies';
 import { concat, request, type Word, type Words } from './request';
-import { Session } from './session';
+import { ImplicitSession, type Session } from './session';
 import { LINEARIZABLE } from './terms';
 
-export const BLOCK_MS = 1000;
+const BLOCK_MS = 1000;
 /** A node reports within three seconds that it is cut off. A longer silence is a failure of the node. */
 const TIMEOUT_MS = BLOCK_MS + 5000;
 const PAGE = 128;
@@ -45,7 +45,7 @@ export class Follower {
   readonly #target: Buffer;
   readonly #stream: Buffer;
   #position: string;
-  #step: (blockMs: number) => Promise<WatchEvent[]>;
+  #step: () => Promise<WatchEvent[]>;
 
   constructor(
     context: Context,
@@ -58,7 +58,8 @@ export class Follower {
     const prefix = prefixOf(context.transport.client);
     const limits = { retryForMs: 0, timeoutMs: TIMEOUT_MS, signal: options.signal };
     // With its own session, the watch does not wait for the reader's unresolved writes.
-    this.#context = { ...context, ...limits, session: new Session(), terms: LINEARIZABLE, isWatch: true };
+    const session = new ImplicitSession();
+    this.#context = { ...context, ...limits, session, terms: LINEARIZABLE, isWatch: true };
     this.#reader = context.session;
     this.#prefixBytes = Buffer.byteLength(prefix);
     this.#target = concat(prefix, target);
@@ -68,9 +69,9 @@ export class Follower {
   }
 
   /** Sends one command and returns its events. */
-  async poll(blockMs = BLOCK_MS): Promise<WatchEvent[]> {
+  async poll(): Promise<WatchEvent[]> {
     try {
-      const events = await this.#step(blockMs);
+      const events = await this.#step();
       const { token } = this.#context.session;
       // Progress alone must not move the reader's session ahead of its replicas.
       if (token && events.some(({ kind }) => kind === 'change')) this.#reader.observe(token);
@@ -128,7 +129,7 @@ export class Follower {
 
   async #replay(end: string): Promise<WatchEvent[]> {
     const page = await this.#send(['xrange', this.#stream, `(${this.#position}`, end, 'COUNT', PAGE]);
-    const changes = this.#take(page as Entry[]).map((change) => ({ ...change, id: undefined }));
+    const changes = this.#take(page as Entry[]).map((change) => withToJSON({ ...change, id: undefined }));
     if (changes.length >= PAGE) return changes;
     this.#position = later(this.#position, end);
     this.#step = this.#follow;
@@ -141,8 +142,8 @@ export class Follower {
     return events;
   }
 
-  async #follow(blockMs: number): Promise<WatchEvent[]> {
-    const changes = await this.#read('BLOCK', Math.ceil(blockMs));
+  async #follow(): Promise<WatchEvent[]> {
+    const changes = await this.#read('BLOCK', BLOCK_MS);
     return changes.length > 0 ? changes : [{ kind: 'progress', id: this.#position }];
   }
 

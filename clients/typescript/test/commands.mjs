@@ -131,8 +131,8 @@ test('require and import return the same classes', () => {
 
 test('the first example of the README works', () => {
   const [, example] = /```js\n(.*?)```/s.exec(readFileSync('node_modules/quartet-client/README.md', 'utf8'));
-  assert.ok(example.includes("7001, '127.0.0.1'"));
-  const input = example.replace('7001', PORTS[0]);
+  assert.ok(example.includes('7001, 7002, 7003'));
+  const input = example.replace('7001, 7002, 7003', PORTS.join());
   const output = execFileSync(process.execPath, ['--input-type=module'], { input, encoding: 'utf8' });
   assert.deepEqual(output.trim().split('\n'), example.match(/(?<=console.*\/\/ ).*/g));
 });

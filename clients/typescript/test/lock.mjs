@@ -1,7 +1,7 @@
 // Locks on a healthy cluster.
 import assert from 'node:assert/strict';
 import { LockLostError, LockTimeoutError } from 'quartet-client';
-import { connect, test, testBoth } from './support.mjs';
+import { connect, PORTS, test, testBoth, until } from './support.mjs';
 
 const LONG = { ttlMs: 600_000, owner: 'me' };
 
@@ -43,4 +43,22 @@ test('a lost lock is reported and its successor is kept', async (key) => {
 
 test('options in place of the work are rejected', async (key) => {
   await assert.rejects(connect().lock(key, LONG, assert.fail), TypeError);
+});
+
+test('waiters get the lock in the order of their arrival', async (key) => {
+  const [db, observers] = [connect({ cluster: true }), PORTS.map((port) => connect({ port }))];
+  const blocked = async () => {
+    const infos = await Promise.all(observers.map((observer) => observer.info('clients')));
+    return infos.reduce((sum, info) => sum + Number(/blocked_clients:(\d+)/.exec(info)[1]), 0);
+  };
+  const [order, waiters] = [[], []];
+  const queue = async () => {
+    for (let number = 0; number < 12; number++) {
+      waiters.push(db.lock(key, () => order.push(number), LONG));
+      await until(async () => (await blocked()) === waiters.length);
+    }
+  };
+  await db.lock(key, queue, LONG);
+  await db.lock(key, () => order.push('again'), LONG);
+  assert.deepEqual(order, [...waiters.keys(), 'again']);
 });

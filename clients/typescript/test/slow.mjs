@@ -1,6 +1,6 @@
 // Watches and locks over time and through failures. The last test kills a node.
 import assert from 'node:assert/strict';
-import { BehindError, LockLostError } from 'quartet-client';
+import { BehindError, LockLostError, NoQuorumError } from 'quartet-client';
 import { connect, isUsedAt, isolated, nextEvent, NODES, PORTS, startProxy, test, until } from './support.mjs';
 
 test('a lock is renewed until its key is deleted', async (key) => {
@@ -29,6 +29,37 @@ test('a silent node ends a lock and is reported by a watch', async (key) => {
     proxy.isSilent = false;
   };
   await assert.rejects(db.lock(key, work, { ttlMs: 2000 }), LockLostError);
+});
+
+test('commands end at a silent node', async (key) => {
+  const proxy = await startProxy();
+  const db = connect({ port: proxy.port, retryForMs: 0 });
+  await db.blpop(key, 0.001);
+  await db.get(key);
+  proxy.isSilent = true;
+  const errors = (await Promise.allSettled([db.blpop(key, 0), db.get(key), db.ping()])).map(
+    (it) => it.reason.name,
+  );
+  assert.deepEqual(errors, ['UnknownOutcomeError', 'ConnectionError', 'ConnectionError']);
+});
+
+test('only the implicit session gives up a stranded write', async (key) => {
+  const resets = [];
+  const [db, remote] = [
+    connect({ onSessionReset: (cause) => resets.push(cause) }),
+    connect({ port: PORTS[2] }),
+  ];
+  await isolated(3, async () => {
+    await remote.at('causal').incr(`${key}-stranded`);
+    const { token } = remote.currentSession;
+    for (const write of [() => db.set(key, 1), () => db.multi().set(key, 1).exec()]) {
+      db.currentSession.observe(token);
+      assert.ok(await write());
+    }
+    const explicit = db.session(token, () => db.at('linearizable', { deadlineMs: 250 }).set(key, 2));
+    await assert.rejects(explicit, NoQuorumError);
+  });
+  assert.deepEqual(resets, ['stranded-write', 'stranded-write']);
 });
 
 test('a watch at an isolated node reports it and catches up', async (key) => {

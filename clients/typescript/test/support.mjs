@@ -16,13 +16,20 @@ const LIMIT_MS = 60_000;
 const cleanups = [];
 
 /** With a port, even a cluster client uses only that port. */
-export function connect({ cluster, port, scaleReads = 'master', retryForMs = LIMIT_MS, ...options } = {}) {
+export function connect({
+  cluster,
+  port,
+  scaleReads = 'master',
+  retryForMs = LIMIT_MS,
+  onSessionReset,
+  ...options
+} = {}) {
   const address = { host: HOST, port: port ?? PORTS[0] };
   const client = cluster
     ? new Cluster([address], { redisOptions: options, scaleReads, natMap: port && (() => address) })
     : new Redis({ ...address, ...options });
   client.on('error', () => {});
-  const db = new Quartet(client, { retryForMs });
+  const db = new Quartet(client, { retryForMs, onSessionReset });
   cleanups.push(() => db.disconnect());
   return db;
 }

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { mock } from 'node:test';
-import { BehindError, NoQuorumError, UnknownOutcomeError } from 'quartet-client';
-import { connect, HOST, isolated, PORTS, startProxy, test, testBoth, until } from './support.mjs';
+import { BehindError, NoQuorumError, SessionError, UnknownOutcomeError } from 'quartet-client';
+import { connect, HOST, isolated, nextEvent, PORTS, startProxy, test, testBoth, until } from './support.mjs';
 
 testBoth('the level holds after a reconnect', async (key, cluster) => {
   const proxy = await startProxy();
@@ -113,13 +113,15 @@ test('a weak write counts once if an attempt is resolved much later', async (key
   assert.equal(await db.get(key), '1071');
 });
 
-test('a write is not sent after its request ID may have expired', async (key) => {
-  const db = connect();
-  const queued = db.incr(key);
-  const later = performance.now() + 600_000;
-  mock.method(performance, 'now', () => later);
-  await assert.rejects(queued, UnknownOutcomeError).finally(() => mock.reset());
-  assert.equal(await db.get(key), null);
+test('a write is not resent after its request ID may have expired', async (key) => {
+  const proxy = await startProxy();
+  const db = connect({ port: proxy.port });
+  proxy.loseReplyTo = 'incr';
+  const suspendedUntil = performance.now() + 600_000;
+  const now = performance.now.bind(performance);
+  mock.method(performance, 'now', () => (proxy.unanswered ? suspendedUntil : now()));
+  await assert.rejects(db.incr(key), UnknownOutcomeError).finally(() => mock.reset());
+  assert.equal(await db.get(key), '1');
 });
 
 testBoth('a write without a request ID is not resent', async (key, cluster) => {
@@ -155,4 +157,44 @@ test('a session never reads stale data at another node, nor through Cluster', as
     await assert.rejects(reader.at('linearizable', { deadlineMs: 250 }).get(key), NoQuorumError);
     await assert.rejects(reader.at('eventual', { maxStalenessMs: 1, deadlineMs: 250 }).get(key), BehindError);
   });
+});
+
+test('a transaction applies nothing if the user may not send MULTI', async (key) => {
+  await connect().acl('SETUSER', key, 'on', '>pw', '~*', '+@all', '-@transaction');
+  const db = connect({ username: key, password: 'pw' });
+  await assert.rejects(db.multi().incr(key).exec(), /NOPERM/);
+  assert.equal(await db.get(key), null);
+});
+
+test('quit waits for the commands in flight', async (key) => {
+  const db = connect();
+  const written = Promise.all([db.incr(key), db.at('causal').pipeline().incr(key).exec()]);
+  assert.equal(await db.quit(), 'OK');
+  await written;
+  await assert.rejects(db.get(key), /closed/);
+});
+
+test('events and metadata can be converted to JSON', async (key) => {
+  const db = connect();
+  await db.set(key, 'v');
+  const { achieved } = db.currentSession;
+  const watch = db.watch(key, { initial: true });
+  const event = JSON.parse(JSON.stringify(await nextEvent(watch)));
+  assert.deepEqual([event.value, event.version], ['v', String(achieved.version)]);
+  assert.equal(JSON.parse(JSON.stringify(achieved)).version, event.version);
+});
+
+test('only the implicit session drops a token of another cluster', async (key) => {
+  const resets = [];
+  const db = connect({ onSessionReset: (cause) => resets.push(cause) });
+  await db.set(key, 1);
+  const { token } = db.currentSession;
+  const foreign = token.slice(0, 4) + (token[4] === 'A' ? 'B' : 'A') + token.slice(5);
+  await assert.rejects(
+    db.session(foreign, () => db.get(key)),
+    SessionError,
+  );
+  db.currentSession.observe(foreign, token);
+  assert.deepEqual(await Promise.all([db.get(key), db.get(key)]), ['1', '1']);
+  assert.deepEqual(resets, ['restore']);
 });

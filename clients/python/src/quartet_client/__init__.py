@@ -17,18 +17,21 @@ from ._core.events import Change, Status
 from ._core.lock import Lock
 from ._core.replies import Achieved
 from ._core.session import Session
+from ._locks import AsyncLockHandle, LockHandle
 from ._middleware import ASGISessions, WSGISessions
 from ._pipeline import AsyncPipeline, Pipeline
 
 __all__ = [
     "ASGISessions",
     "Achieved",
+    "AsyncLockHandle",
     "AsyncPipeline",
     "AsyncQuartet",
     "BehindError",
     "Change",
     "LevelError",
     "Lock",
+    "LockHandle",
     "LockLostError",
     "LockTimeoutError",
     "NoQuorumError",

@@ -2,20 +2,20 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
 from typing import Any, Literal, Self, cast
 
 from redis.asyncio import Redis, RedisCluster
 from redis.commands.core import AsyncCoreCommands, AsyncScript
 from redis.typing import KeyT, ScriptTextT
 
-from ._async_transport import AsyncTransport
-from ._core.claim import Claim
+from ._async_driver import AsyncDriver
 from ._core.command import Command
 from ._core.dispatch import execute
 from ._core.events import Change, Status
-from ._core.lock import Lock
+from ._core.session import ResetCause
+from ._core.transport import Transport
 from ._core.watch import Follower
+from ._locks import AsyncLockHandle, LockOptions
 from ._pipeline import AsyncPipeline
 from ._view import View
 
@@ -24,14 +24,24 @@ class AsyncQuartet(View, AsyncCoreCommands):  # type: ignore[misc]  # The bases 
     """The commands of redis-py, at a consistency level and in a session.
 
     The default level is `linearizable`. Temporary failures are retried for `retry_for` seconds.
+    A node that does not answer a check within `node_timeout` seconds counts as failed.
+    `on_session_reset` replaces the warning that is logged when the client's own session is reset.
     """
 
     _is_async_client: Literal[True] = True
 
-    def __init__(self, client: Redis | RedisCluster, *, retry_for: float = 5.0) -> None:
+    def __init__(
+        self,
+        client: Redis | RedisCluster,
+        *,
+        retry_for: float = 5.0,
+        node_timeout: float = 2.0,
+        on_session_reset: Callable[[ResetCause], object] | None = None,
+    ) -> None:
         if not isinstance(client, Redis | RedisCluster):
             raise TypeError("expected a client of redis.asyncio; use Quartet for a blocking client")
-        super().__init__(AsyncTransport(client), client.get_encoder(), retry_for)
+        transport = Transport(client, AsyncDriver(client), node_timeout)
+        super().__init__(transport, client.get_encoder(), retry_for, on_session_reset)
         self._event_dispatcher = client._event_dispatcher
         self.client = client
         """The wrapped client, for subscriptions. Its commands are outside the session."""
@@ -41,7 +51,7 @@ class AsyncQuartet(View, AsyncCoreCommands):  # type: ignore[misc]  # The bases 
         if command.is_plain:
             return await self.client.execute_command(*args, **options)
         reply = await execute(self._context(), command)
-        return command.decode(reply, self._transport.callbacks())
+        return command.decode(reply, self._transport.driver.callbacks())
 
     def pipeline(self, transaction: bool = True, shard_hint: str | None = None) -> AsyncPipeline:
         """As in redis-py, with keys in any slots. A transaction needs a strong level."""
@@ -68,22 +78,22 @@ class AsyncQuartet(View, AsyncCoreCommands):  # type: ignore[misc]  # The bases 
             for event in await follower.poll():
                 yield event
 
-    @asynccontextmanager
-    async def lock(
-        self, key: str | bytes, *, ttl: float = 10.0, wait: float | None = None, owner: str | None = None
-    ) -> AsyncIterator[Lock[asyncio.Event]]:
-        """Holds a lock during a block. `owner` names the holder in the key's value.
+    def lock(
+        self,
+        key: str | bytes | None = None,
+        *arguments: Any,
+        ttl: float | None = None,
+        wait: float | None = None,
+        owner: str | None = None,
+        **options: Any,
+    ) -> AsyncLockHandle:
+        """A lock to hold during a block. `owner` names the holder in the key's value.
 
-        Raises `LockTimeoutError` after `wait` seconds, and `LockLostError` at the end of a block
-        during which the lock was lost.
+        The block raises `LockTimeoutError` after `wait` seconds, and `LockLostError` at its end if
+        the lock was lost. The arguments and methods of redis-py's lock work too.
         """
-        claim = Claim(self._context(), self._encode(key), ttl, owner)
-        lock = Lock(claim, await claim.acquire(wait), asyncio.Event())
-        try:
-            yield lock
-        finally:
-            await lock._release()
-        lock._raise_if_lost()
+        parsed = LockOptions.parse(self._encode, key, *arguments, ttl=ttl, wait=wait, owner=owner, **options)
+        return AsyncLockHandle(self._context, parsed, asyncio.Event)
 
     async def aclose(self) -> None:
         """Closes this client, its views and the wrapped client."""

@@ -2,21 +2,21 @@
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from typing import Any, Literal, Self, cast
 
 from redis import Redis, RedisCluster
 from redis.commands.core import CoreCommands, Script
 from redis.typing import KeyT, ScriptTextT
 
-from ._core.claim import Claim
 from ._core.command import Command
 from ._core.dispatch import execute
 from ._core.events import Change, Status
-from ._core.lock import Lock
+from ._core.session import ResetCause
+from ._core.transport import Transport
 from ._core.watch import Follower
+from ._driver import BlockingDriver, run
+from ._locks import LockHandle, LockOptions
 from ._pipeline import Pipeline
-from ._transport import BlockingTransport, run
 from ._view import View
 
 
@@ -24,14 +24,24 @@ class Quartet(View, CoreCommands):
     """The commands of redis-py, at a consistency level and in a session.
 
     The default level is `linearizable`. Temporary failures are retried for `retry_for` seconds.
+    A node that does not answer a check within `node_timeout` seconds counts as failed.
+    `on_session_reset` replaces the warning that is logged when the client's own session is reset.
     """
 
     _is_async_client: Literal[False] = False
 
-    def __init__(self, client: Redis | RedisCluster, *, retry_for: float = 5.0) -> None:
+    def __init__(
+        self,
+        client: Redis | RedisCluster,
+        *,
+        retry_for: float = 5.0,
+        node_timeout: float = 2.0,
+        on_session_reset: Callable[[ResetCause], object] | None = None,
+    ) -> None:
         if not isinstance(client, Redis | RedisCluster):
             raise TypeError("expected redis.Redis or RedisCluster; use AsyncQuartet for redis.asyncio")
-        super().__init__(BlockingTransport(client), client.get_encoder(), retry_for)
+        transport = Transport(client, BlockingDriver(client), node_timeout)
+        super().__init__(transport, client.get_encoder(), retry_for, on_session_reset)
         self._event_dispatcher = client._event_dispatcher
         self.client = client
         """The wrapped client, for subscriptions. Its commands are outside the session."""
@@ -41,7 +51,7 @@ class Quartet(View, CoreCommands):
         if command.is_plain:
             return self.client.execute_command(*args, **options)  # type: ignore[no-untyped-call]
         reply = run(execute(self._context(), command))
-        return command.decode(reply, self._transport.callbacks())
+        return command.decode(reply, self._transport.driver.callbacks())
 
     def pipeline(self, transaction: bool = True, shard_hint: str | None = None) -> Pipeline:
         """As in redis-py, with keys in any slots. A transaction needs a strong level."""
@@ -67,22 +77,22 @@ class Quartet(View, CoreCommands):
         while True:
             yield from run(follower.poll())
 
-    @contextmanager
     def lock(
-        self, key: str | bytes, *, ttl: float = 10.0, wait: float | None = None, owner: str | None = None
-    ) -> Iterator[Lock[threading.Event]]:
-        """Holds a lock during a block. `owner` names the holder in the key's value.
+        self,
+        key: str | bytes | None = None,
+        *arguments: Any,
+        ttl: float | None = None,
+        wait: float | None = None,
+        owner: str | None = None,
+        **options: Any,
+    ) -> LockHandle:
+        """A lock to hold during a block. `owner` names the holder in the key's value.
 
-        Raises `LockTimeoutError` after `wait` seconds, and `LockLostError` at the end of a block
-        during which the lock was lost.
+        The block raises `LockTimeoutError` after `wait` seconds, and `LockLostError` at its end if
+        the lock was lost. The arguments and methods of redis-py's lock work too.
         """
-        claim = Claim(self._context(), self._encode(key), ttl, owner)
-        lock = Lock(claim, run(claim.acquire(wait)), threading.Event())
-        try:
-            yield lock
-        finally:
-            run(lock._release())
-        lock._raise_if_lost()
+        parsed = LockOptions.parse(self._encode, key, *arguments, ttl=ttl, wait=wait, owner=owner, **options)
+        return LockHandle(self._context, parsed, threading.Event)
 
     def close(self) -> None:
         """Closes this client, its views and the wrapped client."""

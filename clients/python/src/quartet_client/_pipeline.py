@@ -13,7 +13,7 @@ from ._core.command import Command
 from ._core.context import Context
 from ._core.replies import checked
 from ._core.transaction import run_with_id
-from ._transport import run
+from ._driver import run
 
 
 class _Batched:
@@ -57,7 +57,7 @@ class _Batched:
         if replies is None:
             self._batch = self._batch or Batch(context)
             replies = await self._batch.run(commands, atomic=atomic)
-        callbacks = context.transport.callbacks()
+        callbacks = context.transport.driver.callbacks()
         return [command.decode(reply, callbacks) for command, reply in zip(commands, replies, strict=True)]
 
     async def _clear(self) -> None:

@@ -1,7 +1,8 @@
 """Levels and sessions, as both clients offer them."""
 
 import copy
-from collections.abc import Iterator
+import logging
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Self
@@ -9,7 +10,7 @@ from typing import Self
 from redis._parsers.encoders import Encoder
 
 from ._core.context import Context
-from ._core.session import Session
+from ._core.session import ImplicitSession, ResetCause, Session
 from ._core.terms import Terms
 from ._core.transport import Transport
 
@@ -17,13 +18,25 @@ from ._core.transport import Transport
 _MAX_RETRY_S = 300
 
 
+def _log_reset(cause: ResetCause) -> None:
+    logging.getLogger("quartet_client").warning(
+        "the client's session was reset (%s); its reads may miss its earlier writes", cause
+    )
+
+
 class View:
-    def __init__(self, transport: Transport, encoder: Encoder, retry_for: float) -> None:
+    def __init__(
+        self,
+        transport: Transport,
+        encoder: Encoder,
+        retry_for: float,
+        on_reset: Callable[[ResetCause], object] | None,
+    ) -> None:
         self._transport = transport
         self._encoder = encoder
         self._retry_for = retry_for
         self._terms = Terms()
-        self._default_session = Session()
+        self._default_session = ImplicitSession(on_reset or _log_reset)
         # One variable for each client, because a token is valid in only one cluster.
         self._session: ContextVar[Session] = ContextVar("quartet_session")
 

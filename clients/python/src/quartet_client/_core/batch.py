@@ -1,6 +1,6 @@
 """Runs what WITH cannot: pipelines, transactions, and commands without a key.
 
-A batch sets the level and the session on a private connection, and waits for the confirmation, so
+A batch sets the level and the session on its own connection, and waits for the confirmation, so
 that no command can run without them. Its commands have no request IDs and are never resent.
 """
 
@@ -12,9 +12,9 @@ from redis import ResponseError, WatchError
 
 from .command import Command
 from .context import Context
-from .errors import NETWORK_ERRORS, is_temporary, typed, unknown_outcome
+from .errors import NETWORK_ERRORS, is_temporary, token_without_stranded_writes, typed, unknown_outcome
+from .node import Link
 from .replies import checked, text
-from .transport import Link
 
 
 class Batch:
@@ -23,28 +23,38 @@ class Batch:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._link: Link | None = None
-        self._node = ""
+        self._tests_multi = False
         self._is_watching = False
         self._is_reusable = True
 
     async def run(self, commands: Sequence[Command], *, atomic: bool = False) -> list[Any]:
         """Returns one raw reply or error for each command."""
         sent = [command for command in commands if not command.is_empty]
+        self._tests_multi = atomic or any(command.name == "watch" for command in sent)
+        is_first = self._link is None
         link, token = await self._prepare(sent[0].key if sent else None)
         was_reusable, self._is_reusable = self._is_reusable, False
         try:
             replies = await self._exchange(link, sent, atomic)
-            self._context.session.observe(await self._read_token(link), token)
+            new_token = await self._read_token(link)
         except (*NETWORK_ERRORS, ResponseError) as error:
-            self._context.transport.avoid(self._node)
+            await self._context.transport.avoid(link.node.name)
             if any(command.may_write for command in sent):
                 raise unknown_outcome(error) from error
             raise
-        self._context.session.achieved = None
+        session, stranded = self._context.session, next(filter(token_without_stranded_writes, replies), None)
+        if stranded is None or not session.recover(token, stranded):
+            session.observe(new_token, token)
+        elif is_first and _has_applied_nothing(sent, replies, atomic):
+            await self._context.transport.avoid(link.node.name)
+            await self.close()
+            self._is_reusable = True
+            return await self.run(commands, atomic=atomic)
+        session.achieved = None
         self._is_watching = not atomic and (self._is_watching or any(c.name == "watch" for c in sent))
         if any(isinstance(reply, ResponseError) and is_temporary(typed(reply)) for reply in replies):
             # The connection's session may be the cause, and must not delay its next user.
-            self._context.transport.avoid(self._node)
+            await self._context.transport.avoid(link.node.name)
         else:
             self._is_reusable = was_reusable
         results = iter(_transaction_results(replies) if atomic else replies)
@@ -66,18 +76,24 @@ class Batch:
         return self._link, token
 
     async def _connect(self, node: str, token: str) -> tuple[Link, str]:
-        link = await self._context.transport.connect(node, private=True)
+        link = await self._context.transport.connect(node)
         try:
-            await self._configure(link, token)
+            # If MULTI were rejected later, the commands after it would run one by one.
+            await self._configure(link, token, *([["MULTI"], ["DISCARD"]] if self._tests_multi else []))
         except BaseException:
             await link.release(reusable=False)
             raise
-        self._link, self._node = link, node
+        self._link = link
         return link, token
 
-    async def _configure(self, link: Link, token: str) -> None:
-        await link.send([["CONSISTENCY", *self._context.terms.words()], ["SESSION", "RESUME", token]])
-        for reply in [await link.read(timeout=self._context.timeout) for _ in range(2)]:
+    async def _configure(self, link: Link, token: str, *tests: list[str]) -> None:
+        lines: list[list[Any]] = [
+            ["CONSISTENCY", *self._context.terms.words()],
+            ["SESSION", "RESUME", token],
+            *tests,
+        ]
+        await link.send(lines)
+        for reply in [await link.read(timeout=self._context.timeout) for _ in lines]:
             checked(reply)
 
     async def _exchange(self, link: Link, commands: Sequence[Command], atomic: bool) -> list[Any]:
@@ -96,6 +112,14 @@ class Batch:
             await link.send([["CONSISTENCY", "linearizable"], ["SESSION", "TOKEN"]])
             _, token = [await link.read(timeout=self._context.timeout) for _ in range(2)]
         return text(checked(token))
+
+
+def _has_applied_nothing(commands: Sequence[Command], replies: list[Any], atomic: bool) -> bool:
+    """Whether stranded writes have failed every command that may write."""
+    if atomic:
+        return token_without_stranded_writes(replies[-1]) is not None
+    pairs = zip(commands, replies, strict=True)
+    return all(token_without_stranded_writes(reply) for command, reply in pairs if command.may_write)
 
 
 def _transaction_results(replies: list[Any]) -> Any:

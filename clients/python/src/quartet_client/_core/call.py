@@ -1,10 +1,11 @@
-"""Runs a command with a key as `WITH key level AFTER token [ID id] META DO command`.
+"""Runs a command with a key as `WITH key level AFTER token [ID id] META LINE DO command`.
 
 Once an attempt may have been applied, the call ends with the command's result or with
 `UnknownOutcomeError`, never with an error that means "not applied".
 """
 
 import math
+import time
 from contextlib import nullcontext
 from typing import Any, NamedTuple
 
@@ -13,8 +14,12 @@ from redis import RedisError
 from .command import Command
 from .context import Context
 from .errors import NETWORK_ERRORS, UnknownOutcomeError, rejects_request_id, unknown_outcome
-from .replies import Achieved, checked, fields, text
+from .node import Link
+from .replies import Achieved, checked, parse_metadata
 from .request_ids import request_id
+
+# A node that has rejected META LINE is not sent it for this long.
+_OLD_NODE_S = 60.0
 
 
 class Answer(NamedTuple):
@@ -38,7 +43,9 @@ class _Call:
         # Watches and locks stay at a node that works, instead of returning to a failed leader.
         key = None if self._context.timeout else self._command.key
         try:
-            answer = await self._context.retry(key, self._attempt, self._can_resend)
+            answer = await self._context.retry(
+                key, self._attempt, self._can_resend, blocks=self._command.blocks
+            )
         except RedisError as error:
             if self._maybe_applied and not isinstance(error, UnknownOutcomeError):
                 raise unknown_outcome(error) from error
@@ -60,10 +67,10 @@ class _Call:
         except UnknownOutcomeError:
             self._maybe_applied = True
             raise
-        meta, session = fields(metadata), self._context.session
-        if meta["token"]:
-            session.observe(text(meta["token"]), token)
-        achieved = session.achieved = Achieved.parse(meta)
+        (achieved, new_token), session = parse_metadata(metadata), self._context.session
+        if new_token:
+            session.observe(new_token, token)
+        session.achieved = achieved
         return Answer(reply, achieved)
 
     async def _exchange(self, node: str, token: str) -> Any:
@@ -72,14 +79,31 @@ class _Call:
         if context.is_watch:
             options.append("CHANGES")
         timeout = context.timeout or (math.inf if command.blocks else None)
-        link = await context.transport.connect(node, private=timeout is not None)
+        link = await context.transport.connect(node, is_counted=timeout is None)
         reply = None
         try:
-            await link.send([["WITH", command.key, *options, "META", "DO", *command.words]])
-            reply = await link.read(binary=command.is_binary, timeout=timeout)
+            reply = await self._send(link, options, timeout)
         except NETWORK_ERRORS:
             self._maybe_applied = command.may_write
             raise
         finally:
             await link.release(reusable=reply is not None)
         return reply
+
+    async def _send(self, link: Link, options: list[str | int], timeout: float | None) -> Any:
+        command = self._command
+        head = [b"WITH", command.key, *options, b"META"]
+        if tries_line := link.node.lacks_line_until < time.monotonic():
+            await link.send([[*head, b"LINE", b"DO", *command.words]])
+            reply = await link.read(binary=command.is_binary, timeout=timeout)
+            if not _is_syntax_error(reply):
+                return reply
+        await link.send([[*head, b"DO", *command.words]])
+        reply = await link.read(binary=command.is_binary, timeout=timeout)
+        if tries_line and not _is_syntax_error(reply):
+            link.node.lacks_line_until = time.monotonic() + _OLD_NODE_S
+        return reply
+
+
+def _is_syntax_error(reply: object) -> bool:
+    return isinstance(reply, RedisError) and str(reply) == "syntax error"

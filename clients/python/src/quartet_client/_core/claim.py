@@ -1,7 +1,7 @@
 """The commands of a lock: a key with a unique value and an expiry.
 
 The holder counts the time to live from when it sent a write, on its monotonic clock, and subtracts
-a margin for the differences between the nodes' clocks.
+a margin for the differences between the nodes' clocks. Waiters queue at the key's leader, with BSETNX.
 """
 
 import math
@@ -16,11 +16,9 @@ from redis import RedisError
 from .call import call
 from .command import Command
 from .context import MAX_DELAY_S, Context
-from .errors import LockTimeoutError, is_temporary
-from .events import Change
+from .errors import LockTimeoutError, UnknownOutcomeError, is_temporary
 from .session import Session
 from .terms import Terms
-from .watch import BLOCK_S, Follower
 
 _MAX_KEY_BYTES = 1024
 _MAX_TTL_S = 365 * 86_400
@@ -37,28 +35,16 @@ class Claim:
         self.context = replace(context, terms=Terms(), timeout=_TIMEOUT_S)
         self.key, self.ttl = key, ttl
         self.valid_until = -math.inf
-        self._value = (f"{owner}:" if owner else "") + secrets.token_hex(16)
+        self._prefix, self._value = f"{owner}:" if owner else "", ""
+        self._may_queue = True
 
     async def acquire(self, wait: float | None) -> int:
         """Returns the fencing token, which is the version of the write that took the lock."""
-        until = time.monotonic() + (math.inf if wait is None else wait)
-        follower = Follower(self.context, self.key, exact=True, initial=True)
-        while True:
-            try:
-                token = await self._set(self.context, "NX")
-                is_fresh = self.valid_until - time.monotonic() > self.ttl / 2
-                if token is not None and (is_fresh or await self.renew()):
-                    return token
-            except RedisError as error:
-                # A client that took the lock without knowing waits for the expiry like all others.
-                if not is_temporary(error) or time.monotonic() >= until:
-                    raise
-                await self.context.transport.sleep(MAX_DELAY_S)
-            except (CancelledError, KeyboardInterrupt):
-                await self._abandon()
-                raise
-            else:
-                await self._wait_until_free(follower, until)
+        try:
+            return await self._acquire(time.monotonic() + (math.inf if wait is None else wait))
+        except (CancelledError, KeyboardInterrupt):
+            await self.context.transport.driver.shield(self._abandon())
+            raise
 
     async def renew(self) -> bool:
         # With its own session, a renewal does not wait for the holder's unresolved writes.
@@ -75,19 +61,55 @@ class Claim:
         with suppress(RedisError):
             await self.release()
 
+    async def _acquire(self, until: float) -> int:
+        may_hold = False
+        while True:
+            left = until - time.monotonic()
+            try:
+                # A renewal shows whether an attempt has taken the lock, and for how long it is valid.
+                token = await (self._set(self.context, "IFEQ", self._value) if may_hold else self._take(left))
+            except RedisError as error:
+                if not is_temporary(error) or left <= 0:
+                    raise
+                may_hold = may_hold or isinstance(error, UnknownOutcomeError)
+            else:
+                if token is not None and self.valid_until - time.monotonic() > self.ttl / 2:
+                    return token
+                if token is None and not may_hold and left <= 0:
+                    raise LockTimeoutError(
+                        f"cannot take the lock {self.key!r}: it did not become free in time"
+                    )
+                if may_hold := token is not None:
+                    continue
+            await self.context.transport.sleep(min(MAX_DELAY_S, max(0, until - time.monotonic())))
+
+    async def _take(self, wait: float) -> int | None:
+        # An attempt that is applied late must never be renewed, so each has its own value.
+        self._value = self._prefix + secrets.token_hex(16)
+        if self._may_queue and wait > 0:
+            timeout_s = 0 if wait > _MAX_TTL_S else f"{wait + 0.001:.3f}"
+            command = Command("BSETNX", self.key, self._value, round(self.ttl * 1000), timeout_s)
+            try:
+                return await self._write(
+                    replace(self.context, retry_for=0, timeout=wait + _TIMEOUT_S), command
+                )
+            except RedisError as error:
+                if is_temporary(error):
+                    raise
+                # The cluster or the user lacks the command. Any other cause fails SET too.
+                self._may_queue = False
+        return await self._set(self.context, "NX")
+
     async def _set(self, context: Context, *condition: str) -> int | None:
+        return await self._write(
+            context, Command("SET", self.key, self._value, *condition, "PX", round(self.ttl * 1000))
+        )
+
+    async def _write(self, context: Context, command: Command) -> int | None:
         sent = time.monotonic()
-        command = Command("SET", self.key, self._value, *condition, "PX", round(self.ttl * 1000))
         reply, achieved = await call(context, command)
-        if reply is None:
+        if not reply:
             return None
         margin = min(_MAX_CLOCK_OFFSET_S, self.ttl / 4) + self.ttl / 100
         self.valid_until = sent + self.ttl - margin
         return achieved.version
-
-    async def _wait_until_free(self, follower: Follower, until: float) -> None:
-        while (left := until - time.monotonic()) > 0:
-            for event in await follower.poll(min(left, BLOCK_S)):
-                if event.type == "none" if isinstance(event, Change) else event.kind == "ready":
-                    return
-        raise LockTimeoutError(f"cannot take the lock {self.key!r}: it did not become free in time")

@@ -20,8 +20,8 @@ READS = _names("""
     zscore zunion
 """)
 WRITES = _names("""
-    append bitfield bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr decrby
-    del delex delifeq eval evalsha expire expireat fcall geoadd georadius georadiusbymember
+    append bitfield bitop blmove blmpop blpop brpop brpoplpush bsetnx bzmpop bzpopmax bzpopmin copy decr
+    decrby del delex delifeq eval evalsha expire expireat fcall geoadd georadius georadiusbymember
     geosearchstore getdel getex getset hdel hexpire hexpireat hgetdel hgetex hincrby hincrbyfloat hmset
     hpersist hpexpire hpexpireat hset hsetex hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop
     lpush lpushx lrem lset ltrim move mset msetex msetnx persist pexpire pexpireat pfadd pfmerge psetex
@@ -32,7 +32,7 @@ WRITES = _names("""
 """)
 # Reads that WITH does not accept.
 OTHER_READS = _names("dbsize dump keys randomkey scan unwatch wait waitaof watch")
-BLOCKING = _names("blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin wait waitaof")
+BLOCKING = _names("blmove blmpop blpop brpop brpoplpush bsetnx bzmpop bzpopmax bzpopmin wait waitaof")
 # These have no level, so the wrapped client runs them.
 PLAIN = _names("""
     acl bgrewriteaof bgsave client cluster command config echo function info lastsave latency module

@@ -1,5 +1,6 @@
 """What a request runs with, and its retry policy."""
 
+import math
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -7,7 +8,7 @@ from typing import Any, TypeVar
 
 from redis import RedisError
 
-from .errors import SessionError, is_temporary
+from .errors import is_temporary
 from .session import Session
 from .terms import Terms
 from .transport import Transport
@@ -25,7 +26,7 @@ class Context:
     terms: Terms
     retry_for: float
     timeout: float | None = None
-    """Watches and locks set this time limit for replies, and so get private connections."""
+    """Watches and locks set this time limit for replies. The connection limit does not apply to them."""
     is_watch: bool = False
     """Whether change streams take precedence over stored keys of the same name."""
 
@@ -34,20 +35,26 @@ class Context:
         key: Any,
         attempt: Callable[[str, str], Awaitable[T]],
         is_safe: Callable[[], bool] = lambda: True,
+        *,
+        blocks: bool = False,
     ) -> T:
-        """Calls `attempt(node, token)` until it succeeds, fails permanently or runs out of time."""
-        until, delay = time.monotonic() + self.retry_for, _FIRST_DELAY_S
+        """Calls `attempt(node, token)` until it succeeds, fails permanently or runs out of time.
+
+        For a command that `blocks`, the time counts from the first failure.
+        """
+        until, delay = math.inf if blocks else time.monotonic() + self.retry_for, _FIRST_DELAY_S
         while True:
-            node, token = await self.transport.choose(key), self.session.token or "new"
+            node, token = None, self.session.token or "new"
             try:
+                node = await self.transport.choose(key)
                 return await attempt(node, token)
-            except SessionError:
-                if not self.session.recover(token):
-                    raise
             except RedisError as error:
+                if self.session.recover(token, error):
+                    continue
                 if not is_temporary(error):
                     raise
-                self.transport.avoid(node)
+                await self.transport.avoid(node)
+                until = min(until, time.monotonic() + self.retry_for)
                 if not is_safe() or time.monotonic() + delay >= until:
                     raise
                 await self.transport.sleep(delay)

@@ -1,5 +1,7 @@
 """Exceptions for Quartet's error codes. Other errors keep their redis-py classes."""
 
+import re
+
 from redis import exceptions
 
 NETWORK_ERRORS = (exceptions.ConnectionError, exceptions.TimeoutError)
@@ -33,11 +35,11 @@ class TooOldError(QuartetError):
     """The history lacks changes after the position of a watch."""
 
 
-class LockTimeoutError(QuartetError):
+class LockTimeoutError(QuartetError, exceptions.LockError):
     """The lock did not become free in time."""
 
 
-class LockLostError(QuartetError):
+class LockLostError(QuartetError, exceptions.LockNotOwnedError):
     """The lock was lost before its block ended."""
 
 
@@ -52,6 +54,7 @@ _BY_PREFIX = {
     "this is no session token": SessionError,
     "this session token": SessionError,
 }
+_STRANDED = re.compile(r"that only an unreachable node has; .* session token ([\w-]+)$")
 _UNAVAILABLE = (NoQuorumError, BehindError, exceptions.TryAgainError)
 
 
@@ -70,6 +73,12 @@ def is_temporary(error: Exception) -> bool:
     if isinstance(error, exceptions.AuthenticationError):
         return False
     return isinstance(error, (*NETWORK_ERRORS, *_UNAVAILABLE, UnknownOutcomeError))
+
+
+def token_without_stranded_writes(error: object) -> str | None:
+    """If a session failed for writes that only an unreachable node has: its token without them."""
+    found = _STRANDED.search(str(error)) if isinstance(error, exceptions.ResponseError) else None
+    return found[1] if found else None
 
 
 def rejects_request_id(reply: object) -> bool:

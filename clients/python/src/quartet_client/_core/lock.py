@@ -25,10 +25,10 @@ class Lock(Generic[Event]):
         """Set when the key was changed, or could not be renewed and is about to expire."""
         self._claim = claim
         self._is_released = False
-        transport = claim.context.transport
-        self._ended = transport.flag()
-        transport.spawn(self._renew())
-        transport.spawn(self._expire())
+        driver = claim.context.transport.driver
+        self._ended = driver.flag()
+        driver.spawn(self._renew())
+        driver.spawn(self._expire())
 
     @property
     def held(self) -> bool:
@@ -40,6 +40,9 @@ class Lock(Generic[Event]):
             self._lose()
         self._is_released = True
         self._ended.set()
+        await self._claim.context.transport.driver.shield(self._delete())
+
+    async def _delete(self) -> None:
         # A key that cannot be deleted expires.
         with suppress(RedisError):
             if not await self._claim.release() and time.monotonic() < self._claim.valid_until:

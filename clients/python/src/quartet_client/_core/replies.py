@@ -1,11 +1,13 @@
 """Reads replies in RESP2 or RESP3, with or without `decode_responses`."""
 
 from dataclasses import dataclass
-from typing import Any, Self
+from typing import Any
 
 from redis import ResponseError
 
 from .errors import typed
+
+_METADATA = ("level", "state", "node", "version", "as_of", "age_ms", "token")
 
 
 def text(word: object) -> str:
@@ -42,7 +44,15 @@ class Achieved:
     node: int
     """The node whose state was used."""
 
-    @classmethod
-    def parse(cls, meta: dict[str, Any]) -> Self:
-        level, tentative = text(meta["level"]), text(meta["state"]) == "tentative"
-        return cls(level, tentative, meta["version"], meta["as_of"], meta["age_ms"], meta["node"])
+
+def parse_metadata(reply: Any) -> tuple[Achieved, str | None]:
+    """Reads the metadata of `META LINE` or `META`. Returns it with the session token."""
+    if isinstance(reply, dict | list):
+        named = fields(reply)
+        words = ["-" if named[name] is None else text(named[name]) for name in _METADATA]
+    else:
+        words = text(reply).split(" ")
+    level, state, node, version, as_of, age_ms, token, *_ = words
+    age = None if age_ms == "-" else int(age_ms)
+    achieved = Achieved(level, state == "tentative", int(version), int(as_of), age, int(node))
+    return achieved, None if token == "-" else token

@@ -1,9 +1,17 @@
-"""Sessions. Invariant: a session never loses a dependency, in whatever order replies arrive."""
+"""Sessions.
 
-from .errors import SessionError
+Invariant: a session never loses a dependency, in whatever order replies arrive, except in a reset.
+"""
+
+from collections.abc import Callable
+from typing import Literal
+
+from .errors import SessionError, token_without_stranded_writes
 from .mutex import MUTEX
 from .replies import Achieved
-from .tokens import covers, is_well_formed
+from .tokens import covers, has_tentative_writes, is_well_formed
+
+ResetCause = Literal["restore", "stranded-write"]
 
 
 class Session:
@@ -34,14 +42,39 @@ class Session:
         """Records the token that a node returned for a request with the tokens `sent`."""
         replaced = sent.split(".")
         with MUTEX:
+            if self._issued == replaced:
+                self._issued = [token]
+                return
             self._unverified = [old for old in self._unverified if old not in replaced]
             kept = [old for old in self._issued if old not in replaced and not covers(token, old)]
             self._issued = kept if any(covers(old, token) for old in kept) else [*kept, token]
 
-    def recover(self, rejected: str) -> bool:
+    def recover(self, rejected: str, error: Exception | None = None) -> bool:
         """Drops the initial token, if allowed. Returns whether the rejected request can be repeated."""
-        if self._droppable.isdisjoint(rejected.split(".")):
+        if not isinstance(error, SessionError | None) or self._droppable.isdisjoint(rejected.split(".")):
             return False
         with MUTEX:
             self._unverified = []
         return (self.token or "new") != rejected
+
+
+class ImplicitSession(Session):
+    """A session that the program has not asked for. It gives up what the cluster cannot provide."""
+
+    def __init__(self, on_reset: Callable[[ResetCause], object] = lambda _: None) -> None:
+        super().__init__()
+        self._on_reset = on_reset
+
+    def recover(self, rejected: str, error: Exception | None = None) -> bool:
+        replacement, sent = token_without_stranded_writes(error), rejected.split(".")
+        is_foreign = isinstance(error, SessionError) and "another cluster" in str(error)
+        if rejected == "new" or not (is_foreign or (replacement and any(map(has_tentative_writes, sent)))):
+            return False
+        with MUTEX:
+            kept = [token for token in self._issued if token not in sent]
+            # A concurrent call may have reset the session already.
+            is_new = kept != self._issued
+            self._issued = [*kept, replacement] if replacement and is_new else kept
+        if is_new:
+            self._on_reset("restore" if is_foreign else "stranded-write")
+        return True

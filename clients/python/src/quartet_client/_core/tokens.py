@@ -23,6 +23,10 @@ def covers(token: str, other: str) -> bool:
     return all(ours.get(name, b"") >= counter for name, counter in theirs.items())
 
 
+def has_tentative_writes(token: str) -> bool:
+    return len(_counters(token) or ()) > 1
+
+
 def _counters(token: str) -> dict[bytes, bytes] | None:
     """The time, and each origin's latest write, as big-endian numbers. `None` for a newer format."""
     data = urlsafe_b64decode(token + "==")

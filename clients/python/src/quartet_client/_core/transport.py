@@ -1,86 +1,89 @@
-"""The I/O that the protocol logic needs, and the choice of a node."""
+"""Chooses the node for each attempt, and avoids those that have failed."""
 
 import math
+import os
 import time
-from abc import ABC, abstractmethod
-from collections.abc import Coroutine, Sequence
-from typing import Any, Protocol
+from typing import Any
 
-from .command import Callbacks
+from redis import RedisError
+
+from .driver import Driver
+from .node import Link, Node
+from .topology import topology_of
 
 _AVOID_S = 5.0
-UNLIMITED_CONNECTIONS = 2**31
+_REFRESH_S = 1.0
+_FORGET_S = 600.0
 
 
-class Link(Protocol):
-    """A connection that one caller has taken from a pool. It never resends or reconnects."""
-
-    async def send(self, commands: Sequence[Sequence[Any]]) -> None: ...
-
-    async def read(self, *, binary: bool = False, timeout: float | None = None) -> Any:
-        """Returns a reply or an error reply. `timeout` overrides the client's, and can be infinite."""
-
-    async def release(self, *, reusable: bool) -> None: ...
-
-
-class Flag(Protocol):
-    def set(self) -> None: ...
-
-    async def wait(self, timeout: float) -> bool:
-        """Returns whether the flag was set in time."""
-
-
-class Transport(ABC):
-    """The nodes that a wrapped client knows."""
-
-    def __init__(self) -> None:
-        self._failed_at: dict[str, float] = {}
-        self._refreshed_at = -math.inf
+class Transport:
+    def __init__(self, client: Any, driver: Driver, node_timeout: float) -> None:
+        if not node_timeout > 0:
+            raise ValueError("node_timeout must be a positive number of seconds")
+        self.driver = driver
+        self._topology = topology_of(client, driver, node_timeout)
+        self._timeout = node_timeout
+        self._nodes: dict[str, Node] = {}
+        self._pid = os.getpid()
+        self._next_refresh = -math.inf
+        self._is_closed = False
 
     async def choose(self, key: Any = None) -> str:
         """Prefers the key's leader. Any node serves any key, so an outdated slot map costs one hop."""
-        nodes = await self.nodes()
-        leader = None if key is None else self.leader(key)
-        if leader and self._failed_at.get(leader, -math.inf) < time.monotonic() - _AVOID_S:
-            return leader
+        if self._is_closed:
+            raise RedisError("the client is closed")
+        if self._pid != os.getpid():
+            self._pid, self._nodes, self._next_refresh = os.getpid(), {}, -math.inf
+        if (preferred := self._topology.preferred(key)) is not None and self._works(preferred):
+            return preferred
         # String hashes differ between processes, which spreads them over the nodes.
-        return min(nodes, key=lambda node: (self._failed_at.get(node, -math.inf), hash(node)))
+        return min(await self._topology.nodes(), key=lambda name: (self._failed_at(name), hash(name)))
 
-    def avoid(self, node: str) -> None:
+    async def connect(self, name: str, *, is_counted: bool = False) -> Link:
+        if (node := self._nodes.get(name)) is None:
+            node = self._nodes.setdefault(
+                name, Node(name, self._topology.endpoint(name), self.driver, self._timeout)
+            )
+        return await node.connect(is_counted=is_counted)
+
+    async def avoid(self, name: str | None) -> None:
         """Directs the next requests to other nodes."""
-        now = self._failed_at[node] = time.monotonic()
-        if self._refreshed_at < now - _AVOID_S:
-            self._refreshed_at = now
-            self.spawn(self.refresh())
+        if name is not None and (node := self._nodes.get(name)):
+            await node.fail()
+        if time.monotonic() >= self._next_refresh:
+            self._next_refresh = math.inf
+            self.driver.spawn(self._refresh())
 
     async def sleep(self, seconds: float) -> None:
-        await self.flag().wait(seconds)
+        await self.driver.flag().wait(seconds)
 
-    @abstractmethod
-    async def nodes(self) -> list[str]: ...
-
-    @abstractmethod
-    def leader(self, key: Any) -> str | None: ...
-
-    @abstractmethod
-    async def refresh(self) -> None:
-        """Reloads the slot map, if possible."""
-
-    @abstractmethod
-    async def connect(self, node: str, *, private: bool) -> Link:
-        """A private connection has the wrapped client's settings, but is not from its pool."""
-
-    @abstractmethod
-    def callbacks(self) -> Callbacks:
-        """The wrapped client's decoders."""
-
-    @abstractmethod
-    def flag(self) -> Flag: ...
-
-    @abstractmethod
-    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        """Runs a coroutine in the background."""
-
-    @abstractmethod
     async def close(self) -> None:
-        """Closes the private connections and the wrapped client."""
+        """Closes the connections and the wrapped client."""
+        self._is_closed = True
+        for node in list(self._nodes.values()):
+            await node.close()
+        await self.driver.close()
+
+    def _failed_at(self, name: str) -> float:
+        return node.failed_at if (node := self._nodes.get(name)) else -math.inf
+
+    def _works(self, name: str) -> bool:
+        """A node that has failed is used again once it has answered a probe, after a pause."""
+        node = self._nodes.get(name)
+        if node is None or node.heard_at >= node.failed_at + _AVOID_S:
+            return True
+        if time.monotonic() >= node.failed_at + _AVOID_S:
+            node.probe()
+        return False
+
+    async def _refresh(self) -> None:
+        try:
+            await self._topology.refresh()
+            members, long_ago = await self._topology.nodes(), time.monotonic() - _FORGET_S
+            for node in list(self._nodes.values()):
+                if node.name not in members and max(node.failed_at, node.heard_at) < long_ago:
+                    await self._nodes.pop(node.name).close()
+        except RedisError:
+            pass
+        finally:
+            self._next_refresh = time.monotonic() + _REFRESH_S

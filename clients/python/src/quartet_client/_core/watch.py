@@ -17,14 +17,14 @@ from .dispatch import execute
 from .errors import TooOldError, is_temporary
 from .events import Change, Status
 from .replies import fields, text
-from .session import Session
+from .session import ImplicitSession
 from .terms import Terms
 
 Events = list[Change | Status]
 
-BLOCK_S = 1.0
+_BLOCK_S = 1.0
 # A node reports within three seconds that it is cut off. A longer silence is a failure of the node.
-_TIMEOUT_S = BLOCK_S + 5
+_TIMEOUT_S = _BLOCK_S + 5
 _PAGE = 128
 _SCAN_COUNT = 2000
 
@@ -37,7 +37,7 @@ class Follower:
             raise ValueError("`after` must be the ID of an event; omit it to start at the present")
         # With its own session, the watch does not wait for the reader's unresolved writes.
         self._context = replace(
-            context, session=Session(), terms=Terms(), retry_for=0, timeout=_TIMEOUT_S, is_watch=True
+            context, session=ImplicitSession(), terms=Terms(), retry_for=0, timeout=_TIMEOUT_S, is_watch=True
         )
         self._reader = context.session
         self._target, self._exact, self._initial = target, exact, initial
@@ -46,11 +46,9 @@ class Follower:
         self._cursor: bytes | None = None
         self._keys: list[bytes] = []
         self._step = self._resume if after else self._start
-        self._block_s = BLOCK_S
 
-    async def poll(self, block_s: float = BLOCK_S) -> Events:
+    async def poll(self) -> Events:
         """Sends one command and returns its events."""
-        self._block_s = block_s
         try:
             events = await self._step()
         except RedisError as error:
@@ -103,7 +101,7 @@ class Follower:
         return events
 
     async def _follow(self) -> Events:
-        changes = await self._read("BLOCK", max(1, round(self._block_s * 1000)))
+        changes = await self._read("BLOCK", round(_BLOCK_S * 1000))
         return [*changes] or [Status("progress", self._position)]
 
     async def _read(self, *options: str | int) -> list[Change]:
