@@ -31,12 +31,12 @@ QUEUE_RULES = ("~idle", "~waiting", "~taken", "+@list", "+select", "+ping", "+cl
 SENTINEL_RULES = ("+sentinel", "+subscribe", "&+switch-master", "&+replica-reconf-done")
 
 
-def lint_and_build(directory: Path) -> Path:
+def lint_and_build(directory: Path, source: Path = SOURCE) -> Path:
     # Debian's libraries form a GOPATH, so nothing is downloaded. There, only a package with a go.mod can import `/v9`.
     package = directory / "src/queue"
     package.mkdir(parents=True)
     (package / "go.mod").write_text("module queue\n")
-    shutil.copy(SOURCE, package)
+    shutil.copy(source, package)
     environment = {
         **os.environ,
         "GO111MODULE": "off",
@@ -45,7 +45,7 @@ def lint_and_build(directory: Path) -> Path:
         "GOTOOLCHAIN": "local",
         "CGO_ENABLED": "0",
     }
-    unformatted = subprocess.check_output([TOOLS / "go/bin/gofmt", "-l", SOURCE], text=True)
+    unformatted = subprocess.check_output([TOOLS / "go/bin/gofmt", "-l", source], text=True)
     holds(not unformatted, f"run gofmt on {unformatted}")
     for action in ("vet", "build"):
         subprocess.run([TOOLS / "go/bin/go", action], cwd=package, env=environment, check=True)

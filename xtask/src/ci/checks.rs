@@ -30,6 +30,7 @@ fn lints() -> Vec<Step> {
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/monitoring tests/differential/resp.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy tests/endurance tests/differential/resp.py tests/differential/servers.py tests/differential/partitioned.py tests/monitoring/waiting.py",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/applications/programs.py tests/applications/sessions.py tests/differential/partitioned.py tests/clients/run_go.py tests/packages",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/failover",
                 "python3 -m mypy --strict --cache-dir {tools}/mypy --follow-imports=silent --allow-untyped-calls --ignore-missing-imports tests/upgrade/below_13.py",
                 "python3 -m ruff check --no-cache clients/python examples",
                 "python3 -m mypy --config-file clients/python/pyproject.toml --cache-dir {tools}/mypy clients/python/src clients/python/tests/usage_types.py examples/shop/shop.py",

@@ -69,6 +69,12 @@ fn release_binary() -> Vec<Step> {
             ..RELEASE
         },
         Step {
+            name: "failover",
+            tools: &[PYTHON, Tool::Program("node"), Tool::Directory("applications"), Tool::Directory("go")],
+            commands: &["python3 tests/failover/run.py"],
+            ..RELEASE
+        },
+        Step {
             name: "upgrade",
             tools: &[PYTHON, Tool::Program("git")],
             commands: &[
