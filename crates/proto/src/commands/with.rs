@@ -26,6 +26,9 @@ pub(super) const ROWS: &[Row] = &[Row::new("with", -5, &["write", "denyoom"], Fa
     .keys(1, 1, 1, &["RW update"])
     .acl(&[])];
 
+/// The options that have no value.
+const FLAGS: [&str; 4] = ["META", "TEXT", "LINE", "CHANGES"];
+
 pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     let mut consistency = Consistency { ladder: Some(ladder(&argv[2])?), ..Consistency::default() };
     if !argv[3..].iter().any(|word| is(word, "DO")) {
@@ -59,7 +62,8 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
             at += consistency.option(&argv[at..])?.ok_or_else(syntax)?;
         }
     };
-    if inner.is_empty() {
+    // Permissions are checked for the command at that position, so no other one may run.
+    if inner_position(argv) != Some(at + 1) {
         return Err(syntax());
     }
     let row = resolve(inner)?;
@@ -91,7 +95,7 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
 pub(super) fn inner_position(argv: &[Bytes]) -> Option<usize> {
     let mut at = 3;
     while !is(argv.get(at)?, "DO") {
-        at += if ["META", "TEXT", "CHANGES"].iter().any(|flag| is(&argv[at], flag)) { 1 } else { 2 };
+        at += if FLAGS.iter().any(|flag| is(&argv[at], flag)) { 1 } else { 2 };
     }
     (at + 1 < argv.len()).then_some(at + 1)
 }
@@ -112,5 +116,20 @@ pub fn parse_request_id(argument: &Bytes) -> Result<ClientRequestId, Reply> {
         _ => Err(Reply::error(format!(
             "ERR ID must be client:number, with a name of 1 to {MAX_CLIENT_NAME_BYTES} bytes and a positive number"
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_inner_command_is_found_behind_any_options() {
+        for options in ["", "META ", "META TEXT ", "META LINE ", "CHANGES META LINE ", "AFTER DO ACKS 1 "] {
+            let line = format!("WITH k causal {options}DO INCR k");
+            let argv: Vec<Bytes> = line.split(' ').map(|word| word.to_owned().into()).collect();
+            assert_eq!(inner_command(&argv), Some(&argv[argv.len() - 2..]), "{line}");
+            assert!(parse(Database::MAIN, &argv).is_ok(), "{line}");
+        }
     }
 }
