@@ -230,6 +230,7 @@ impl RespFrontend {
         if let Some(rejection) = pubsub::restriction_error(connection, row) {
             return Dispatch::Reply(rejection);
         }
+        connection.usage.record_command(row);
         match row.family {
             Family::Wrapper if let Some(words) = with_multi::queued_words(argv) => {
                 let dispatch = self.with_multi(connection, (argv, words), meta, core, now);

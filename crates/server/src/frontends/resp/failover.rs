@@ -5,12 +5,13 @@
 //! port, or else the main port of a node that has been the master during the connection.
 //!
 //! A connection stays open if it can use the node in a partition, or knows its errors: it has a
-//! weaker default level, or has named a level or a session.
+//! weaker default level, has named a level or a session, or belongs to an operator.
 
 use super::RespFrontend;
 use super::connection::{Connection, ConnectionEnd};
 use node::core::Core;
 use proto::command::{Command, Request};
+use proto::commands::{Family, Row};
 use proto::level::Level;
 use proto::time::{Mono, Now};
 use std::time::Duration;
@@ -28,7 +29,7 @@ pub(crate) enum Usage {
     Unused,
     /// Like a Redis server, since this time.
     Plain(Mono),
-    /// It has named a level, a ladder or a session.
+    /// It has named a level, a ladder or a session, or has sent a `QUARTET` command.
     Named,
 }
 
@@ -42,6 +43,14 @@ impl Usage {
             *self = Usage::Named;
         }
         self.begin(now);
+    }
+
+    /// Records any command. An operator's tool must get its reply from the node that it asks.
+    #[inline]
+    pub(super) fn record_command(&mut self, row: &Row) {
+        if matches!(row.family, Family::Server(_) | Family::Acl(_)) && row.name.starts_with("quartet|") {
+            *self = Usage::Named;
+        }
     }
 
     #[inline]
