@@ -8,7 +8,7 @@ from templates import FAMILIES
 
 DATA_CATEGORIES = {b"@read", b"@write", b"@keyspace", b"@pubsub", b"@scripting", b"@transaction", b"@blocking"}
 # Commands in these categories that a single Redis server has no counterpart for.
-NOT_COMPARABLE = frozenset(("CLUSTER COUNTKEYSINSLOT", "CLUSTER GETKEYSINSLOT", "CONFLICTS", "DESCRIBE", "QUARTET REPLICA", "WAIT", "WAITAOF", "WITH"))
+NOT_COMPARABLE = frozenset(("BSETNX", "CLUSTER COUNTKEYSINSLOT", "CLUSTER GETKEYSINSLOT", "CONFLICTS", "DESCRIBE", "QUARTET REPLICA", "WAIT", "WAITAOF", "WITH"))
 
 
 def listed(quartet: Connection) -> dict[str, bool]:

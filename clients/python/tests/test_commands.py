@@ -138,8 +138,8 @@ def test_the_command_table_matches_the_node():
 def test_the_wheel_is_typed_and_its_first_example_works(capsys):
     assert resources.files("quartet_client").joinpath("py.typed").is_file()
     example = re.search("```python\n(.*?)```", metadata.metadata("quartet-client")["Description"], re.S)[1]
-    assert '"127.0.0.1", port=7001' in example
-    exec(example.replace("7001", str(PORTS[0])), {})
+    assert "(7001, 7002, 7003)" in example
+    exec(example.replace("(7001, 7002, 7003)", str(list(PORTS))), {})
     assert capsys.readouterr().out.splitlines() == re.findall(r"print.*# (.*)", example)
 
 
