@@ -5,6 +5,7 @@
 
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, Record, SearchLimits, Status, check_history};
+use std::mem::take;
 
 /// The search limits. They are low, because the search is only a cross-check and runs often.
 const LIMITS: SearchLimits = SearchLimits { operations: 200, steps: 20_000, cache_bytes: 4 << 20 };
@@ -23,6 +24,7 @@ pub(super) fn check(history: &History) -> Result<u64, Failure> {
     if answers == 0 {
         return Ok(0);
     }
+    let mut may_be_empty = true;
     for (level, invariant) in [
         (Level::Causal, "no read shows an effect without its dependencies"),
         (
@@ -30,8 +32,14 @@ pub(super) fn check(history: &History) -> Result<u64, Failure> {
             "tentative writes are resolved once by the arbitration rules, and replicas converge",
         ),
     ] {
-        let report = check_history(history, level, LIMITS)
-            .map_err(|error| Failure::crash(format!("cannot check the history: {error}")))?;
+        let report = match check_history(history, level, LIMITS) {
+            Ok(report) => report,
+            // All replies may be for the other checker.
+            Err(error) if error.message.starts_with("nothing to check") && take(&mut may_be_empty) => {
+                continue;
+            }
+            Err(error) => return Err(Failure::crash(format!("cannot check the history: {error}"))),
+        };
         match report.class() {
             Class::Legal | Class::Undecided => {}
             Class::Violation | Class::CheckersDisagree => {
