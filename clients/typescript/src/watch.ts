@@ -2,7 +2,8 @@
  * Follows a change stream. The state advances only after a reply, so any step can be repeated.
  *
  * A listing takes the present position, describes the keys, takes the present again, and replays
- * the changes between the two. At the second position, the reader's copy equals the store.
+ * the changes between the two. At the second position, the reader's copy equals the store. It also
+ * replays between the steps of a listing, so that a long one does not outlast the history.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,7 +24,10 @@ const BLOCK_MS = 1000;
 /** A node reports within three seconds that it is cut off. A longer silence is a failure of the node. */
 const TIMEOUT_MS = BLOCK_MS + 5000;
 const PAGE = 128;
+const REPLAY_PAGE = 512;
 const SCAN_COUNT = 2000;
+/** The most steps of a listing between two replays. It gets there while replays find no changes. */
+const MAX_STEPS = 8;
 
 export interface WatchOptions {
   /** Watches one key instead of a prefix. */
@@ -36,6 +40,7 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
+type Step = () => Promise<WatchEvent[]>;
 type Entry = [id: Buffer, fields: unknown];
 
 export class Follower {
@@ -45,7 +50,9 @@ export class Follower {
   readonly #target: Buffer;
   readonly #stream: Buffer;
   #position: string;
-  #step: () => Promise<WatchEvent[]>;
+  #step: Step;
+  #steps = 0;
+  #interval = 0;
 
   constructor(
     context: Context,
@@ -91,6 +98,7 @@ export class Follower {
   async #start(): Promise<WatchEvent[]> {
     const { initial, exact } = this.options;
     this.#position = await this.#present();
+    [this.#steps, this.#interval] = [0, 2];
     const list = () => (exact ? this.#describe([this.#target], '0') : this.#scan('0'));
     this.#step = initial ? list : this.#follow;
     return [{ kind: 'ready', id: initial ? undefined : this.#position }];
@@ -116,24 +124,29 @@ export class Follower {
   }
 
   #continueListing(keys: Buffer[], cursor: string): void {
-    if (keys.length > 0) this.#step = () => this.#describe(keys, cursor);
-    else if (cursor !== '0') this.#step = () => this.#scan(cursor);
-    else this.#step = this.#endListing;
+    let rest: Step | undefined;
+    if (keys.length > 0) rest = () => this.#describe(keys, cursor);
+    else if (cursor !== '0') rest = () => this.#scan(cursor);
+    this.#steps += 1;
+    this.#step = rest && this.#steps < this.#interval ? rest : () => this.#beginReplay(rest);
   }
 
-  async #endListing(): Promise<WatchEvent[]> {
+  async #beginReplay(rest?: Step): Promise<WatchEvent[]> {
     const end = await this.#present();
-    this.#step = () => this.#replay(end);
+    [this.#steps, this.#interval] = [0, Math.min(2 * this.#interval, MAX_STEPS)];
+    this.#step = () => this.#replay(end, rest);
     return [];
   }
 
-  async #replay(end: string): Promise<WatchEvent[]> {
-    const page = await this.#send(['xrange', this.#stream, `(${this.#position}`, end, 'COUNT', PAGE]);
+  /** `rest` continues the listing afterwards. */
+  async #replay(end: string, rest?: Step): Promise<WatchEvent[]> {
+    const page = await this.#send(['xrange', this.#stream, `(${this.#position}`, end, 'COUNT', REPLAY_PAGE]);
     const changes = this.#take(page as Entry[]).map((change) => withToJSON({ ...change, id: undefined }));
-    if (changes.length >= PAGE) return changes;
+    if (changes.length > 0) this.#interval = 1;
+    if (changes.length >= REPLAY_PAGE) return changes;
     this.#position = later(this.#position, end);
-    this.#step = this.#follow;
-    return [...changes, { kind: 'synced', id: this.#position }];
+    this.#step = rest ?? this.#follow;
+    return rest ? changes : [...changes, { kind: 'synced', id: this.#position }];
   }
 
   async #resume(): Promise<WatchEvent[]> {

@@ -1,12 +1,15 @@
 //! The cluster settings that operators change at run time: the number of replicas, the time until a
-//! silent node counts as lost, and stable reads.
+//! silent node counts as lost, stable reads, and the size of the history of changes.
 //!
 //! All travel as `Change::Setting`. The number of replicas is stored in the shard map, where it
 //! has always been, so that there is one place to read it.
 
 use crate::change::{Change, ChangeOutcome, Rejection};
 use crate::state::MetadataState;
-use proto::limits::{MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MIN_REPLACE_AFTER_MS};
+use proto::limits::{
+    MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MAX_WATCH_HISTORY_BYTES, MIN_REPLACE_AFTER_MS,
+    MIN_WATCH_HISTORY_BYTES,
+};
 use proto::span::DurationFormat;
 use std::time::Duration;
 
@@ -16,6 +19,8 @@ pub const REPLICAS: &str = "replicas";
 pub const REPLACE_AFTER: &str = "replace-after";
 /// Whether nodes serve causal requests from a cut that all their shards have reached.
 pub const STABLE_READS: &str = "stable-reads";
+/// The size of each shard's history of changes. Stored in bytes.
+pub const WATCH_HISTORY: &str = "watch-history";
 
 /// A value of [`STABLE_READS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,13 +78,26 @@ pub fn change(name: &str, value: &str) -> Result<Change, String> {
             Some(mode) => mode.name().to_owned(),
             None => return Err(format!("{STABLE_READS} must be auto, on or off")),
         },
+        WATCH_HISTORY => watch_history(value)?.to_string(),
         _ => {
             return Err(format!(
-                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER} and {STABLE_READS}"
+                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER}, {STABLE_READS} and {WATCH_HISTORY}"
             ));
         }
     };
     Ok(Change::Setting { name: name.to_owned(), value })
+}
+
+/// The bytes of a value of [`WATCH_HISTORY`].
+///
+/// # Errors
+/// It is not a size, or out of range.
+pub fn watch_history(value: &str) -> Result<u64, String> {
+    let range = MIN_WATCH_HISTORY_BYTES..=MAX_WATCH_HISTORY_BYTES;
+    proto::eviction::parse_bytes(value).filter(|bytes| range.contains(bytes)).ok_or_else(|| {
+        let (least, most) = (MIN_WATCH_HISTORY_BYTES >> 10, MAX_WATCH_HISTORY_BYTES >> 20);
+        format!("{WATCH_HISTORY} must be a size from {least}kb to {most}mb, such as 16mb")
+    })
 }
 
 fn replicas(value: &str) -> Option<u32> {
@@ -95,6 +113,11 @@ impl MetadataState {
     /// The setting for stable reads.
     pub fn stable_reads(&self) -> StableReadsMode {
         self.settings.get(STABLE_READS).and_then(|value| StableReadsMode::parse(value)).unwrap_or_default()
+    }
+
+    /// The size of each shard's history of changes, if an operator has set it.
+    pub fn watch_history_bytes(&self) -> Option<u64> {
+        watch_history(self.settings.get(WATCH_HISTORY)?).ok()
     }
 
     pub(crate) fn set_replicas(&mut self, value: &str) -> ChangeOutcome {

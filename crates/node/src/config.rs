@@ -78,8 +78,12 @@ pub struct Config {
     pub bookkeeping_bytes: Option<u64>,
     /// The sequencer transfers values of this size or more in chunks of about this size.
     pub value_chunk_bytes: usize,
-    /// The size of each shard's history of changes, unless the memory limit is low.
+    /// The size of each shard's history of changes, unless it is set or the memory limit is low.
     pub watch_history_bytes: u64,
+    /// The dropped changes that the worker keeps for a while, unless the memory limit is low.
+    pub watch_backlog_bytes: u64,
+    /// The largest reply to a pull.
+    pub watch_page_bytes: usize,
     /// Whether the core records applied entries for `Core::take_applied`, which the simulator's
     /// checkers call.
     pub record_applied: bool,
@@ -124,7 +128,9 @@ impl Config {
             expired_at_once: 64,
             bookkeeping_bytes: None,
             value_chunk_bytes: VALUE_CHUNK_BYTES,
-            watch_history_bytes: proto::limits::MAX_WATCH_HISTORY_BYTES as u64,
+            watch_history_bytes: proto::limits::DEFAULT_WATCH_HISTORY_BYTES,
+            watch_backlog_bytes: proto::limits::MAX_WATCH_BACKLOG_BYTES,
+            watch_page_bytes: proto::limits::MAX_WATCH_PAGE_BYTES,
             record_applied: false,
             speaks: Versions::OURS.newest,
             initial_versions: BTreeMap::new(),

@@ -30,6 +30,7 @@ pub mod planted;
 mod quotas;
 pub mod resources;
 pub mod restore;
+mod scope_map;
 pub(crate) mod sequencer;
 pub mod shared_log;
 pub mod siblings;

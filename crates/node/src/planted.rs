@@ -315,4 +315,6 @@ planted! {
     WatermarkAboveFloor,
     /// A sequential read at the cut ignores the unresolved writes of its session.
     SequentialSkipsWrites,
+    /// A sleeping feed is not woken when one of its keys is locked.
+    LookoutIgnoresLocks,
 }

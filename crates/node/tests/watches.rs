@@ -2,6 +2,7 @@
 
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
+use metadata::settings::WATCH_HISTORY;
 use metadata::state::Change;
 use node::io::Input;
 use proto::command::Command;
@@ -9,13 +10,13 @@ use proto::commands::parse_request;
 use proto::error::ErrorKind;
 use proto::eviction;
 use proto::ids::{ConnectionId, GroupId, NodeId};
-use proto::limits::{MAX_WATCH_HISTORY_BYTES, MAX_WATCH_VALUE_BYTES};
+use proto::limits::{DEFAULT_WATCH_HISTORY_BYTES, MAX_WATCH_VALUE_BYTES, WATCH_BACKLOG_MS};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use proto::stream_id::StreamId;
-use proto::watch::{TOO_OLD, WatchRequest, position};
+use proto::watch::{Follower, TOO_OLD, WatchEvent, WatchRequest, WatchTarget, position};
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -162,19 +163,137 @@ fn a_superseded_write_never_appears() {
     assert_eq!(entries(read(&mut cluster, 2, "k", &start)).1, ["k1 set string strong", "k2 set string weak"]);
 }
 
-#[test]
-fn only_a_watcher_that_has_missed_a_change_is_too_old() {
-    let mut cluster = cluster();
-    let (busy, quiet) = (present(&mut cluster, "{t}busy"), present(&mut cluster, "{t}quiet"));
-    cluster.call(0, "SET {t}quiet 1");
-    let received = entries(read(&mut cluster, 0, "{t}quiet", &quiet)).0[0].to_string();
-    for _ in 0..=MAX_WATCH_HISTORY_BYTES / MAX_WATCH_VALUE_BYTES {
-        cluster.call(0, &format!("SET {{t}}busy {}", "x".repeat(MAX_WATCH_VALUE_BYTES)));
+/// Writes more than a shard's history has room for.
+fn overflow(cluster: &mut Cluster, key: &str) {
+    for _ in 0..=DEFAULT_WATCH_HISTORY_BYTES as usize / MAX_WATCH_VALUE_BYTES {
+        cluster.call(0, &format!("SET {key} {}", "x".repeat(MAX_WATCH_VALUE_BYTES)));
     }
-    assert_eq!(read(&mut cluster, 1, "{t}busy", &busy), Reply::error(TOO_OLD));
-    assert_eq!(read(&mut cluster, 1, "{t}quiet", &quiet), Reply::error(TOO_OLD));
-    assert_eq!(read(&mut cluster, 1, "{t}quiet", &received), Reply::NilArray);
-    assert_eq!(read(&mut cluster, 1, "never-watched", &received), Reply::error(TOO_OLD));
+}
+
+fn set(cluster: &mut Cluster, settings: &[(&str, &str)]) {
+    let stored = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    cluster.inputs.push_back((0, Input::Change { change: Change::Settings(stored.collect()) }));
+    cluster.pass(2_000);
+}
+
+/// Counts the pulls from now on.
+fn count_pulls(cluster: &mut Cluster) -> Rc<Cell<usize>> {
+    let pulls = Rc::new(Cell::new(0));
+    let counter = pulls.clone();
+    cluster.lost = Some(Box::new(move |message| {
+        counter.set(counter.get() + usize::from(matches!(message, Message::Pull { .. })));
+        false
+    }));
+    pulls
+}
+
+#[test]
+fn a_busy_prefix_does_not_evict_a_quiet_one() {
+    let mut cluster = cluster();
+    let (busy, quiet) = (present(&mut cluster, "{t}"), present(&mut cluster, "{t}quiet"));
+    cluster.call(0, "SET {t}quiet 1");
+    overflow(&mut cluster, "{t}busy");
+    cluster.pass(3 * WATCH_BACKLOG_MS);
+    assert_eq!(read(&mut cluster, 1, "{t}", &busy), Reply::error(TOO_OLD));
+    assert_eq!(entries(read(&mut cluster, 1, "{t}quiet", &quiet)).1, ["{t}quiet set string 1"]);
+    assert_eq!(read(&mut cluster, 1, "never-watched", &quiet), Reply::error(TOO_OLD));
+}
+
+#[test]
+fn the_setting_enlarges_the_history() {
+    let mut cluster = cluster();
+    let start = present(&mut cluster, "{t}");
+    set(&mut cluster, &[(WATCH_HISTORY, "8mb")]);
+    overflow(&mut cluster, "{t}busy");
+    cluster.pass(3 * WATCH_BACKLOG_MS);
+    assert_eq!(entries(call(&mut cluster, 1, &format!("XRANGE __changes__:{{t}} ({start} +"))).0.len(), 65);
+}
+
+#[test]
+fn a_commit_that_is_larger_than_the_history_arrives_whole_also_after_a_failover() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    set(&mut cluster, &[(WATCH_HISTORY, "64kb")]);
+    let start = present(&mut cluster, "k");
+    let waiting = send(&mut cluster, 1, &format!("XREAD BLOCK 0 STREAMS __changes__:k {start}"));
+    cluster.pass(100);
+    let pairs: Vec<String> = (0..100).map(|number| format!("k{number} {}", "x".repeat(50_000))).collect();
+    cluster.call(0, &format!("MSET {}", pairs.join(" ")));
+    cluster.call(0, "SET k later");
+    let (ids, _) = entries(cluster.reply_to(1, waiting));
+    assert_eq!(ids.iter().position(|id| position::ends_time(*id)), Some(99));
+
+    let leader = cluster.cores[0].as_ref().expect("it runs").routing().group_leader(GroupId(1));
+    let leader = leader.expect("there is a leader").1.0 as usize - 1;
+    cluster.pass(3_000);
+    cluster.kill(leader);
+    cluster.pass(3_000);
+    assert_eq!(entries(read(&mut cluster, (leader + 1) % 3, "k", &start)).0, ids[..100]);
+}
+
+#[test]
+fn a_range_from_the_beginning_starts_where_the_history_does_when_it_is_read() {
+    let mut cluster = cluster();
+    present(&mut cluster, "{t}");
+    cluster.call(0, "SET {t} old");
+    let is_page =
+        |message: &Message| matches!(message, Message::Pull { pull, .. } if pull.kind.wanted().is_some());
+    cluster.lost = Some(Box::new(is_page));
+    let ranges = [0, 1, 2].map(|at| send(&mut cluster, at, "XRANGE __changes__:{t} - + COUNT 1"));
+    cluster.pass(50);
+    cluster.call(0, "FLUSHALL");
+    cluster.lost = None;
+    let replies = [0, 1, 2].map(|at| cluster.reply_to(at, ranges[at]));
+    assert!(
+        replies.contains(&Reply::Array(Vec::new())) && !replies.contains(&Reply::error(TOO_OLD)),
+        "{replies:?}"
+    );
+}
+
+#[test]
+fn a_listing_that_outlasts_the_history_gets_in_sync() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    set(&mut cluster, &[(WATCH_HISTORY, "64kb")]);
+    let pairs: Vec<String> = (0..1_000).map(|number| format!("k{number} v")).collect();
+    cluster.call(0, &format!("MSET {}", pairs.join(" ")));
+    let (mut follower, mut events) = (Follower::new(WatchTarget::Prefix("k".into()), None, true), Vec::new());
+    while !follower.blocks() {
+        let mut body = parse_request(&follower.command(1)).expect("a valid command").request;
+        body.command = WatchRequest::of(&body.command).map_or(body.command, Command::Changes);
+        let request = cluster.send_request(1, body);
+        events.extend(follower.handle(cluster.reply_to(1, request), None).expect("a valid reply"));
+        assert!(!events.contains(&WatchEvent::Reset));
+        cluster.call(0, &format!("SET k0 {}", "x".repeat(15_000)));
+        cluster.pass(WATCH_BACKLOG_MS / 2);
+    }
+    assert!(matches!(events.last(), Some(WatchEvent::Synced(_))) && events.len() > 1_000);
+}
+
+#[test]
+fn idle_prefixes_share_one_pull_for_each_shard() {
+    let mut cluster = cluster();
+    let line = |nth| format!("XREAD BLOCK 0 STREAMS __changes__:inbox:{nth}: $");
+    // They are more than a worker starts at once.
+    let requests: Vec<u64> = (0..1_100).map(|nth| send(&mut cluster, 0, &line(nth))).collect();
+    cluster.pass(2_000);
+    let pulls = count_pulls(&mut cluster);
+    cluster.call(1, "SET unrelated v");
+    cluster.pass(4_000);
+    for nth in [7, 1_099] {
+        cluster.call(1, &format!("SET inbox:{nth}:a v"));
+        assert_eq!(entries(cluster.reply_to(0, requests[nth])).1, [format!("inbox:{nth}:a set string v")]);
+    }
+    assert!((1..60).contains(&pulls.get()), "{} pulls", pulls.get());
+    assert!(!cluster.answers.contains_key(&(0, requests[8])));
+}
+
+#[test]
+#[ignore = "soak: passes more than an hour of simulated time"]
+fn a_sleeping_watch_keeps_its_recording_alive() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let waiting = send(&mut cluster, 0, "XREAD BLOCK 0 STREAMS __changes__:k $");
+    cluster.pass(75 * 60_000);
+    cluster.call(1, "SET k v");
+    assert_eq!(entries(cluster.reply_to(0, waiting)).1, ["k set string v"]);
 }
 
 #[test]
@@ -228,12 +347,7 @@ fn a_thousand_watchers_share_their_pulls_and_write_nothing_at_rest() {
     let indexes = |cluster: &Cluster| -> Vec<_> {
         cluster.cores.iter().flatten().flat_map(|core| core.views().map(|(.., applied)| applied)).collect()
     };
-    let (before, pulls) = (indexes(&cluster), Rc::new(Cell::new(0)));
-    let counter = pulls.clone();
-    cluster.lost = Some(Box::new(move |message| {
-        counter.set(counter.get() + usize::from(matches!(message, Message::Pull { .. })));
-        false
-    }));
+    let (before, pulls) = (indexes(&cluster), count_pulls(&mut cluster));
     assert_eq!(call(&mut cluster, 0, "XREAD BLOCK 2000 STREAMS __changes__: $"), Reply::NilArray);
     assert_eq!(indexes(&cluster), before);
     cluster.call(0, "SET k v");
@@ -287,11 +401,7 @@ fn the_streams_of_one_read_end_at_the_same_time() {
 fn the_history_follows_the_memory_limit_without_a_watcher() {
     let mut cluster = cluster();
     let limit = |cluster: &mut Cluster, bytes: &str| {
-        let settings = [(eviction::MAXMEMORY, bytes), (eviction::POLICY, "allkeys-lru")];
-        let change =
-            Change::Settings(settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-        cluster.inputs.push_back((0, Input::Change { change }));
-        cluster.pass(2_000);
+        set(cluster, &[(eviction::MAXMEMORY, bytes), (eviction::POLICY, "allkeys-lru")]);
     };
     let fill = |cluster: &mut Cluster| {
         let start = present(cluster, "k");

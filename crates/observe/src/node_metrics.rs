@@ -14,7 +14,7 @@ use std::sync::atomic::AtomicU64;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 19] = [
+const GAUGES: [Reading; 25] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -97,6 +97,28 @@ const GAUGES: [Reading; 19] = [
         "Memory of the earlier versions of keys that reads at that cut need",
         |status, _| status.stable_reads.image_bytes,
     ),
+    ("watch_history_bytes", "Memory of the histories of changes in this node's replicas", |_, stats| {
+        stats.watches.history_bytes
+    }),
+    (
+        "watch_backlog_bytes",
+        "Memory of the changes that those have dropped, and keep for a few seconds",
+        |_, stats| stats.watches.backlog_bytes,
+    ),
+    (
+        "watch_scopes",
+        "Watched keys and prefixes that this node's replicas record, counted once for each shard",
+        |_, stats| stats.watches.scopes,
+    ),
+    (
+        "watch_pulls",
+        "Watched keys and prefixes that this node follows for its clients, counted once for each shard",
+        |_, stats| stats.watches.pulls,
+    ),
+    ("watch_buffer_bytes", "Memory of the changes that this node buffers for its watchers", |_, stats| {
+        stats.watches.buffer_bytes
+    }),
+    ("watches_waiting", "Watches that wait for their turn to start", |_, stats| stats.watches.waiting),
 ];
 
 const COUNTERS: [Reading; 7] = [

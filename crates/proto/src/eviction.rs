@@ -130,7 +130,7 @@ pub fn stored_form(name: &str, value: &[u8]) -> Result<String, String> {
 }
 
 /// A size with one of Redis's units: `k` is 1,000 bytes and `kb` is 1,024.
-fn parse_bytes(text: &str) -> Option<u64> {
+pub fn parse_bytes(text: &str) -> Option<u64> {
     let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let factor: u64 = match unit.to_ascii_lowercase().as_str() {
         "" | "b" => 1,

@@ -462,16 +462,34 @@ pub const MAX_WATCH_PREFIX_BYTES: usize = 1_024;
 pub const MAX_WATCH_STREAMS: usize = 64;
 /// The longest string whose value a change includes. This is part of the log's semantics.
 pub const MAX_WATCH_VALUE_BYTES: usize = 64 * 1024;
-/// The watched keys and prefixes that a shard records separately. For further ones it records their
-/// whole database. This is part of the log's semantics.
-pub const MAX_WATCH_SCOPES: usize = 256;
-/// The history of changes in one shard. Older changes are dropped.
-pub const MAX_WATCH_HISTORY_BYTES: usize = 4 * 1024 * 1024;
+/// The watched keys and prefixes that a shard always records separately. It records more while they
+/// fit into half of its history, and for further ones their whole database. This is part of the
+/// log's semantics.
+pub const MIN_WATCH_SCOPES: usize = 256;
+/// The history of changes in one shard, unless the setting `watch-history` changes it.
+pub const DEFAULT_WATCH_HISTORY_BYTES: u64 = 4 * 1024 * 1024;
+/// The smallest value of that setting.
+pub const MIN_WATCH_HISTORY_BYTES: u64 = 64 * 1024;
+/// Its largest value.
+pub const MAX_WATCH_HISTORY_BYTES: u64 = 256 * 1024 * 1024;
+/// The dropped changes that one worker keeps for watchers that are about to read them, besides the
+/// largest commit of each shard. Watchers that need older ones get `TOOOLD`.
+pub const MAX_WATCH_BACKLOG_BYTES: u64 = 32 * 1024 * 1024;
+/// It keeps them for at least this long, in milliseconds.
+pub const WATCH_BACKLOG_MS: u64 = 10_000;
+/// The changes after which a leader ends its reply to a worker, even within a commit.
+pub const MAX_WATCH_PAGE_BYTES: usize = 1024 * 1024;
 /// The changes of one stream after which XREAD replies, at the end of a commit time.
 pub const MAX_WATCH_READ_BYTES: usize = 256 * 1024;
 /// The pairs of a watched key or prefix and a shard that one worker follows. Further watches get
 /// `TRYAGAIN`.
-pub const MAX_WATCH_PULLS: usize = 32_768;
+pub const MAX_WATCH_PULLS: usize = 1_048_576;
+/// The same during an upgrade from protocol 13, in which each pair costs messages.
+pub const MAX_UNSHARED_WATCH_PULLS: usize = 32_768;
+/// The pairs that one worker starts at once, for prefixes in several shards. Further watches wait.
+pub const MAX_STARTING_WATCH_PULLS: usize = 4_096;
+/// A watch that has waited this long for its start gets `TRYAGAIN`, in milliseconds.
+pub const MAX_WATCH_START_MS: u64 = 30_000;
 /// The changes that one worker buffers for its watchers. Beyond that it drops the buffers that no
 /// request is reading, and new watches get `TRYAGAIN`.
 pub const MAX_WATCH_BUFFER_BYTES: usize = 128 * 1024 * 1024;

@@ -321,7 +321,7 @@ pub enum LogEntry {
         max_bytes: u64,
     },
     /// Sets the memory for the shard's bookkeeping (`Versions::QUOTA`). A shard's first such entry
-    /// ends the rules of protocol 13 for histories and request IDs.
+    /// ends the rules of protocol 13 for histories, request IDs and watches.
     Quota {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
@@ -342,6 +342,15 @@ pub enum LogEntry {
         /// The newest watermarks that the leader has.
         watermarks: Vec<Watermark>,
     },
+    /// `RecordChanges` for several scopes, in a shard with a quota.
+    RecordScopes {
+        /// The leader's clock when it proposed.
+        proposed: Timestamp,
+        /// The keys.
+        scopes: Vec<Scope>,
+        /// The size of the shard's whole history from now on.
+        max_bytes: u64,
+    },
 }
 
 impl LogEntry {
@@ -359,6 +368,7 @@ impl LogEntry {
             | LogEntry::Expire { proposed, .. }
             | LogEntry::Evict { proposed, .. }
             | LogEntry::RecordChanges { proposed, .. }
+            | LogEntry::RecordScopes { proposed, .. }
             | LogEntry::Quota { proposed, .. }
             | LogEntry::Promises { proposed, .. }
             | LogEntry::Admitted { proposed, .. }

@@ -31,6 +31,8 @@ impl Versions {
     pub const STABLE_READS: u8 = 14;
     /// Leaders queue the clients that wait for a key to be absent.
     pub const LOCK_QUEUES: u8 = 14;
+    /// Idle watches share one pull for each shard, and a large commit is pulled in pages.
+    pub const LOOKOUTS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

@@ -294,6 +294,14 @@ fn samples() -> Vec<(String, LogEntry)> {
                 max_bytes: 9,
             },
         ),
+        (
+            "record scopes",
+            LogEntry::RecordScopes {
+                proposed,
+                scopes: vec![proto::watch::Scope::Key("k".into())],
+                max_bytes: 9,
+            },
+        ),
         ("quota", LogEntry::Quota { proposed, quota: proto::quota::Quota::of_parts([1, 2, 3]), seed: 4 }),
         (
             "promises",

@@ -1,6 +1,6 @@
 //! `settings`: shows or changes the replication factor, the time after which an unreachable node's
-//! replicas are replaced, and stable reads. Also shows the eviction settings, which CONFIG SET
-//! changes.
+//! replicas are replaced, stable reads, and the history of watches. Also shows the eviction
+//! settings, which CONFIG SET changes.
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;
@@ -8,7 +8,7 @@ use crate::connect::access::Access;
 use crate::connect::reply::json_of;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
-use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS};
+use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, WATCH_HISTORY};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -17,20 +17,22 @@ use std::collections::BTreeMap;
 struct Current {
     replicas: u32,
     replace_after_ms: u64,
-    /// A node of the previous release does not have it.
+    /// A node of the previous release does not have this and the next.
     stable_reads: Option<String>,
+    watch_history_bytes: Option<u64>,
     #[serde(default)]
     eviction: BTreeMap<String, String>,
 }
 
 pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
-    let Settings { replicas, replace_after, stable_reads, checks, access } = arguments;
+    let Settings { replicas, replace_after, stable_reads, watch_history, checks, access } = arguments;
     let replace_after_ms = replace_after.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
     let mut now = current(access)?;
     let mut words = vec!["SETTINGS".to_owned()];
     words.extend(replicas.iter().flat_map(|count| [REPLICAS.to_owned(), count.to_string()]));
     words.extend(replace_after_ms.iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
     words.extend(stable_reads.iter().flat_map(|mode| [STABLE_READS.to_owned(), mode.clone()]));
+    words.extend(watch_history.iter().flat_map(|bytes| [WATCH_HISTORY.to_owned(), bytes.to_string()]));
     if words.len() > 1 {
         let mut change = AdminRequest::new(&words);
         change.check(access, *checks)?;
@@ -41,7 +43,8 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
             now = current(access)?;
             let is_set = replicas.is_none_or(|count| count == now.replicas)
                 && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms)
-                && (stable_reads.is_none() || *stable_reads == now.stable_reads);
+                && (stable_reads.is_none() || *stable_reads == now.stable_reads)
+                && (watch_history.is_none() || *watch_history == now.watch_history_bytes);
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
     }
@@ -54,6 +57,9 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     if let Some(mode) = &now.stable_reads {
         output::print(format_args!("{STABLE_READS:<20} {}", proto::printable::escape(mode)))?;
     }
+    if let Some(bytes) = now.watch_history_bytes {
+        output::print(format_args!("{WATCH_HISTORY:<20} {}", size(bytes)))?;
+    }
     Ok(Exit::Done)
 }
 
@@ -65,7 +71,19 @@ fn current(access: &Access) -> Result<Current, Failure> {
 
 /// Formats the stored value of a setting for display.
 pub(crate) fn shown(name: &str, value: &str) -> String {
-    value.parse().ok().filter(|_| name == REPLACE_AFTER).map_or_else(|| value.to_owned(), span)
+    match (name, value.parse()) {
+        (REPLACE_AFTER, Ok(ms)) => span(ms),
+        (WATCH_HISTORY, Ok(bytes)) => size(bytes),
+        _ => value.to_owned(),
+    }
+}
+
+/// Formats a size in the largest unit that represents it exactly.
+fn size(bytes: u64) -> String {
+    let units = [(1 << 20, "mb"), (1 << 10, "kb")];
+    let (length, unit) =
+        units.into_iter().find(|(length, _)| bytes.is_multiple_of(*length)).unwrap_or((1, ""));
+    format!("{}{unit}", bytes / length)
 }
 
 /// Formats a duration in the largest unit that represents it exactly.

@@ -59,6 +59,9 @@ pub(crate) struct Settings {
     /// use that level
     #[arg(long, value_name = "MODE", value_parser = ["auto", "on", "off"])]
     pub(crate) stable_reads: Option<String>,
+    /// Set the size of each shard's history of changes for watches, such as 16mb
+    #[arg(long, value_name = "SIZE", value_parser = metadata::settings::watch_history)]
+    pub(crate) watch_history: Option<u64>,
     #[command(flatten)]
     pub(crate) checks: SafetyChecks,
     #[command(flatten)]

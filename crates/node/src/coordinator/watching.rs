@@ -10,7 +10,7 @@ use crate::coordinator::{ClientReply, Coordinator, plain};
 use crate::impossible::impossible;
 use crate::resources::outbox::Outbox;
 use crate::watch::watcher::{Terms, Watcher};
-use crate::watch::{Finished, WatchContext, Watches};
+use crate::watch::{Finished, WatchContext, WatchUsage, Watches};
 use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::command::{Command, InSession, Request};
@@ -58,6 +58,10 @@ impl Watching {
     /// The number of clients that wait for a change.
     pub(crate) fn count(&self) -> usize {
         self.watches.blocked()
+    }
+
+    pub(crate) fn usage(&self) -> WatchUsage {
+        self.watches.usage()
     }
 
     #[inline]
@@ -135,8 +139,14 @@ impl Coordinator {
         let checked = std::mem::take(&mut self.watching.checked);
         let has_started = !checked.is_empty();
         checked.into_iter().for_each(|answer| self.start_checked(answer, now, routing));
-        let mut ctx =
-            WatchContext { now, incarnation: self.incarnation, routing, outbox, planted: self.planted };
+        let mut ctx = WatchContext {
+            now,
+            wall_ms: self.wall_ms,
+            incarnation: self.incarnation,
+            routing,
+            outbox,
+            planted: self.planted,
+        };
         let finished = self.watching.watches.advance(&mut ctx);
         let has_ended = !finished.is_empty();
         finished.into_iter().for_each(|finished| self.finish_watch(finished));
@@ -162,9 +172,9 @@ impl Coordinator {
             (.., Err(error)) => plain(error),
             (.., Ok(streams)) => {
                 let (session, blocks) = (client.session.hlc, client.blocks);
-                let until = timeout_ms.filter(|_| blocks).map(|ms| now + Duration::from_millis(ms));
+                let until = timeout_ms.filter(|_| blocks).map(|ms| end_of_wait(now, ms));
                 let clock = Timestamp::from_wall_ms(self.wall_ms + 1).max(session);
-                let terms = Terms { query, rights, session, clock, blocks, until, end: None };
+                let terms = Terms { query, rights, session, clock, blocks, began: now, until, end: None };
                 return self.watching.watches.begin(connection, Watcher::new(streams, terms));
             }
         };
@@ -222,6 +232,13 @@ impl Coordinator {
             None => {}
         }
     }
+}
+
+/// Long waits end at multiples of 100 ms, so that they share their last question to the leaders.
+fn end_of_wait(now: Mono, timeout_ms: u64) -> Mono {
+    let end = now + Duration::from_millis(timeout_ms);
+    let step_ns = if timeout_ms >= 1_000 { 100_000_000 } else { 1 };
+    end + Duration::from_nanos((step_ns - (end - Mono::default()).as_nanos() % step_ns) as u64)
 }
 
 /// Whether a key exists, by the reply of `Command::Watch`.

@@ -50,6 +50,7 @@ impl Core {
         self.follow_partitions();
         self.expire_broadcasts();
         self.poll_changes();
+        self.limit_backlogs();
         self.watch_sources.retain(|id| self.groups.contains_key(id));
         self.coordinator.timers(now, &self.routing);
         for (group, to) in self.transfers.tick(now) {

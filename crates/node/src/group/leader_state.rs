@@ -30,7 +30,6 @@ use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::quota::Quota;
 use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
-use proto::watch::Scope;
 use proto::wire::SharedOperation;
 use smallvec::SmallVec;
 use std::collections::{BTreeSet, VecDeque};
@@ -252,9 +251,11 @@ impl LeaderState {
     }
 
     /// Proposes to record the changes of a scope, unless the queue is long. The caller retries.
-    pub(crate) fn propose_recording(&mut self, scope: Scope, max_bytes: u64) {
-        if self.proposals.len() < 4 * MAX_WRITE_CHANNEL_WINDOW {
-            self.push(Proposal::RecordChanges(Some(scope), max_bytes));
+    pub(crate) fn propose_recording(&mut self, recording: Proposal) {
+        if self.proposals.len() < 4 * MAX_WRITE_CHANNEL_WINDOW
+            && self.proposal_bytes < MAX_UNCOMMITTED_BYTES_PER_GROUP
+        {
+            self.push(recording);
         }
     }
 

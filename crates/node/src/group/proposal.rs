@@ -59,6 +59,8 @@ pub enum Proposal {
     Evict(Victims),
     /// Starts or renews the recording of a scope, with the size of the history.
     RecordChanges(Option<Scope>, u64),
+    /// The same for several scopes.
+    RecordScopes(Vec<Scope>, u64),
     /// Sets the memory for bookkeeping, with the key for the filters' hashes.
     Quota(Quota, u64),
     /// Records promises.
@@ -133,6 +135,7 @@ pub(super) fn weight(proposal: &Proposal) -> usize {
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
         Proposal::Evict(victims) => victims.weight_bytes(),
+        Proposal::RecordScopes(scopes, _) => 32 + scopes.iter().map(|it| 4 + it.bytes().len()).sum::<usize>(),
         Proposal::RecordChanges(scope, _) => 32 + scope.as_ref().map_or(0, |scope| scope.bytes().len()),
         Proposal::Metadata(change) => change.len(),
         Proposal::Admitted(..) | Proposal::Closed(_) | Proposal::Left(..) | Proposal::BatchOutcome { .. } => {
@@ -178,6 +181,9 @@ pub(super) fn push_entry(
         Proposal::Evict(victims) => LogEntry::Evict { proposed, victims: take(victims) },
         Proposal::RecordChanges(scope, max_bytes) => {
             LogEntry::RecordChanges { proposed, scope: scope.take(), max_bytes: *max_bytes }
+        }
+        Proposal::RecordScopes(scopes, max_bytes) => {
+            LogEntry::RecordScopes { proposed, scopes: take(scopes), max_bytes: *max_bytes }
         }
         &mut Proposal::Quota(quota, seed) => LogEntry::Quota { proposed, quota, seed },
         Proposal::Promises { promises, hints, watermarks } => LogEntry::Promises {

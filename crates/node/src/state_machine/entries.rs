@@ -57,7 +57,9 @@ impl StateMachine {
                     _ => None,
                 };
                 shard.expire(at, entry.as_deref());
-                if shard.history.is_some() || matches!(entry, Some(LogEntry::RecordChanges { .. })) {
+                if shard.history.is_some()
+                    || matches!(entry, Some(LogEntry::RecordChanges { .. } | LogEntry::RecordScopes { .. }))
+                {
                     shard.update_recordings(at, entry.as_deref());
                 }
                 if let (Some(touched), Some(entry)) = (&mut shard.touched, entry.as_deref())
@@ -144,6 +146,7 @@ impl StateMachine {
                         | LogEntry::Admitted { .. }
                         | LogEntry::Stepped { .. }
                         | LogEntry::RecordChanges { .. }
+                        | LogEntry::RecordScopes { .. }
                         | LogEntry::Expire { .. },
                     )
                     | None => Applied::Quietly,

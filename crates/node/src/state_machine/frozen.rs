@@ -8,7 +8,7 @@ use super::batch::Batches;
 use super::bookkeeping::AppliedQuota;
 use super::dedup::{DedupTable, StoredQuotaState};
 use super::filter::Filter;
-use super::history::ChangeHistory;
+use super::history::{Account, ChangeHistory, StoredHistory};
 use super::origin_filters::OriginFilters;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
@@ -44,21 +44,25 @@ struct ShardTables {
 
 impl ShardTables {
     /// Decodes and adds what a shard has gained with its quota. `None` if it is malformed.
-    fn restore_later_parts(&mut self, bytes: &[u8]) -> Option<(Option<AppliedQuota>, OriginFilters)> {
+    fn restore_later_parts(
+        &mut self,
+        bytes: &[u8],
+    ) -> Option<(Option<AppliedQuota>, OriginFilters, Vec<Account>)> {
         type Stored =
             (Option<AppliedQuota>, Option<StoredQuotaState>, LaterParts, Option<(OriginFilters, Filter)>);
         if bytes.is_empty() {
             return self.dedup.ids.restore(None).then(Default::default);
         }
-        let Ok((quota @ Some(_), Some(ids), later, Some((mut filters, of_clients)))) =
-            postcard::from_bytes::<Stored>(bytes)
+        let Ok(((quota @ Some(_), Some(ids), later, Some((mut filters, of_clients))), rest)) =
+            postcard::take_from_bytes::<Stored>(bytes)
         else {
             return None;
         };
+        let (accounts, _) = optional::<Vec<Account>>(rest)?;
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
             && filters.restore())
-        .then_some((quota, filters))
+        .then_some((quota, filters, accounts))
     }
 }
 
@@ -140,6 +144,11 @@ impl StateMachine {
         self.as_shard()?.history.as_deref()
     }
 
+    /// The same, to manage its backlog.
+    pub(crate) fn history_mut(&mut self) -> Option<&mut ChangeHistory> {
+        if let StateMachine::Shard(shard) = self { shard.history.as_deref_mut() } else { None }
+    }
+
     /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
     fn tables(&self, history: Option<&ChangeHistory>, staged: &[Bytes], with_filters: bool) -> Bytes {
         match self {
@@ -162,7 +171,11 @@ impl StateMachine {
                             shard.arbitration.later_parts(),
                         );
                         let filters = with_filters.then(|| (&shard.filters, shard.dedup.ids.filter()));
-                        encode(&(tables, locks, history, staged, later, filters))
+                        let tables = (tables, locks, history, staged, later, filters);
+                        match history {
+                            Some(history) => encode(&(tables, history.accounts())),
+                            None => encode(&tables),
+                        }
                     }
                     _ if shard.arbitration.planted.is(Planted::LocksNotInSnapshot) => encode(&tables),
                     _ if !staged.is_empty() => {
@@ -212,14 +225,19 @@ impl StateMachine {
                 };
                 let Some((two_phase, rest)) = optional::<TwoPhase>(rest) else { return false };
                 let Some((mut batches, rest)) = optional::<Batches>(rest) else { return false };
-                let Some((history, rest)) = optional::<Option<Box<ChangeHistory>>>(rest) else {
+                let Some((history, rest)) = optional::<Option<StoredHistory>>(rest) else {
                     return false;
                 };
                 let Some((staged, rest)) = optional::<Vec<Bytes>>(rest) else { return false };
-                let Some((quota, filters)) = decoded.restore_later_parts(rest) else { return false };
+                let Some((quota, filters, accounts)) = decoded.restore_later_parts(rest) else {
+                    return false;
+                };
+                let history = match history.map(|history| history.restore(quota.map(|_| accounts))) {
+                    Some(None) => return false,
+                    restored => restored.flatten().map(Box::new),
+                };
                 let counts = [
                     decoded.dedup.ids.bytes(),
-                    history.as_deref().map_or(0, ChangeHistory::bytes),
                     batches.prepared().map_or(0, |prepared| prepared.staged.bytes()),
                 ];
                 let is_valid = batches.restore_staged(&staged)
@@ -294,7 +312,7 @@ impl StateMachine {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
         hash.update(&self.tables(None, &[], false));
         if let Some(history) = self.history() {
-            hash.update(&encode(history.header()));
+            hash.update(&history.summary());
         }
         if let StateMachine::Shard(shard) = self {
             if shard.quota.is_some() {

@@ -117,6 +117,7 @@ impl StateMachine {
             | LogEntry::BatchCommit { .. }
             | LogEntry::BatchOutcome { .. }
             | LogEntry::RecordChanges { .. }
+            | LogEntry::RecordScopes { .. }
             | LogEntry::Quota { .. }
             | LogEntry::Promises { .. } => true,
         }

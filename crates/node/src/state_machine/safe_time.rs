@@ -40,6 +40,11 @@ impl ShardMachine {
         })
     }
 
+    /// The safe time of the keys that no lock names.
+    pub(crate) fn safe_time_for_unnamed(&self) -> Timestamp {
+        self.safe_time_if(KeyLocks::is_whole_shard)
+    }
+
     /// Whether a read accesses a key whose transaction may be committed and not yet applied here.
     pub(crate) fn is_locked(&self, read: &Read) -> bool {
         self.locked_since(|locks| locks.block_read(read)).is_some()

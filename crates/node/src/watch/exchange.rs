@@ -1,5 +1,5 @@
-//! The pulls of one feed or probe that wait for replies: it sends them to the shards' leaders,
-//! repeats them, and notices a shard that stays silent.
+//! The pulls of one feed, one probe or the lookouts that wait for replies: it sends them to the
+//! shards' leaders, repeats them, and notices a shard that stays silent.
 
 use crate::resources::outbox::Outbox;
 use crate::resources::resend_timer::ResendTimer;
@@ -42,15 +42,26 @@ impl Exchange {
         self.0.get(&group).map(|open| open.kind)
     }
 
-    /// Opens a pull, or replaces the open one.
-    pub(super) fn open(&mut self, group: GroupId, kind: PullKind, now: Mono) {
-        let since = self.0.get(&group).map_or(now, |open| open.since);
-        self.0.insert(group, OpenPull { kind, since, sent: None });
+    /// Opens a pull, unless one is open. A pull that wants a time replaces one that the leader
+    /// holds.
+    pub(super) fn open(&mut self, group: GroupId, kind: PullKind, since: Mono) {
+        match self.0.get_mut(&group) {
+            Some(open) if open.kind.is_held() && !kind.is_held() => (open.kind, open.sent) = (kind, None),
+            Some(_) => {}
+            None => drop(self.0.insert(group, OpenPull { kind, since, sent: None })),
+        }
     }
 
     /// Records a shard's reply.
     pub(super) fn close(&mut self, group: GroupId) {
         self.0.remove(&group);
+    }
+
+    /// Frees the memory of an exchange without pulls.
+    pub(super) fn shrink(&mut self) {
+        if self.0.is_empty() {
+            self.0 = SmallMap::new();
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -76,7 +87,7 @@ impl Exchange {
             if open.sent.is_some_and(|(to, timer)| to == leader && !timer.is_due(now)) {
                 continue;
             }
-            let is_held = open.sent.is_none() && matches!(open.kind, PullKind::Changes { wanted: None, .. });
+            let is_held = open.sent.is_none() && open.kind.is_held();
             let timeout =
                 outbox.round_trips().request_timeout(leader.1) + if is_held { HOLD } else { Duration::ZERO };
             open.sent = Some((leader, ResendTimer::started(now, timeout)));

@@ -5,11 +5,12 @@
 //! and order of application. `up_to` is the lowest safe time that the shards have reported.
 //!
 //! A feed pulls only while a request reads it, and only from shards whose last page is merged. So a
-//! slow client causes no buffering.
+//! slow client causes no buffering. In a shard that has no changes for it, a feed *sleeps*: it
+//! relies on the worker's lookout, and costs nothing until that wakes it.
 
-use super::ReaderId;
 use super::exchange::Exchange;
-use crate::impossible::impossible;
+use super::lookouts::Lookouts;
+use super::{ReaderId, WatchContext};
 use crate::planted::Planted;
 use crate::small_map::SmallMap;
 use proto::hlc::Timestamp;
@@ -17,13 +18,16 @@ use proto::ids::GroupId;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use proto::time::Mono;
-use proto::watch::{PullKind, Scope, StoredChange, position};
+use proto::watch::{Page, PullId, PullKind, RENEWAL_MS, Scope, StoredChange, UNUSED_MS, position};
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 /// The size of the pages of all shards together.
 const PULL_BYTES: usize = 2 * 1024 * 1024;
 /// Merged changes that are kept for clients between two requests.
 const KEPT_BYTES: usize = 1024 * 1024;
+/// A feed that has waited this long for the lookouts pulls by itself, so that it can fail alone.
+const LOOKOUT_PATIENCE: Duration = Duration::from_secs(1);
 
 /// A change in its final position.
 #[derive(Debug)]
@@ -38,17 +42,63 @@ pub(super) struct MergedChange {
 struct ShardProgress {
     /// The time up to which the shard has reported all changes.
     reached: Timestamp,
-    /// Changes that wait for other shards.
+    /// Changes that wait for other shards, or for the rest of their commit time.
     pending: VecDeque<StoredChange>,
+    activity: Activity,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Activity {
+    /// The feed falls asleep with the next empty page.
+    #[default]
+    Quiet,
+    /// It stays awake until the leader has held a pull in vain, because waking costs a round trip.
+    Busy,
+    /// The lookout sees the changes of the scope only while its recording lasts.
+    Asleep { renewed_ms: u64 },
+}
+
+impl ShardProgress {
+    /// The time up to which the lookout counts, if the feed sleeps.
+    fn sleeps_until(&self) -> Option<Timestamp> {
+        let Activity::Asleep { renewed_ms } = self.activity else { return None };
+        Some(Timestamp::from_wall_ms(renewed_ms.saturating_add(UNUSED_MS - 1)))
+    }
+
+    fn follow(&mut self, group: GroupId, lookouts: &Lookouts) {
+        if let Some(until) = self.sleeps_until() {
+            self.reached = self.reached.max(lookouts.reached(group).min(until));
+        }
+    }
+
+    /// Returns whether the feed slept.
+    fn wake(&mut self, group: GroupId, lookouts: &mut Lookouts) -> bool {
+        let has_slept = self.sleeps_until().is_some();
+        if has_slept {
+            self.follow(group, lookouts);
+            self.activity = Activity::Quiet;
+            lookouts.leave(group);
+        }
+        has_slept
+    }
+
+    /// The number of changes that the feed has after `reached`.
+    fn skip(&self) -> usize {
+        self.pending.len() - self.pending.partition_point(|change| change.at <= self.reached)
+    }
 }
 
 #[derive(Debug)]
 pub(super) struct Feed {
     pub(super) scope: Scope,
-    pub(super) exchange: Exchange,
     pub(super) readers: BTreeSet<ReaderId>,
-    /// When it last had a reader.
-    pub(super) used: Mono,
+    /// Since when no request has read it.
+    pub(super) unused_since: Option<Mono>,
+    /// Its part of the worker's count of bytes.
+    pub(super) counted_bytes: usize,
+    exchange: Exchange,
+    /// Since when it waits for lookouts.
+    waits_since: Option<Mono>,
     shards: SmallMap<GroupId, ShardProgress>,
     from: Timestamp,
     up_to: Timestamp,
@@ -60,12 +110,14 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn new(scope: Scope, groups: Vec<GroupId>, from: Timestamp, now: Mono) -> Feed {
+    pub(super) fn new(scope: Scope, groups: Vec<GroupId>, from: Timestamp) -> Feed {
         Feed {
             scope,
             exchange: Exchange::default(),
             readers: BTreeSet::new(),
-            used: now,
+            unused_since: None,
+            counted_bytes: 0,
+            waits_since: None,
             shards: groups.into_iter().map(|group| (group, ShardProgress::default())).collect(),
             from,
             up_to: Timestamp::ZERO,
@@ -92,7 +144,24 @@ impl Feed {
     /// Whether a reader that has all changes up to this time can use the feed. One that is ahead
     /// joins only a feed that is moving anyway.
     pub(super) fn serves(&self, time: Timestamp) -> bool {
-        self.from <= time && (time <= self.up_to || self.exchange.len() > 0 || !self.readers.is_empty())
+        let is_moving =
+            || self.exchange.len() > 0 || !self.readers.is_empty() || self.sleeps_in().count() > 0;
+        self.from <= time && (time <= self.up_to || is_moving())
+    }
+
+    /// The shards in which it sleeps.
+    pub(super) fn sleeps_in(&self) -> impl Iterator<Item = GroupId> {
+        self.shards.iter().filter(|(_, shard)| shard.sleeps_until().is_some()).map(|(group, _)| *group)
+    }
+
+    /// Whether only a lookout or a reader can give it something to do.
+    pub(super) fn is_settled(&self) -> bool {
+        !self.readers.is_empty() && self.exchange.len() == 0 && self.wanted <= self.up_to
+    }
+
+    /// A shard that has not replied in time.
+    pub(super) fn silent_group(&self, now: Mono) -> Option<GroupId> {
+        self.exchange.silent_group(now)
     }
 
     /// The merged changes after a position.
@@ -105,29 +174,57 @@ impl Feed {
         self.wanted = self.wanted.max(time);
     }
 
-    /// The time up to which the feed has a shard's changes, if it follows that shard.
+    /// The time up to which the feed has a shard's changes, if it waits for that shard's reply.
     pub(super) fn position_in(&self, group: GroupId) -> Option<Timestamp> {
+        self.exchange.open_pull(group)?;
         self.shards.get(&group).map(|shard| shard.reached.max(self.from))
     }
 
-    /// Adds a shard's next page.
-    pub(super) fn receive(&mut self, group: GroupId, up_to: Timestamp, changes: Vec<StoredChange>) {
-        let Some(shard) = self.shards.get_mut(&group) else { return impossible() };
+    /// Adds a page, if it is the shard's next one.
+    pub(super) fn receive(&mut self, group: GroupId, page: Page, lookouts: &mut Lookouts) {
+        let is_next = self.position_in(group) == Some(page.after);
+        let Some(shard) = self.shards.get_mut(&group).filter(|it| is_next && it.skip() as u64 == page.skip)
+        else {
+            return;
+        };
+        let was_held = self.exchange.open_pull(group).is_some_and(PullKind::is_held);
         self.exchange.close(group);
-        self.wanted = changes.last().map_or(self.wanted, |last| last.at.max(self.wanted));
-        self.pending_bytes += changes.iter().map(StoredChange::weight_bytes).sum::<usize>();
-        shard.reached = shard.reached.max(up_to);
-        shard.pending.extend(changes);
+        self.wanted = page.changes.last().map_or(self.wanted, |last| last.at.max(self.wanted));
+        self.pending_bytes += page.changes.iter().map(StoredChange::weight_bytes).sum::<usize>();
+        shard.reached = shard.reached.max(page.up_to);
+        shard.pending.extend(page.changes);
+        if !shard.pending.is_empty() {
+            shard.activity = Activity::Busy;
+        } else if let Some(renewed_ms) =
+            page.renewed_ms.filter(|_| was_held || shard.activity == Activity::Quiet)
+            && lookouts.admit(group, shard.reached)
+        {
+            (shard.activity, shard.pending) = (Activity::Asleep { renewed_ms }, VecDeque::new());
+            self.exchange.shrink();
+        }
+    }
+
+    /// Lets the feed pull from a shard again. Returns whether it slept there.
+    pub(super) fn wake(&mut self, group: GroupId, lookouts: &mut Lookouts) -> bool {
+        self.shards.get_mut(&group).is_some_and(|shard| shard.wake(group, lookouts))
+    }
+
+    /// Wakes it in the shards whose recordings are due for renewal. Returns their number.
+    pub(super) fn wake_for_renewal(&mut self, wall_ms: u64, lookouts: &mut Lookouts) -> usize {
+        let is_due = |activity| matches!(activity, Activity::Asleep { renewed_ms } if wall_ms > renewed_ms.saturating_add(RENEWAL_MS));
+        let due = self.shards.iter_mut().filter(|(_, shard)| is_due(shard.activity));
+        due.map(|(group, shard)| usize::from(shard.wake(*group, lookouts))).sum()
     }
 
     /// Merges the changes that all shards have passed. Returns whether readers can make progress.
     /// They must have read all earlier changes.
-    pub(super) fn merge(&mut self, planted: Planted) -> bool {
+    pub(super) fn merge(&mut self, lookouts: &Lookouts, planted: Planted) -> bool {
+        self.shards.iter_mut().for_each(|(group, shard)| shard.follow(*group, lookouts));
         let times = self.shards.values().map(|shard| shard.reached);
         let up_to = if planted.is(Planted::WatchSkipsSlowShard) { times.max() } else { times.min() };
         let Some(up_to) = up_to.filter(|up_to| *up_to > self.up_to) else { return false };
         let was_awaited = self.wanted > self.up_to;
-        self.up_to = up_to;
+        (self.up_to, self.waits_since) = (up_to, None);
         let mut ready = Vec::new();
         for shard in self.shards.values_mut() {
             ready.extend(shard.pending.drain(..shard.pending.partition_point(|change| change.at <= up_to)));
@@ -156,25 +253,37 @@ impl Feed {
             self.merged_bytes -= oldest.change.weight_bytes();
             self.from = self.from.max(oldest.change.at);
         }
+        self.merged.shrink_to(4 * self.merged.len());
     }
 
-    /// Opens the pulls that the readers need.
-    pub(super) fn pull(&mut self, now: Mono) {
-        if self.readers.is_empty() {
-            return;
-        }
+    /// Sends the pulls that the readers need. `number` is that of the feed.
+    pub(super) fn pull(&mut self, number: u64, lookouts: &mut Lookouts, ctx: &mut WatchContext<'_>) {
         let max_bytes = (PULL_BYTES / self.shards.len()) as u32;
-        for (&group, shard) in self.shards.iter().filter(|(_, shard)| shard.pending.is_empty()) {
+        let waited_since = self.waits_since.take();
+        for (&group, shard) in self.shards.iter_mut().filter(|_| !self.readers.is_empty()) {
             let wanted = (self.wanted > shard.reached).then_some(self.wanted);
-            let is_needed = match self.exchange.open_pull(group) {
-                Some(PullKind::Changes { wanted: None, .. }) => wanted.is_some(),
-                open => open.is_none(),
+            let mut since = ctx.now;
+            if let Some(until) = shard.sleeps_until() {
+                let Some(wanted) = wanted else { continue };
+                since = waited_since.unwrap_or(since);
+                if wanted <= until && ctx.now - since < LOOKOUT_PATIENCE {
+                    self.waits_since = Some(since);
+                    lookouts.want(group, wanted, number);
+                    continue;
+                }
+                shard.wake(group, lookouts);
+            }
+            let (after, skip) = (shard.reached.max(self.from), shard.skip());
+            let kind = match ctx.has_lookouts() {
+                true => PullKind::Page { after, skip: skip as u64, wanted, max_bytes },
+                false => PullKind::Changes { after, wanted, max_bytes },
             };
-            if is_needed {
-                let after = shard.reached.max(self.from);
-                self.exchange.open(group, PullKind::Changes { after, wanted, max_bytes }, now);
+            if skip == shard.pending.len() {
+                self.exchange.open(group, kind, since);
             }
         }
+        let id = PullId { incarnation: ctx.incarnation, number };
+        self.exchange.send((id, &self.scope), ctx.now, ctx.routing, ctx.outbox);
     }
 }
 
@@ -188,8 +297,10 @@ impl Feed {
             previous = merged.id;
             merged_bytes += merged.change.weight_bytes();
         }
-        for shard in self.shards.values() {
+        for (&group, shard) in &self.shards {
             assert!(self.up_to <= shard.reached, "a feed has passed one of its shards");
+            let is_idle = shard.pending.is_empty() && self.exchange.open_pull(group).is_none();
+            assert!(is_idle || shard.sleeps_until().is_none(), "a feed sleeps in a shard that it pulls from");
             for change in &shard.pending {
                 assert!(self.up_to < change.at, "a feed has passed a change without merging it");
                 pending_bytes += change.weight_bytes();

@@ -2,7 +2,8 @@
 //!
 //! A request is a `watcher`, with one *reader* for each stream. A reader first waits for a `probe`
 //! if it needs the present time, and then reads a `feed`. Both get their data through an `exchange`
-//! with the shards' leaders, where `source` serves it from `state_machine::history`.
+//! with the shards' leaders, where `source` serves it from `state_machine::history`. Idle `feeds`
+//! leave that to the `lookouts`.
 //!
 //! This file attaches readers to probes and feeds. `coordinator::watching` connects it to
 //! connections and sessions.
@@ -11,6 +12,9 @@
 
 mod exchange;
 mod feed;
+mod feeds;
+mod lookouts;
+mod pacing;
 mod probe;
 pub(crate) mod source;
 pub(crate) mod watcher;
@@ -20,23 +24,26 @@ use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use exchange::groups_of;
 use feed::Feed;
+use feeds::Feeds;
 use metadata::routing::Routing;
-use probe::{Probe, Span};
+use pacing::Pacing;
+use probe::{Probe, Question, Span};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation};
-use proto::limits::{MAX_WATCH_BUFFER_BYTES, MAX_WATCH_PULLS, MAX_WATCH_SILENCE_MS};
+use proto::limits::{
+    MAX_UNSHARED_WATCH_PULLS, MAX_WATCH_BUFFER_BYTES, MAX_WATCH_PULLS, MAX_WATCH_SILENCE_MS,
+};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::Mono;
-use proto::watch::{PullId, Pulled, Scope, TOO_OLD, WatchQuery, position};
+use proto::versions::Versions;
+use proto::watch::{Page, Pulled, Scope, TOO_OLD, WatchQuery, position};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::time::Duration;
 use watcher::{Reader, ReaderState, Terms, Watcher};
 
-/// A feed without readers is kept this long for its clients' next requests.
-const LINGER: Duration = Duration::from_secs(2);
 /// How often pulls are checked for lost replies and new leaders.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -46,10 +53,30 @@ type ReaderId = (ConnectionId, usize);
 /// The state that watches may use.
 pub(crate) struct WatchContext<'a> {
     pub(crate) now: Mono,
+    pub(crate) wall_ms: u64,
     pub(crate) incarnation: Incarnation,
     pub(crate) routing: &'a Routing,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) planted: Planted,
+}
+
+impl WatchContext<'_> {
+    fn has_lookouts(&self) -> bool {
+        self.routing.protocol() >= Versions::LOOKOUTS
+    }
+
+    /// The limit for the pairs of a feed and a shard.
+    fn max_pulls(&self) -> usize {
+        if self.has_lookouts() { MAX_WATCH_PULLS } else { MAX_UNSHARED_WATCH_PULLS }
+    }
+}
+
+/// How much of their limits the watches of a worker use.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WatchUsage {
+    pub(crate) pulls: usize,
+    pub(crate) buffer_bytes: usize,
+    pub(crate) waiting: usize,
 }
 
 /// A request that has ended.
@@ -69,18 +96,13 @@ pub(crate) struct Watches {
     /// Watchers that may make progress.
     woken: BTreeSet<ConnectionId>,
     finished: Vec<Finished>,
-    feeds: BTreeMap<u64, Feed>,
-    feeds_by_scope: BTreeSet<(Scope, u64)>,
+    feeds: Feeds,
     probes: BTreeMap<u64, Probe>,
-    /// Probes that readers can still join, by scope and by whether they are linearizable.
-    unsent_probes: BTreeMap<(Scope, bool), u64>,
-    /// Feeds and probes that may have something to merge or send.
-    dirty: BTreeSet<u64>,
+    /// Probes that readers can still join.
+    unsent_probes: BTreeMap<Question, u64>,
+    pacing: Pacing,
     last_number: u64,
     next_check: Mono,
-    /// The shards of all feeds and probes, and the size of all feeds. Each check recounts them.
-    pulls: usize,
-    bytes: usize,
 }
 
 impl Watches {
@@ -88,6 +110,14 @@ impl Watches {
     pub(crate) fn blocked(&self) -> usize {
         let has_positions = |watcher: &Watcher| watcher.readers.iter().all(|it| it.position().is_some());
         self.watchers.values().filter(|watcher| watcher.terms.blocks && has_positions(watcher)).count()
+    }
+
+    pub(crate) fn usage(&self) -> WatchUsage {
+        WatchUsage {
+            pulls: self.feeds.pulls(),
+            buffer_bytes: self.feeds.bytes(),
+            waiting: self.pacing.waiting(),
+        }
     }
 
     /// Whether `advance` has nothing to do.
@@ -122,10 +152,11 @@ impl Watches {
         if let Some(until) = watcher.terms.until.take() {
             self.timeouts.remove(&(until, connection));
         }
+        self.pacing.cancel((watcher.terms.began, connection));
         for (index, reader) in watcher.readers.iter_mut().enumerate() {
             let readers = match reader.state {
                 ReaderState::Probing(number) => self.probes.get_mut(&number).map(|probe| &mut probe.readers),
-                ReaderState::Reading(number) => self.feeds.get_mut(&number).map(|feed| &mut feed.readers),
+                ReaderState::Reading(number) => self.feeds.touch(number).map(|feed| &mut feed.readers),
                 ReaderState::Detached | ReaderState::Done => continue,
             };
             if let Some(readers) = readers {
@@ -143,24 +174,31 @@ impl Watches {
 
     /// Handles a leader's reply.
     pub(crate) fn receive(&mut self, group: GroupId, number: u64, pulled: Pulled) {
-        let feed = self.feeds.get_mut(&number);
-        let position = feed.as_ref().and_then(|feed| feed.position_in(group));
-        match (pulled, feed) {
-            (Pulled::Changes { after, up_to, changes }, Some(feed)) if position == Some(after) => {
-                feed.receive(group, up_to, changes);
-                self.dirty.insert(number);
+        match pulled {
+            Pulled::Page(page) => self.feeds.receive_page(group, number, page),
+            Pulled::Changes { after, up_to, changes } => {
+                self.feeds.receive_page(
+                    group,
+                    number,
+                    Page { after, skip: 0, up_to, changes, renewed_ms: None },
+                );
             }
-            (Pulled::TooOld { complete_after }, _) if position.is_some_and(|time| time < complete_after) => {
-                self.feed_too_old(number, complete_after);
+            Pulled::Keys { after, up_to, keys } => {
+                self.feeds.receive_keys(group, (after, up_to), keys.as_deref())
             }
-            (Pulled::Present { complete_after, up_to }, _) => {
+            Pulled::TooOld { complete_after } => {
+                let position = self.feeds.get(number).and_then(|feed| feed.position_in(group));
+                if position.is_some_and(|time| time < complete_after) {
+                    self.feed_too_old(number, complete_after);
+                }
+            }
+            Pulled::Present { complete_after, up_to } => {
                 let shard = Span { oldest: complete_after, present: up_to };
                 if let Some(span) = self.probes.get_mut(&number).and_then(|probe| probe.receive(group, shard))
                 {
                     self.probed(number, span);
                 }
             }
-            _ => {} // a duplicate
         }
     }
 
@@ -179,49 +217,46 @@ impl Watches {
         for (connection, index) in self.close(number) {
             let Some(watcher) = self.watchers.get_mut(&connection) else { continue };
             watcher.readers[index].state = ReaderState::Detached;
-            if watcher.readers[index].position() < Some(position::after(complete_after)) {
-                self.fail(connection, done(Reply::error(TOO_OLD), Timestamp::ZERO));
-            } else {
+            if watcher.readers[index].survives_gap(complete_after) {
                 self.woken.insert(connection);
+            } else {
+                self.fail(connection, done(Reply::error(TOO_OLD), Timestamp::ZERO));
             }
         }
     }
 
     /// Removes a feed or a probe. Returns its readers.
     fn close(&mut self, number: u64) -> BTreeSet<ReaderId> {
-        let Some(feed) = self.feeds.remove(&number) else {
-            return self.probes.remove(&number).map(|probe| probe.readers).unwrap_or_default();
-        };
-        self.feeds_by_scope.remove(&(feed.scope, number));
-        feed.readers
+        self.pacing.end(number);
+        self.feeds.close(number).or_else(|| Some(self.probes.remove(&number)?.readers)).unwrap_or_default()
     }
 
     /// Makes all possible progress, and sends pulls. Returns the requests that have ended.
     pub(crate) fn advance(&mut self, ctx: &mut WatchContext<'_>) -> Vec<Finished> {
         if ctx.now >= self.next_check {
-            self.check(ctx.now);
+            self.check(ctx);
         }
         self.time_out(ctx.now);
-        for number in &self.dirty {
-            if let Some(feed) = self.feeds.get_mut(number)
-                && feed.merge(ctx.planted)
-            {
+        // A reader may want a time that the lookouts have reached already.
+        loop {
+            self.feeds.merge(ctx.planted, |number, feed| {
+                self.pacing.end(number);
                 self.woken.extend(feed.readers.iter().map(|(connection, _)| connection));
+            });
+            let mut has_advanced = !self.woken.is_empty();
+            while let Some(connection) = self.pacing.next() {
+                has_advanced = true;
+                self.advance_watcher(connection, ctx);
             }
-        }
-        for connection in take(&mut self.woken) {
-            self.advance_watcher(connection, ctx);
-        }
-        self.unsent_probes.clear();
-        for number in take(&mut self.dirty) {
-            let id = PullId { incarnation: ctx.incarnation, number };
-            if let Some(feed) = self.feeds.get_mut(&number) {
-                feed.pull(ctx.now);
-                feed.exchange.send((id, &feed.scope), ctx.now, ctx.routing, ctx.outbox);
-            } else if let Some(probe) = self.probes.get_mut(&number) {
-                probe.exchange.send((id, &probe.scope), ctx.now, ctx.routing, ctx.outbox);
+            if !has_advanced {
+                break;
             }
+            take(&mut self.woken).into_iter().for_each(|connection| self.advance_watcher(connection, ctx));
         }
+        for number in take(&mut self.unsent_probes).into_values() {
+            self.probes.entry(number).and_modify(|probe| probe.pull(number, ctx));
+        }
+        self.feeds.pull(ctx);
         take(&mut self.finished)
     }
 
@@ -242,35 +277,23 @@ impl Watches {
         }
     }
 
-    /// Fails the readers of silent shards, drops unused feeds, and lets lost pulls be repeated.
-    fn check(&mut self, now: Mono) {
-        self.next_check = now + CHECK_INTERVAL;
-        let is_full = self.bytes > MAX_WATCH_BUFFER_BYTES / 2 || self.pulls > MAX_WATCH_PULLS / 2;
-        let linger = if is_full { CHECK_INTERVAL } else { LINGER };
-        let mut ended = Vec::new();
-        for (&number, feed) in &mut self.feeds {
-            if !feed.readers.is_empty() {
-                feed.used = now;
+    /// Fails the readers of silent shards, drops unused feeds and probes, and repeats lost pulls.
+    fn check(&mut self, ctx: &mut WatchContext<'_>) {
+        self.next_check = ctx.now + CHECK_INTERVAL;
+        let mut failed = self.feeds.check(ctx.now, ctx.wall_ms, self.feeds.pulls() > ctx.max_pulls() / 2);
+        self.probes.retain(|&number, probe| {
+            let silent = probe.exchange.silent_group(ctx.now);
+            failed.extend(
+                silent.into_iter().flat_map(|group| probe.readers.iter().map(move |id| (*id, group))),
+            );
+            let continues = silent.is_none() && !probe.readers.is_empty();
+            if continues {
+                probe.pull(number, ctx);
             }
-            if is_full {
-                feed.trim(0);
-            }
-            let silent = feed.exchange.silent_group(now);
-            ended.extend((silent.is_some() || now - feed.used > linger).then_some((number, silent)));
-        }
-        for (&number, probe) in &self.probes {
-            let silent = probe.exchange.silent_group(now);
-            ended.extend((silent.is_some() || probe.readers.is_empty()).then_some((number, silent)));
-        }
-        for (number, silent) in ended {
-            for (connection, _) in self.close(number) {
-                self.fail(connection, behind(silent));
-            }
-        }
-        self.dirty.extend(self.feeds.keys().chain(self.probes.keys()));
-        self.bytes = self.feeds.values().map(Feed::bytes).sum();
-        let of_probes = self.probes.values().map(|probe| probe.exchange.len());
-        self.pulls = self.feeds.values().map(Feed::shard_count).chain(of_probes).sum();
+            continues
+        });
+        failed.into_iter().for_each(|((connection, _), group)| self.fail(connection, behind(group)));
+        self.pacing.check(ctx.now).into_iter().for_each(|connection| self.fail(connection, too_many()));
     }
 
     fn advance_watcher(&mut self, connection: ConnectionId, ctx: &WatchContext<'_>) {
@@ -316,12 +339,15 @@ impl Watches {
         if reader.state == ReaderState::Detached {
             reader.state = self.attach(id, reader, terms, ctx)?;
         }
+        if reader.state == ReaderState::Detached {
+            self.pacing.wait((terms.began, id.0));
+        }
         let ReaderState::Reading(number) = reader.state else { return Ok(()) };
-        let Some(feed) = self.feeds.get_mut(&number) else {
+        let Some(feed) = self.feeds.touch(number) else {
             impossible::<()>();
             return Ok(());
         };
-        feed.used = ctx.now;
+        feed.unused_since = None;
         let is_early = terms.query == WatchQuery::Info && ctx.planted.is(Planted::WatchReadyEarly);
         if is_early || reader.read(feed, terms).map_err(|error| done(error, Timestamp::ZERO))? {
             reader.state = ReaderState::Done;
@@ -329,12 +355,12 @@ impl Watches {
         } else {
             feed.readers.insert(id);
             feed.want(reader.awaited_time(terms));
-            self.dirty.insert(number);
         }
         Ok(())
     }
 
-    /// Finds or starts the probe or the feed that a reader needs next.
+    /// Finds or starts the probe or the feed that a reader needs next. It stays detached if it must
+    /// wait for its turn.
     fn attach(
         &mut self,
         id: ReaderId,
@@ -349,71 +375,89 @@ impl Watches {
             reader.position().filter(|at| reader.span.is_some() || terms.blocks && is_known(*at))
         else {
             let is_linearizable = is_doubtful || !matches!(terms.query, WatchQuery::Read { .. });
-            return self.join_probe(id, scope, is_linearizable, ctx).map(ReaderState::Probing);
+            let question = match reader.position() {
+                Some(_) if !is_linearizable && ctx.has_lookouts() => {
+                    Question::Time(scope.slot().map(|slot| ctx.routing.shard_of(slot).group()))
+                }
+                _ => Question::Span { scope: scope.clone(), is_linearizable },
+            };
+            return Ok(self.join_probe(id, question, scope, ctx));
         };
         let time = position::complete_time(position);
         // Feeds that have caught up with each other lose their readers to the oldest.
         if let Some((number, _)) = self
-            .feeds_of(scope)
+            .feeds
+            .of_scope(scope)
             .filter(|(_, feed)| feed.serves(time))
             .min_by_key(|(_, feed)| feed.up_to() < time)
         {
             return Ok(ReaderState::Reading(number));
         }
-        let (number, groups) = self.admit(scope, ctx)?;
-        self.feeds.insert(number, Feed::new(scope.clone(), groups, time, ctx.now));
-        self.feeds_by_scope.insert((scope.clone(), number));
+        if self.feeds.pulls() >= ctx.max_pulls() || self.feeds.bytes() >= MAX_WATCH_BUFFER_BYTES {
+            return Err(too_many());
+        }
+        let Some((number, groups)) = self.start(scope, true, ctx) else { return Ok(ReaderState::Detached) };
+        self.feeds.insert(number, Feed::new(scope.detached(), groups, time));
         Ok(ReaderState::Reading(number))
     }
 
     fn join_probe(
         &mut self,
         id: ReaderId,
+        question: Question,
         scope: &Scope,
-        is_linearizable: bool,
         ctx: &WatchContext<'_>,
-    ) -> Result<u64, Outcome> {
-        let kind = (scope.clone(), is_linearizable);
-        if !self.unsent_probes.contains_key(&kind) {
-            let (number, groups) = self.admit(scope, ctx)?;
-            self.probes.insert(number, Probe::new(scope.clone(), groups, is_linearizable, ctx.now));
-            self.unsent_probes.insert(kind.clone(), number);
-            self.dirty.insert(number);
-        }
-        let number = self.unsent_probes[&kind];
+    ) -> ReaderState {
+        let number = match self.unsent_probes.get(&question) {
+            Some(number) => *number,
+            None => {
+                let is_paced = matches!(question, Question::Span { .. });
+                let Some((number, groups)) = self.start(scope, is_paced, ctx) else {
+                    return ReaderState::Detached;
+                };
+                self.probes.insert(number, Probe::new(&question, groups, ctx.now));
+                self.unsent_probes.insert(question, number);
+                number
+            }
+        };
         self.probes.entry(number).and_modify(|probe| probe.readers.extend([id]));
-        Ok(number)
-    }
-
-    /// The feeds of a scope, oldest first.
-    fn feeds_of(&self, scope: &Scope) -> impl Iterator<Item = (u64, &Feed)> {
-        let numbers = self.feeds_by_scope.range((scope.clone(), 0)..=(scope.clone(), u64::MAX));
-        numbers.map(|(_, number)| (*number, &self.feeds[number]))
+        ReaderState::Probing(number)
     }
 
     fn has_reached(&self, scope: &Scope, time: Timestamp) -> bool {
-        self.feeds_of(scope).any(|(_, feed)| feed.up_to() >= time)
+        self.feeds.of_scope(scope).any(|(_, feed)| feed.up_to() >= time)
     }
 
-    /// The number and the shards of a new feed or probe, if the limits allow one.
-    fn admit(&mut self, scope: &Scope, ctx: &WatchContext<'_>) -> Result<(u64, Vec<GroupId>), Outcome> {
-        if self.pulls >= MAX_WATCH_PULLS || self.bytes >= MAX_WATCH_BUFFER_BYTES {
-            let why = "this node serves too many different watches; watch fewer prefixes, give them {hash tags}, or use another node";
-            return Err(Outcome::Failed(Failure::new(ErrorKind::Retry, why)));
-        }
+    /// The number and the shards of a new feed or probe, unless it must wait.
+    fn start(
+        &mut self,
+        scope: &Scope,
+        is_paced: bool,
+        ctx: &WatchContext<'_>,
+    ) -> Option<(u64, Vec<GroupId>)> {
         let groups = groups_of(scope, ctx.routing);
-        self.pulls += groups.len();
+        if is_paced && !self.pacing.allows(groups.len()) {
+            return None;
+        }
         self.last_number += 1;
-        Ok((self.last_number, groups))
+        if is_paced {
+            self.pacing.begin(self.last_number, groups.len(), ctx.now);
+        }
+        Some((self.last_number, groups))
     }
+}
+
+fn too_many() -> Outcome {
+    let why = "this node serves too many different watches; watch fewer prefixes, give them {hash tags}, or use another node";
+    Outcome::Failed(Failure::new(ErrorKind::Retry, why))
 }
 
 fn done(reply: Reply, as_of: Timestamp) -> Outcome {
     Outcome::Done { reply, certificate: Certificate { as_of, ..Certificate::default() } }
 }
 
-fn behind(group: Option<GroupId>) -> Outcome {
-    let shard = group.and_then(GroupId::shard).unwrap_or_default();
+fn behind(group: GroupId) -> Outcome {
+    let shard = group.shard().unwrap_or_default();
     let why = format!(
         "this node has had no changes or progress from shard {shard} for {MAX_WATCH_SILENCE_MS} ms; resume from the same ID, preferably at another node"
     );
@@ -433,9 +477,10 @@ impl Watches {
             for (index, reader) in watcher.readers.iter().enumerate() {
                 let readers = match reader.state {
                     ReaderState::Probing(number) => self.probes.get(&number).map(|probe| &probe.readers),
-                    ReaderState::Reading(number) => self.feeds.get(&number).map(|feed| &feed.readers),
+                    ReaderState::Reading(number) => self.feeds.get(number).map(|feed| &feed.readers),
                     ReaderState::Detached => {
-                        assert!(self.woken.contains(connection), "nothing will attach a reader");
+                        let waits = self.pacing.has((watcher.terms.began, *connection));
+                        assert!(waits || self.woken.contains(connection), "nothing will attach a reader");
                         continue;
                     }
                     ReaderState::Done => continue,
@@ -446,19 +491,9 @@ impl Watches {
             }
         }
         assert_eq!(self.timeouts.len(), timeouts, "a timeout has outlived its watcher");
-        assert_eq!(self.feeds_by_scope.len(), self.feeds.len(), "the index has a feed that has ended");
-        let (mut readers, mut pulls) = (0, 0);
-        for (number, feed) in &self.feeds {
-            assert!(self.feeds_by_scope.contains(&(feed.scope.clone(), *number)), "the index lacks a feed");
-            feed.check_invariants();
-            readers += feed.readers.len();
-            pulls += feed.shard_count();
-        }
-        for probe in self.probes.values() {
-            readers += probe.readers.len();
-        }
+        let readers =
+            self.feeds.check_invariants() + self.probes.values().map(|it| it.readers.len()).sum::<usize>();
         assert_eq!(readers, attached, "a feed or a probe has a reader that has left");
-        assert!(pulls <= self.pulls, "pulls are missing from the count for their limit");
         self.watchers.len() + self.finished.len()
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct Terms {
     pub(crate) clock: Timestamp,
     /// Whether it still waits for a change.
     pub(crate) blocks: bool,
+    /// When it arrived.
+    pub(crate) began: Mono,
     /// When it stops waiting.
     pub(crate) until: Option<Mono>,
     /// The commit time at which all its streams end, once one has changes.
@@ -53,6 +55,8 @@ pub(super) struct Reader {
     bytes: usize,
     /// Whether it has stopped at its count or size.
     is_full: bool,
+    /// Whether it may begin wherever the history begins.
+    begins_at_oldest: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +72,8 @@ pub(super) enum ReaderState {
 
 impl Watcher {
     pub(crate) fn new(streams: Vec<ChangeStream>, terms: Terms) -> Watcher {
-        let reader = |stream| Reader {
+        let reader = |stream: ChangeStream| Reader {
+            begins_at_oldest: stream.start == Start::Oldest,
             stream,
             state: ReaderState::Detached,
             span: None,
@@ -170,6 +175,15 @@ impl Reader {
     /// Whether its position may be one that no shard has reached.
     pub(super) fn may_be_in_future(&self, terms: &Terms) -> bool {
         self.position().is_some_and(|position| position::time_of(position) > terms.clock)
+    }
+
+    /// Whether it can continue although the history begins after this time.
+    pub(super) fn survives_gap(&mut self, complete_after: Timestamp) -> bool {
+        let oldest = position::after(complete_after);
+        if self.begins_at_oldest && self.entries.is_empty() && self.position() < Some(oldest) {
+            self.stream.start = Start::After(oldest);
+        }
+        self.position() >= Some(oldest)
     }
 
     /// Takes the result of a probe.

@@ -1,6 +1,6 @@
 //! The rules of blocking commands.
 
-use super::{A, B, CLIENT, each_leads_its_shard, group, story};
+use super::{A, B, CLIENT, each_leads_its_shard, group, is_outcome, story};
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use node::core::inspect::whole_node::WholeNode;
@@ -89,6 +89,24 @@ fn a_watch_that_counts_as_blocked_gets_the_next_change() {
     cluster.until("the client counts", |cluster| blocked(cluster) == 1);
     cluster.call(A, "SET a 1");
     assert!(matches!(cluster.reply_to(CLIENT, request), Reply::ByKey(_)));
+}
+
+#[test]
+fn a_sleeping_watch_gets_a_batch_whose_commit_time_the_shard_has_passed() {
+    story(Planted::LookoutIgnoresLocks, |cluster| {
+        let read = parse(&words("XREAD BLOCK 5000 STREAMS __change__:a $")).expect("a valid command");
+        let watch =
+            Request::new(Command::Changes(WatchRequest::of(&read).expect("it names a change stream")));
+        let request = cluster.send_by(CLIENT, ConnectionId(1_000), watch);
+        cluster.pass(1_000);
+        cluster.lost = Some(Box::new(is_outcome));
+        cluster.send_request(CLIENT, transaction(Vec::new(), &["INCR a", "INCR b"]));
+        cluster.pass(100);
+        cluster.call(A, "SET {a}other v");
+        cluster.pass(1_000);
+        cluster.lost = None;
+        matches!(cluster.reply_to(CLIENT, request), Reply::ByKey(_))
+    });
 }
 
 /// Lets a client on a new connection wait for the lock `b`.

@@ -4,7 +4,8 @@
 //!
 //! A listing needs no old versions. The follower takes the present position, lists the keys, takes
 //! the present again, and replays the changes between the two. A key may step back to an older
-//! value meanwhile. At the second position, the client's copy equals the store.
+//! value meanwhile. At the second position, the client's copy equals the store. It also replays
+//! between the steps of a listing, so that a long one does not outlast the history.
 
 use super::change::{Change, field};
 use super::{KEY_STREAM, PREFIX_STREAM, WatchEvent};
@@ -15,8 +16,12 @@ use bytes::Bytes;
 
 /// The keys that one `SCAN` examines.
 const SCAN_COUNT: &str = "2000";
-/// The keys of one `DESCRIBE`, and the changes of one `XRANGE`.
+/// The keys of one `DESCRIBE`.
 const PAGE: usize = 128;
+/// The changes of one `XRANGE`. They fit into a reply even with the largest values.
+const REPLAY_PAGE: usize = 512;
+/// The most steps of a listing between two replays. It gets there while replays find no changes.
+const MAX_STEPS: u32 = 8;
 
 /// The keys to watch, as a client names them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,14 +59,32 @@ enum Phase {
     Starting,
     /// It checks a given position.
     Resuming,
-    /// It describes `keys`, and then scans from `cursor`. Without either, it needs the present.
-    Listing {
-        cursor: Option<Bytes>,
-        keys: Vec<Bytes>,
-    },
+    /// It takes the next step of the listing, or needs the present for a replay.
+    Listing,
     /// It replays the changes up to this position.
     Replaying(StreamId),
     Following,
+}
+
+/// What is left of a listing.
+#[derive(Clone, Debug, Default)]
+struct Listing {
+    /// The keys to describe, before it scans from `cursor`.
+    keys: Vec<Bytes>,
+    cursor: Option<Bytes>,
+    /// The steps since the last replay, and after how many the next one is due.
+    steps: u32,
+    interval: u32,
+}
+
+impl Listing {
+    fn is_complete(&self) -> bool {
+        self.keys.is_empty() && self.cursor.is_none()
+    }
+
+    fn needs_replay(&self) -> bool {
+        self.is_complete() || self.steps >= self.interval
+    }
 }
 
 /// One watch.
@@ -71,6 +94,7 @@ pub struct Follower {
     lists: bool,
     position: StreamId,
     phase: Phase,
+    listing: Listing,
 }
 
 impl Follower {
@@ -78,7 +102,7 @@ impl Follower {
     /// has no usable position.
     pub fn new(target: WatchTarget, after: Option<StreamId>, lists: bool) -> Follower {
         let phase = if after.is_some() { Phase::Resuming } else { Phase::Starting };
-        Follower { target, lists, position: after.unwrap_or_default(), phase }
+        Follower { target, lists, position: after.unwrap_or_default(), phase, listing: Listing::default() }
     }
 
     /// The keys that it watches.
@@ -99,18 +123,20 @@ impl Follower {
     /// The next command. It waits for at most `block_ms`, and is safe to repeat.
     pub fn command(&self, block_ms: u64) -> Vec<Bytes> {
         let (stream, position) = (self.target.stream(), Bytes::from(self.position.to_string()));
+        let Listing { keys, cursor, .. } = &self.listing;
+        let lists = !self.listing.needs_replay();
         match (&self.phase, &self.target) {
-            (Phase::Listing { keys, .. }, _) if !keys.is_empty() => {
+            (Phase::Listing, _) if lists && !keys.is_empty() => {
                 ["DESCRIBE@linearizable".into()].into_iter().chain(keys.iter().take(PAGE).cloned()).collect()
             }
-            (Phase::Listing { cursor: Some(cursor), .. }, WatchTarget::Prefix(prefix)) => {
+            (Phase::Listing, WatchTarget::Prefix(prefix)) if lists && let Some(cursor) = cursor => {
                 let (scan, pattern) = ("SCAN@linearizable".into(), pattern_of_prefix(prefix));
                 vec![scan, cursor.clone(), "MATCH".into(), pattern, "COUNT".into(), SCAN_COUNT.into()]
             }
-            (Phase::Starting | Phase::Listing { .. }, _) => vec!["XINFO".into(), "STREAM".into(), stream],
+            (Phase::Starting | Phase::Listing, _) => vec!["XINFO".into(), "STREAM".into(), stream],
             (Phase::Replaying(end), _) => {
                 let (first, last) = (format!("({}", self.position).into(), end.to_string().into());
-                vec!["XRANGE".into(), stream, first, last, "COUNT".into(), PAGE.to_string().into()]
+                vec!["XRANGE".into(), stream, first, last, "COUNT".into(), REPLAY_PAGE.to_string().into()]
             }
             (Phase::Resuming, _) => vec!["XREAD".into(), "STREAMS".into(), stream, position],
             (Phase::Following, _) => {
@@ -135,39 +161,53 @@ impl Follower {
 
     fn advance(&mut self, reply: &Reply, reached: Option<StreamId>) -> Option<Vec<WatchEvent>> {
         let present = || StreamId::parse(field(reply, "last-generated-id")?, 0);
-        match &mut self.phase {
+        match self.phase {
             Phase::Starting => Some(vec![self.start_at(present()?)]),
-            Phase::Listing { keys, .. } if !keys.is_empty() => describe(keys, reply),
-            Phase::Listing { cursor: Some(_), .. } => {
-                self.phase = scanned(reply)?;
-                Some(Vec::new())
-            }
-            Phase::Listing { .. } => {
+            Phase::Listing if self.listing.needs_replay() => {
                 self.phase = Phase::Replaying(present()?);
+                (self.listing.steps, self.listing.interval) = (0, MAX_STEPS.min(2 * self.listing.interval));
                 Some(Vec::new())
             }
-            &mut Phase::Replaying(end) => self.replay(reply, end),
+            Phase::Listing => self.list(reply),
+            Phase::Replaying(end) => self.replay(reply, end),
             Phase::Resuming | Phase::Following => self.follow(reply, reached),
         }
     }
 
     fn start_at(&mut self, present: StreamId) -> WatchEvent {
-        self.position = present;
-        self.phase = match &self.target {
-            _ if !self.lists => Phase::Following,
-            WatchTarget::Key(key) => Phase::Listing { cursor: None, keys: vec![key.clone()] },
-            WatchTarget::Prefix(_) => Phase::Listing { cursor: Some("0".into()), keys: Vec::new() },
+        let (keys, cursor) = match &self.target {
+            WatchTarget::Key(key) => (vec![key.clone()], None),
+            WatchTarget::Prefix(_) => (Vec::new(), Some("0".into())),
         };
+        self.listing = Listing { keys, cursor, steps: 0, interval: 2 };
+        (self.position, self.phase) = (present, if self.lists { Phase::Listing } else { Phase::Following });
         WatchEvent::Ready((!self.lists).then_some(present))
+    }
+
+    fn list(&mut self, reply: &Reply) -> Option<Vec<WatchEvent>> {
+        let events = if self.listing.keys.is_empty() {
+            (self.listing.cursor, self.listing.keys) = scanned(reply)?;
+            Vec::new()
+        } else {
+            describe(&mut self.listing.keys, reply)?
+        };
+        self.listing.steps += 1;
+        Some(events)
     }
 
     fn replay(&mut self, reply: &Reply, end: StreamId) -> Option<Vec<WatchEvent>> {
         let changes = self.take(elements(reply)?)?.into_iter();
         let mut events: Vec<_> =
             changes.map(|change| WatchEvent::Change(Change { id: None, ..change })).collect();
-        if events.len() < PAGE {
-            (self.position, self.phase) = (self.position.max(end), Phase::Following);
-            events.push(WatchEvent::Synced(self.position));
+        if !events.is_empty() {
+            self.listing.interval = 1;
+        }
+        if events.len() < REPLAY_PAGE {
+            (self.position, self.phase) = (self.position.max(end), Phase::Listing);
+            if self.listing.is_complete() {
+                self.phase = Phase::Following;
+                events.push(WatchEvent::Synced(self.position));
+            }
         }
         Some(events)
     }
@@ -197,10 +237,11 @@ fn elements(reply: &Reply) -> Option<&[Reply]> {
     if let Reply::Array(elements) = reply { Some(elements) } else { None }
 }
 
-fn scanned(reply: &Reply) -> Option<Phase> {
+/// The cursor, unless the scan is complete, and the keys.
+fn scanned(reply: &Reply) -> Option<(Option<Bytes>, Vec<Bytes>)> {
     let [Reply::Bulk(next), Reply::Array(keys)] = elements(reply)? else { return None };
     let keys = keys.iter().map(|key| if let Reply::Bulk(key) = key { Some(key.clone()) } else { None });
-    Some(Phase::Listing { cursor: (next != "0").then(|| next.clone()), keys: keys.collect::<Option<_>>()? })
+    Some(((next != "0").then(|| next.clone()), keys.collect::<Option<_>>()?))
 }
 
 /// Removes one page from `keys`, and returns the events of those that exist.

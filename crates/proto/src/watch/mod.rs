@@ -17,7 +17,7 @@ mod scope;
 pub use change::{Change, ItemSummary, StoredChange};
 pub use event::WatchEvent;
 pub use follower::{Follower, WatchTarget, is_too_old};
-pub use pull::{Pull, PullId, PullKind, Pulled};
+pub use pull::{Page, Pull, PullId, PullKind, Pulled};
 pub use request::{ChangeStream, Start, WatchQuery, WatchRequest};
 pub use scope::Scope;
 
@@ -27,3 +27,8 @@ pub const PREFIX_STREAM: &str = "__changes__:";
 pub const KEY_STREAM: &str = "__change__:";
 /// The error for a position whose changes are no longer all recorded.
 pub const TOO_OLD: &str = "TOOOLD some changes after this ID are not in the history; start again from the present, and list the keys";
+/// A leader renews the recording of a watched scope after this long, in milliseconds.
+pub const RENEWAL_MS: u64 = 10 * 60_000;
+/// A recording lasts at least this long after its renewal, even if other scopes need its room. This
+/// is part of the log's semantics.
+pub const UNUSED_MS: u64 = 3 * RENEWAL_MS;

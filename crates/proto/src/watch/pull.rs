@@ -6,6 +6,7 @@
 use super::{Scope, StoredChange};
 use crate::hlc::Timestamp;
 use crate::ids::Incarnation;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// Identifies the feed or probe of a worker that a pull belongs to.
@@ -17,7 +18,8 @@ pub struct PullId {
     pub number: u64,
 }
 
-/// A request to a shard's leader. It also starts or renews the recording of the scope.
+/// A request to a shard's leader. It also starts or renews the recording of the scope, unless its
+/// kind ignores the scope.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pull {
     /// The keys.
@@ -34,7 +36,7 @@ pub enum PullKind {
         /// Whether the leader must confirm its leadership first.
         is_linearizable: bool,
     },
-    /// The next changes.
+    /// The next changes, in protocol 13.
     Changes {
         /// The worker has all changes up to this time.
         after: Timestamp,
@@ -43,6 +45,58 @@ pub enum PullKind {
         /// The approximate size of the reply.
         max_bytes: u32,
     },
+    /// The next changes. The reply may end within a commit time (`Versions::LOOKOUTS`).
+    Page {
+        /// The worker has all changes up to this time.
+        after: Timestamp,
+        /// It also has this many of the next commit time.
+        skip: u64,
+        /// As for `Changes`.
+        wanted: Option<Timestamp>,
+        /// The reply ends with the commit time at which it reaches this size.
+        max_bytes: u32,
+    },
+    /// The keys that change under any recorded scope. It ignores the scope (`Versions::LOOKOUTS`).
+    Keys {
+        /// The worker knows all keys that have changed up to this time.
+        after: Timestamp,
+        /// The leader advances its time to this, and then replies even without keys.
+        wanted: Option<Timestamp>,
+    },
+    /// The time of the shard's last entry. It ignores the scope (`Versions::LOOKOUTS`).
+    Time,
+}
+
+impl PullKind {
+    /// The time that the leader should reach.
+    pub fn wanted(self) -> Option<Timestamp> {
+        match self {
+            PullKind::Changes { wanted, .. }
+            | PullKind::Page { wanted, .. }
+            | PullKind::Keys { wanted, .. } => wanted,
+            PullKind::Present { .. } | PullKind::Time => None,
+        }
+    }
+
+    /// Whether the leader holds it for a while if nothing changes.
+    pub fn is_held(self) -> bool {
+        !matches!(self, PullKind::Present { .. } | PullKind::Time) && self.wanted().is_none()
+    }
+}
+
+/// The changes that follow a position, in order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    /// The time in the pull.
+    pub after: Timestamp,
+    /// The number in the pull.
+    pub skip: u64,
+    /// The shard will have no other change up to this time.
+    pub up_to: Timestamp,
+    /// Those after `up_to` are the beginning of the next commit time.
+    pub changes: Vec<StoredChange>,
+    /// When the scope's recording was last renewed. Protocol 13 does not tell.
+    pub renewed_ms: Option<u64>,
 }
 
 /// The reply to a pull.
@@ -69,13 +123,27 @@ pub enum Pulled {
         /// It has all changes after this time.
         complete_after: Timestamp,
     },
+    /// The reply to `PullKind::Page`.
+    Page(Page),
+    /// The recorded keys that were changed or locked between two times.
+    Keys {
+        /// The time in the pull.
+        after: Timestamp,
+        /// No other recorded key changes up to this time.
+        up_to: Timestamp,
+        /// `None` if the leader cannot list them.
+        keys: Option<Vec<Bytes>>,
+    },
 }
 
 impl Pulled {
     /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {
-            Pulled::Changes { changes, .. } => changes.iter().map(StoredChange::weight_bytes).sum(),
+            Pulled::Changes { changes, .. } | Pulled::Page(Page { changes, .. }) => {
+                changes.iter().map(StoredChange::weight_bytes).sum()
+            }
+            Pulled::Keys { keys, .. } => keys.iter().flatten().map(|key| 4 + key.len()).sum(),
             Pulled::Present { .. } | Pulled::TooOld { .. } => 0,
         }
     }

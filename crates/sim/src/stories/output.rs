@@ -125,6 +125,7 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         }
         LogEntry::BatchCommit { .. } => Some("commits a batch".to_owned()),
         LogEntry::RecordChanges { scope, .. } => Some(format!("records the changes of {scope:?}")),
+        LogEntry::RecordScopes { scopes, .. } => Some(format!("records the changes of {scopes:?}")),
         LogEntry::Evict { victims, .. } => Some(format!("evicts {} keys", victims.keys.len())),
         LogEntry::BatchOutcome { committed: Some(_), .. } => Some("applies the prepared writes".to_owned()),
         LogEntry::BatchOutcome { committed: None, .. } => Some("aborts a batch".to_owned()),

@@ -100,7 +100,10 @@ impl World {
         config.expects_causal = self.params.has_pinned_sessions() && self.params.seed.is_multiple_of(2);
         config.fast_paths = self.params.fast_paths;
         config.record_applied = true;
-        config.watch_history_bytes = self.params.watch_history_bytes.unwrap_or(config.watch_history_bytes);
+        if let Some(bytes) = self.params.watch_history_bytes {
+            config.watch_history_bytes = bytes;
+            (config.watch_backlog_bytes, config.watch_page_bytes) = (bytes, bytes as usize / 16);
+        }
         config.tail_bytes = self.params.snapshot_log_bytes as usize;
         #[cfg(feature = "planted")]
         {

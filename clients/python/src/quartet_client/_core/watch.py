@@ -1,7 +1,8 @@
 """Follows a change stream. The state advances only after a reply, so any step can be repeated.
 
 A listing takes the present position, describes the keys, takes the present again, and replays the
-changes between the two. At the second position, the reader's copy equals the store.
+changes between the two. At the second position, the reader's copy equals the store. It also
+replays between the steps of a listing, so that a long one does not outlast the history.
 """
 
 import re
@@ -26,7 +27,10 @@ _BLOCK_S = 1.0
 # A node reports within three seconds that it is cut off. A longer silence is a failure of the node.
 _TIMEOUT_S = _BLOCK_S + 5
 _PAGE = 128
+_REPLAY_PAGE = 512
 _SCAN_COUNT = 2000
+# The most steps of a listing between two replays. It gets there while replays find no changes.
+_MAX_STEPS = 8
 
 
 class Follower:
@@ -45,6 +49,7 @@ class Follower:
         self._position = self._listed_at = after or ""
         self._cursor: bytes | None = None
         self._keys: list[bytes] = []
+        self._steps = self._interval = 0
         self._step = self._resume if after else self._start
 
     async def poll(self) -> Events:
@@ -67,32 +72,45 @@ class Follower:
     async def _start(self) -> Events:
         self._position = await self._present()
         self._keys, self._cursor = ([self._target], None) if self._exact else ([], b"0")
+        self._steps, self._interval = 0, 2
         self._step = self._list if self._initial else self._follow
         return [Status("ready", None if self._initial else self._position)]
 
     async def _list(self) -> Events:
-        if page := self._keys[:_PAGE]:
-            items = zip(page, await self._send("DESCRIBE", *page), strict=True)
-            del self._keys[:_PAGE]
-            entries = (fields(item) | {"key": key, "event": "listed"} for key, item in items if item)
-            return [Change.parse(None, entry) for entry in entries]
-        if self._cursor:
-            pattern = re.sub(rb"[*?\[\]\\]", rb"\\\g<0>", self._target) + b"*"
-            cursor, self._keys = await self._send(
-                "SCAN", self._cursor, "MATCH", pattern, "COUNT", _SCAN_COUNT
-            )
-            self._cursor = None if cursor == b"0" else cursor
-        else:
+        if self._steps >= self._interval or not (self._keys or self._cursor):
             self._listed_at, self._step = await self._present(), self._replay
+            self._steps, self._interval = 0, min(2 * self._interval, _MAX_STEPS)
+            return []
+        events = await (self._describe() if self._keys else self._scan())
+        self._steps += 1
+        return events
+
+    async def _describe(self) -> Events:
+        page = self._keys[:_PAGE]
+        items = zip(page, await self._send("DESCRIBE", *page), strict=True)
+        del self._keys[:_PAGE]
+        entries = (fields(item) | {"key": key, "event": "listed"} for key, item in items if item)
+        return [Change.parse(None, entry) for entry in entries]
+
+    async def _scan(self) -> Events:
+        pattern = re.sub(rb"[*?\[\]\\]", rb"\\\g<0>", self._target) + b"*"
+        cursor, self._keys = await self._send("SCAN", self._cursor, "MATCH", pattern, "COUNT", _SCAN_COUNT)
+        self._cursor = None if cursor == b"0" else cursor
         return []
 
     async def _replay(self) -> Events:
-        page = await self._send("XRANGE", self._stream, f"({self._position}", self._listed_at, "COUNT", _PAGE)
+        first = f"({self._position}"
+        page = await self._send("XRANGE", self._stream, first, self._listed_at, "COUNT", _REPLAY_PAGE)
         events: Events = [replace(change, id=None) for change in self._take(page)]
-        if len(page) < _PAGE:
+        if page:
+            self._interval = 1
+        if len(page) < _REPLAY_PAGE:
             self._advance(self._listed_at)
-            self._step = self._follow
-            events.append(Status("synced", self._position))
+            if self._keys or self._cursor:
+                self._step = self._list
+            else:
+                self._step = self._follow
+                events.append(Status("synced", self._position))
         return events
 
     async def _resume(self) -> Events:

@@ -4,6 +4,7 @@
 //! it, and an expired key at the leader that applied the expiry. So the statistics of all nodes can
 //! be summed.
 
+use super::watch_stats::WatchStats;
 use crate::core::Core;
 use crate::core::inspect::whole_node::WholeNode;
 use proto::database::Database;
@@ -18,6 +19,8 @@ pub struct InfoStats {
     /// Keys that this node's clients looked up. Old values that writes return (GETDEL, GETEX, SET
     /// with GET) are among them.
     pub lookups: Lookups,
+    /// The histories and the watches of this node.
+    pub watches: WatchStats,
     /// Keys that expired in shards while this node led them.
     pub expired_keys: u64,
     /// Keys that were evicted in shards while this node led them.
@@ -88,6 +91,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
                 .max()
                 .unwrap_or(0),
             lookups,
+            watches: self.cores().fold(WatchStats::default(), WatchStats::with),
             expired_keys,
             evicted_keys: self.cores().map(|core| core.memory.evicted_keys).sum(),
             dropped_replies: self.cores().map(|core| core.memory.dropped_replies).sum(),

@@ -8,4 +8,5 @@
 pub mod info_stats;
 pub mod replica;
 pub mod report;
+pub mod watch_stats;
 pub mod whole_node;

@@ -8,7 +8,8 @@ use proto::ids::{CoordinatorId, GroupId};
 use proto::limits::MAX_WATCH_PREFIX_BYTES;
 use proto::watch::{Pull, PullId};
 
-/// The histories of all shards together take at most this fraction of the memory limit.
+/// The histories of all shards together take at most this fraction of the memory limit, and so do
+/// their backlogs.
 const MEMORY_DIVISOR: u64 = 8;
 
 impl Core {
@@ -23,15 +24,21 @@ impl Core {
         }
     }
 
+    /// The size of each history. The shards that have one share the memory of those that do not.
     fn history_bytes(&self) -> u64 {
         let shards = self.routing.map().shards.len() as u64;
-        let share = self.memory.limit_bytes().map_or(u64::MAX, |limit| limit / MEMORY_DIVISOR / shards);
-        share.min(self.config.watch_history_bytes)
+        let local = self.groups.values().filter(|group| group.machine.as_shard().is_some()).count() as u64;
+        let watched = self.groups.values().filter_map(|group| group.machine.history()).count() as u64;
+        let share = |limit: u64| limit / MEMORY_DIVISOR / shards * local.max(1) / watched.max(1);
+        let wanted = self.metadata.watch_history_bytes().unwrap_or(self.config.watch_history_bytes);
+        self.memory.limit_bytes().map_or(wanted, |limit| share(limit).min(wanted))
     }
 
-    /// Lets leaders adapt their histories to the memory limit, even without watchers.
+    /// Lets leaders adapt their histories to the setting and the memory limit, even without
+    /// watchers.
     pub(in crate::core) fn resize_histories(&mut self) {
         let wanted = self.history_bytes();
+        self.watch_sources.history_bytes = Some(wanted);
         for (id, group) in self.groups.iter_mut() {
             if group.machine.history().is_some_and(|history| history.max_bytes() != wanted)
                 && group.view().serves
@@ -39,6 +46,17 @@ impl Core {
                 group.leader_state.propose_history_size(wanted);
                 self.dirty.insert(*id);
             }
+        }
+    }
+
+    /// Divides the worker's room for backlogs among the histories that have one.
+    pub(in crate::core) fn limit_backlogs(&mut self) {
+        let share = |limit: u64| limit / MEMORY_DIVISOR / self.layout.count() as u64;
+        let total = self.memory.limit_bytes().map_or(u64::MAX, share).min(self.config.watch_backlog_bytes);
+        let histories = self.groups.values().filter_map(|group| group.machine.history());
+        let each = total / histories.filter(|history| history.backlog_bytes() > 0).count().max(1) as u64;
+        for history in self.groups.iter_mut().filter_map(|(_, group)| group.machine.history_mut()) {
+            history.limit_backlog(each, self.now.mono);
         }
     }
 
@@ -53,10 +71,16 @@ impl Core {
 
     /// Serves the pulls of a group that was just pumped.
     pub(in crate::core) fn serve_pulls(&mut self, id: GroupId) {
-        let history_bytes = self.history_bytes();
+        let history_bytes = self.watch_sources.history_bytes.unwrap_or_else(|| self.history_bytes());
+        let page_bytes = self.config.watch_page_bytes;
         let Some(group) = self.groups.get_mut(&id).filter(|_| self.time.is_known_for_logs()) else { return };
-        let mut ctx =
-            SourceContext { now: self.now, clock: &mut self.clock, outbox: &mut self.outbox, history_bytes };
+        let mut ctx = SourceContext {
+            now: self.now,
+            clock: &mut self.clock,
+            outbox: &mut self.outbox,
+            history_bytes,
+            page_bytes,
+        };
         if self.watch_sources.serve(id, group, &mut ctx) {
             self.dirty.insert(id);
         }

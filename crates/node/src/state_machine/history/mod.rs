@@ -1,167 +1,189 @@
-//! A shard's recent changes under the watched scopes. It is replicated state; `recording` fills it.
+//! A shard's recent changes under the watched scopes. It is replicated state, except for its
+//! `backlog`; `recording` fills it.
 //!
 //! Invariants: changes are ordered by commit time, and then as they were applied. For each recorded
-//! scope, the history has every change after its `complete_after`. Changes up to the scope's safe
-//! time are final, except that the oldest are dropped.
+//! scope, the history has every change after its `complete_after`, and with the backlog every
+//! change after its `readable_after`. Changes up to the scope's safe time are final, except that
+//! the oldest are dropped.
 
+mod backlog;
+mod changes;
 mod recording;
+mod scopes;
+mod stored;
+#[cfg(test)]
+mod tests;
 
+pub(crate) use changes::Account;
 pub(crate) use recording::summary_of;
+pub(crate) use scopes::Recording;
+pub(crate) use stored::StoredHistory;
 
+use backlog::BacklogLimits;
+use changes::{Changes, Entry};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_WATCH_SCOPES;
 use proto::watch::{Scope, StoredChange};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use scopes::Scopes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A leader renews a watched scope after this long.
-const RENEWAL_MS: u64 = 10 * 60_000;
-/// A scope is recorded for this long after its last renewal. This is part of the log's semantics.
-const LIFETIME_MS: u64 = RENEWAL_MS + 60 * 60_000;
+const ALL_TIMES: (Timestamp, Timestamp) = (Timestamp::ZERO, Timestamp(u64::MAX));
+
+/// How a history stays within its size. This is part of the log's semantics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Rules {
+    /// Protocol 13: it drops its oldest change, and has a fixed number of scopes.
+    #[default]
+    OneQueue,
+    /// From the shard's first quota on: each change is charged to the narrowest scope of its key,
+    /// and the scope with the most bytes loses its oldest. Scopes may take half of the size.
+    Accounts,
+}
 
 /// The changes, and the scopes under which they are recorded.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(crate) struct ChangeHistory {
-    header: Header,
-    changes: VecDeque<StoredChange>,
-}
-
-/// Stands for the whole history in state digests, which are too frequent to encode all changes.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Header {
-    scopes: BTreeMap<Scope, Recording>,
-    /// The earliest renewal among the scopes.
-    oldest_renewal_ms: u64,
+    rules: Rules,
+    scopes: Scopes,
+    changes: Changes,
     max_bytes: u64,
-    bytes: u64,
     /// A hash of the times and keys of all changes that were added.
     checksum: u64,
-}
-
-/// The state of one recorded scope.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Recording {
-    /// When the recording began, or the time of the newest dropped change.
-    pub(crate) complete_after: Timestamp,
-    renewed_ms: u64,
-}
-
-impl Recording {
-    /// Whether a leader should renew it.
-    pub(crate) fn is_due(self, now_ms: u64) -> bool {
-        now_ms >= self.renewed_ms.saturating_add(RENEWAL_MS)
-    }
+    /// This replica has every recorded change after this time.
+    lost_up_to: Timestamp,
+    backlog: BacklogLimits,
 }
 
 impl ChangeHistory {
-    pub(super) fn header(&self) -> &Header {
-        &self.header
+    fn beginning_at(at: Timestamp) -> ChangeHistory {
+        ChangeHistory { lost_up_to: at, ..ChangeHistory::default() }
     }
 
-    /// The approximate size in memory.
+    /// Ends the rules of protocol 13.
+    pub(super) fn use_accounts(&mut self) {
+        if std::mem::replace(&mut self.rules, Rules::Accounts) == Rules::OneQueue {
+            self.close_accounts(vec![Account::default()]);
+            self.trim();
+        }
+    }
+
+    /// The approximate size in memory, without the backlog.
     pub(crate) fn bytes(&self) -> u64 {
-        self.header.bytes
+        self.changes.bytes() + if self.rules == Rules::Accounts { self.scopes.bytes() } else { 0 }
     }
 
-    /// The size above which the oldest changes are dropped.
+    /// The size above which changes are dropped.
     pub(crate) fn max_bytes(&self) -> u64 {
-        self.header.max_bytes
+        self.max_bytes
+    }
+
+    fn max_scope_bytes(&self) -> u64 {
+        if self.rules == Rules::Accounts { self.max_bytes / 2 } else { 0 }
+    }
+
+    fn max_change_bytes(&self) -> u64 {
+        self.max_bytes - self.scopes.bytes().min(self.max_scope_bytes())
+    }
+
+    /// The number of recorded scopes.
+    pub(crate) fn scope_count(&self) -> usize {
+        self.scopes.len()
     }
 
     /// The recording that serves a scope: its own, or that of its database if there is no room.
     pub(crate) fn recording(&self, scope: &Scope) -> Option<Recording> {
-        let scopes = &self.header.scopes;
-        scopes.get(scope).or_else(|| scopes.get(&self.recorded_as(scope))).copied()
+        self.scopes.recording(scope, self.max_scope_bytes())
     }
 
-    fn recorded_as(&self, scope: &Scope) -> Scope {
-        let has_room = self.header.scopes.len() < MAX_WATCH_SCOPES || self.header.scopes.contains_key(scope);
-        if has_room { scope.detached() } else { Scope::of_database(scope.database()) }
-    }
-
-    /// The changes after a time, under all scopes.
+    /// The changes after a time, under all scopes and including the backlog.
     pub(crate) fn after(&self, time: Timestamp) -> impl Iterator<Item = &StoredChange> {
-        self.changes.range(self.changes.partition_point(|change| change.at <= time)..)
+        self.changes.after(time)
+    }
+
+    /// Whether `after` lacks no change that was recorded, and no scope has been flushed since.
+    pub(crate) fn has_all_after(&self, time: Timestamp) -> bool {
+        self.lost_up_to <= time
     }
 
     /// Whether the changes of this key are recorded.
-    pub(super) fn records(&self, key: &[u8]) -> bool {
-        self.header.scopes.keys().any(|scope| scope.contains(key))
+    #[inline]
+    pub(crate) fn records(&self, key: &[u8]) -> bool {
+        self.scopes.account_of(key).is_some()
     }
 
-    /// Starts or renews the recording of a scope. A new one inherits the changes of a wider one.
-    fn renew(&mut self, scope: &Scope, at: Timestamp, max_bytes: u64) {
-        let scope = self.recorded_as(scope);
-        let wider = self.header.scopes.iter().filter(|(other, _)| other.covers(&scope));
-        let complete_after = wider.map(|(_, recording)| recording.complete_after).fold(at, Timestamp::min);
-        self.header.scopes.insert(scope, Recording { complete_after, renewed_ms: at.wall_ms() });
-        self.find_oldest_renewal();
-        self.resize(max_bytes);
-    }
-
-    fn resize(&mut self, max_bytes: u64) {
-        self.header.max_bytes = max_bytes;
+    /// Sets the size, and starts or renews the recording of some scopes.
+    fn renew(&mut self, scopes: &[Scope], at: Timestamp, max_bytes: u64) {
+        self.max_bytes = max_bytes;
+        for scope in scopes {
+            if self.rules == Rules::Accounts {
+                self.checksum = xxh3_64_with_seed(scope.bytes(), self.checksum ^ at.0);
+                if !self.scopes.has_room(scope, self.max_scope_bytes()) {
+                    let retired = self.scopes.retire_unused(at);
+                    self.close_accounts(retired);
+                }
+            }
+            if self.scopes.has_room(scope, self.max_scope_bytes()) {
+                self.scopes.renew(scope, at, self.rules);
+            } else {
+                self.scopes.renew(&Scope::of_database(scope.database()), at, self.rules);
+            }
+        }
         self.trim();
     }
 
     /// Ends the recordings that were not renewed. Returns whether none is left.
     fn expire(&mut self, at: Timestamp) -> bool {
-        let is_live = |renewed_ms: u64| at.wall_ms() < renewed_ms.saturating_add(LIFETIME_MS);
-        if !is_live(self.header.oldest_renewal_ms) {
-            self.header.scopes.retain(|_, recording| is_live(recording.renewed_ms));
-            self.find_oldest_renewal();
-        }
-        self.header.scopes.is_empty()
+        let ended = self.scopes.expire(at, self.rules);
+        self.close_accounts(ended);
+        self.scopes.len() == 0
     }
 
-    fn find_oldest_renewal(&mut self) {
-        let renewals = self.header.scopes.values().map(|recording| recording.renewed_ms);
-        self.header.oldest_renewal_ms = renewals.min().unwrap_or_default();
+    /// Charges the changes of these accounts to the scopes that still contain them.
+    fn close_accounts(&mut self, accounts: Vec<Account>) {
+        for account in accounts {
+            self.changes.close(account, |key| self.scopes.account_of(key));
+        }
     }
 
     /// Appends a change, which must not be earlier than the last one.
     fn push(&mut self, change: StoredChange) {
-        self.header.checksum = xxh3_64_with_seed(&change.key, self.header.checksum ^ change.at.0);
-        self.header.bytes = self.header.bytes.saturating_add(change.weight_bytes() as u64);
-        self.changes.push_back(change);
+        self.checksum = xxh3_64_with_seed(&change.key, self.checksum ^ change.at.0);
+        let account = (self.rules == Rules::Accounts).then(|| self.scopes.account_of(&change.key)).flatten();
+        self.changes.push(Entry { change, account: Some(account.unwrap_or_default()) });
         self.trim();
     }
 
     /// Removes the changes after a time, so that the caller can add them again in another order.
-    fn take_after(&mut self, time: Timestamp) -> Vec<StoredChange> {
-        let first = self.changes.partition_point(|change| change.at <= time);
-        let taken: Vec<StoredChange> = self.changes.drain(first..).collect();
-        self.header.bytes = self
-            .header
-            .bytes
-            .saturating_sub(taken.iter().map(|change| change.weight_bytes() as u64).sum::<u64>());
-        taken
+    fn take_after(&mut self, time: Timestamp) -> Vec<Entry> {
+        self.changes.take((time.next(), ALL_TIMES.1), |_| true)
+    }
+
+    /// Appends a change that `take_after` has returned.
+    fn push_again(&mut self, entry: Entry) {
+        if entry.account.is_some() { self.push(entry.change) } else { self.changes.push(entry) }
     }
 
     fn trim(&mut self) {
-        while self.header.bytes > self.header.max_bytes
-            && let Some(oldest) = self.changes.pop_front()
+        while self.changes.bytes() > self.max_change_bytes()
+            && let Some(dropped) = self.changes.drop_one()
         {
-            self.header.bytes = self.header.bytes.saturating_sub(oldest.weight_bytes() as u64);
-            self.mark_incomplete(oldest.at, |scope| scope.contains(&oldest.key));
+            self.scopes.update_containing(&dropped.key, |recording| recording.drop_change(dropped.at));
         }
+        self.trim_backlog(None);
     }
 
     /// Records a flush of one database or of all. It has no changes of its own, so every earlier
     /// position becomes too old.
     fn flush(&mut self, database: Option<Database>, at: Timestamp) {
         let is_flushed = |key: &[u8]| database.is_none_or(|database| Database::of(key) == database);
-        self.mark_incomplete(at, |scope| is_flushed(scope.bytes()));
-        self.changes.retain(|change| !is_flushed(&change.key));
-        self.header.bytes = self.changes.iter().map(|change| change.weight_bytes() as u64).sum();
-    }
-
-    fn mark_incomplete(&mut self, at: Timestamp, is_affected: impl Fn(&Scope) -> bool) {
-        for (_, recording) in self.header.scopes.iter_mut().filter(|(scope, _)| is_affected(scope)) {
-            recording.complete_after = recording.complete_after.max(at);
-        }
+        self.scopes.update(|name, recording| {
+            if is_flushed(name) {
+                recording.drop_change(at);
+                recording.lose_change(at);
+                self.lost_up_to = self.lost_up_to.max(at);
+            }
+        });
+        self.changes.take(ALL_TIMES, |entry| is_flushed(&entry.change.key));
     }
 }
 
@@ -169,74 +191,8 @@ impl ChangeHistory {
 impl ChangeHistory {
     /// `last` is the time of the shard's last entry.
     pub(super) fn check_invariants(&self, last: Timestamp) {
-        let (mut previous, mut bytes) = (Timestamp::ZERO, 0);
-        for change in &self.changes {
-            assert!(previous <= change.at && change.at <= last, "the history of changes is out of order");
-            previous = change.at;
-            bytes += change.weight_bytes() as u64;
-        }
-        assert_eq!(self.header.bytes, bytes, "the history of changes has miscounted its bytes");
-        assert!(bytes <= self.header.max_bytes, "the history of changes exceeds its size");
-        let oldest_ms = self.header.scopes.values().map(|recording| recording.renewed_ms).min();
-        assert!(oldest_ms == Some(self.header.oldest_renewal_ms), "a recording would end at the wrong time");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const ROOM_FOR_TWO: u64 = 400;
-
-    fn prefix(text: &str) -> Scope {
-        Scope::Prefix(text.to_owned().into())
-    }
-
-    fn deletion(key: &'static str, at: u64) -> StoredChange {
-        StoredChange {
-            at: Timestamp(at),
-            key: key.into(),
-            event: "del".into(),
-            version: Timestamp(at),
-            item: None,
-        }
-    }
-
-    fn complete_after(history: &ChangeHistory, text: &str) -> Option<u64> {
-        history.recording(&prefix(text)).map(|recording| recording.complete_after.0)
-    }
-
-    #[test]
-    fn a_dropped_change_affects_only_its_scopes() {
-        let mut history = ChangeHistory::default();
-        history.renew(&prefix("quiet"), Timestamp(1), ROOM_FOR_TWO);
-        history.renew(&prefix("busy"), Timestamp(2), ROOM_FOR_TWO);
-        (3..9).for_each(|at| history.push(deletion("busy1", at)));
-        history.renew(&prefix("busy1"), Timestamp(9), ROOM_FOR_TWO);
-        let times = ["quiet", "busy", "busy1", "other"].map(|text| complete_after(&history, text));
-        assert_eq!(times, [Some(1), Some(6), Some(6), None]);
-        assert_eq!(history.after(Timestamp::ZERO).count(), 2);
-    }
-
-    #[test]
-    fn too_many_scopes_record_the_whole_database() {
-        let mut history = ChangeHistory::default();
-        for number in 0..2 * MAX_WATCH_SCOPES {
-            assert_eq!(history.records(b"other"), number > MAX_WATCH_SCOPES);
-            history.renew(&prefix(&format!("{number}/")), Timestamp(number as u64), ROOM_FOR_TWO);
-        }
-        assert_eq!(history.header.scopes.len(), MAX_WATCH_SCOPES + 1);
-        assert_eq!(complete_after(&history, "300/"), Some(MAX_WATCH_SCOPES as u64));
-    }
-
-    #[test]
-    fn a_recording_ends_unless_it_is_renewed() {
-        let (mut history, at) = (ChangeHistory::default(), Timestamp::from_wall_ms);
-        for (text, ms) in [("a", 0), ("b", 0), ("b", 5)] {
-            history.renew(&prefix(text), at(ms), ROOM_FOR_TWO);
-        }
-        assert!(!history.expire(at(LIFETIME_MS)));
-        assert_eq!((complete_after(&history, "a"), complete_after(&history, "b")), (None, Some(0)));
-        assert!(history.expire(at(LIFETIME_MS + 5)));
+        self.scopes.check_invariants();
+        self.changes.check_invariants(last);
+        assert!(self.changes.bytes() <= self.max_change_bytes(), "the history of changes exceeds its size");
     }
 }

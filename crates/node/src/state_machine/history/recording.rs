@@ -4,7 +4,8 @@
 //! The changes of a batch carry its commit time, which is earlier than the entry that applies the
 //! part. No watcher has passed that time, because the locks hold back the safe time.
 
-use super::ChangeHistory;
+use super::changes::Entry;
+use super::{ChangeHistory, Rules};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::PreparedPart;
@@ -16,7 +17,7 @@ use proto::hlc::Timestamp;
 use proto::limits::MAX_WATCH_VALUE_BYTES;
 use proto::log_entry::LogEntry;
 use proto::ops::{KeyWrite, Step, Write};
-use proto::watch::{ItemSummary, StoredChange};
+use proto::watch::{ItemSummary, Scope, StoredChange};
 use std::collections::BTreeSet;
 use storage::state::{Item, ShardState, Value};
 
@@ -69,23 +70,48 @@ impl ChangeHistory {
         }
         changed
     }
+
+    /// The expiry of a locked key may move to `now`. If it was dropped already, only some replicas
+    /// still have it, so the others must not serve a watcher that is between its two times.
+    fn move_dropped_expiries(&mut self, prepared: &PreparedPart, now: Timestamp) {
+        for (key, item) in prepared.saved.iter().filter(|_| self.rules == Rules::Accounts) {
+            if item.changes_at_ms().is_some_and(|ms| ms <= now.wall_ms()) {
+                self.scopes.update_containing(key, |recording| {
+                    if recording.complete_after > prepared.locked_at {
+                        recording.drop_change(now);
+                    }
+                    if recording.readable_after > prepared.locked_at {
+                        recording.lose_change(now);
+                    }
+                });
+            }
+        }
+    }
 }
 
 impl ShardMachine {
     /// Applies an entry's effect on the recorded scopes.
     pub(in crate::state_machine) fn update_recordings(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         match entry {
-            Some(LogEntry::RecordChanges { scope: Some(scope), max_bytes, .. }) => {
-                self.history.get_or_insert_default().renew(scope, at, *max_bytes);
+            Some(LogEntry::RecordChanges { scope, max_bytes, .. }) => {
+                self.record_scopes(scope.as_slice(), at, *max_bytes);
             }
-            Some(LogEntry::RecordChanges { max_bytes, .. }) => {
-                self.history.iter_mut().for_each(|history| history.resize(*max_bytes))
+            Some(LogEntry::RecordScopes { scopes, max_bytes, .. }) => {
+                self.record_scopes(scopes, at, *max_bytes)
             }
             // Forced recovery: a watcher may have received changes that are now lost.
             Some(LogEntry::Admitted { replica, nonce, .. }) if *nonce == replica.0 => self.history = None,
             _ => {}
         }
         self.history.take_if(|history| history.expire(at));
+    }
+
+    fn record_scopes(&mut self, scopes: &[Scope], at: Timestamp, max_bytes: u64) {
+        let history = self.history.get_or_insert_with(|| Box::new(ChangeHistory::beginning_at(at)));
+        if self.quota.is_some() {
+            history.use_accounts();
+        }
+        history.renew(scopes, at, max_bytes);
     }
 
     /// Records an expiry or an eviction.
@@ -99,8 +125,9 @@ impl ShardMachine {
     /// locked all keys, so the only other changes since then are expiries, which it has seen.
     pub(in crate::state_machine) fn backdate_changes(&mut self, committed: Timestamp) {
         let Some(history) = &mut self.history else { return };
-        for change in history.take_after(committed) {
-            history.push(StoredChange { at: committed, ..change });
+        for mut entry in history.take_after(committed) {
+            entry.change.at = committed;
+            history.push_again(entry);
         }
     }
 
@@ -118,21 +145,26 @@ impl ShardMachine {
     ) {
         let now = self.state.last();
         let committed = if self.arbitration.planted.is(Planted::ChangeAtEntryTime) { now } else { committed };
-        let (mut later, mut unseen_expiries) = (Vec::new(), Vec::new());
-        for change in history.take_after(prepared.locked_at) {
-            if is_unseen_expiry(prepared, &change)
+        let (mut later, mut unseen_expiries) = (Vec::new(), Vec::<Entry>::new());
+        let taken = history.take_after(prepared.locked_at);
+        history.move_dropped_expiries(prepared, now);
+        for mut entry in taken {
+            let change = &mut entry.change;
+            if is_unseen_expiry(prepared, change)
                 && !self.arbitration.planted.is(Planted::ExpiryPrecedesBatch)
             {
-                unseen_expiries.push(StoredChange { at: now, version: now, ..change });
+                (change.at, change.version) = (now, now);
+                unseen_expiries.push(entry);
             } else if change.at <= committed || prepared.locks.names(&change.key) {
-                history.push(StoredChange { at: change.at.min(committed), ..change });
+                change.at = change.at.min(committed);
+                history.push_again(entry);
             } else {
-                later.push(change);
+                later.push(entry);
             }
         }
         let changed = self.record_trial(history, prepared, committed);
-        unseen_expiries.retain(|expiry| !changed.contains(&expiry.key));
-        later.into_iter().chain(unseen_expiries).for_each(|change| history.push(change));
+        unseen_expiries.retain(|expiry| !changed.contains(&expiry.change.key));
+        later.into_iter().chain(unseen_expiries).for_each(|entry| history.push_again(entry));
     }
 
     /// Returns the keys that the part has changed.

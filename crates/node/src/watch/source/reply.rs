@@ -1,0 +1,64 @@
+//! What a leader can report to a pull, from the state of its shard.
+
+use crate::planted::Planted;
+use crate::state_machine::ShardMachine;
+use crate::state_machine::history::ChangeHistory;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_FORWARDED_REPLY_BYTES;
+use proto::watch::StoredChange;
+
+/// The size after which a list of keys ends with its commit time.
+const KEYS_BYTES: usize = 256 * 1024;
+
+/// Takes changes until the end of the commit time at which they have `usual_bytes`, or until they
+/// have `max_bytes`. If some are left, it also returns the time up to which it has taken all.
+pub(super) fn page<'a>(
+    changes: impl Iterator<Item = &'a StoredChange>,
+    usual_bytes: usize,
+    max_bytes: usize,
+) -> (Vec<StoredChange>, Option<Timestamp>) {
+    let (mut page, mut bytes) = (Vec::<StoredChange>::new(), 0);
+    for change in changes {
+        if page.last().is_some_and(|last| bytes >= max_bytes || bytes >= usual_bytes && last.at < change.at) {
+            return (page, Some(Timestamp(change.at.0 - 1)));
+        }
+        bytes += change.weight_bytes();
+        page.push(change.clone());
+    }
+    (page, None)
+}
+
+/// A time, and the recorded keys that were changed or locked between `after` and it.
+///
+/// A locked key may get a change with an earlier time than the one returned, so its feeds must not
+/// rely on that time. The keys are `None` if some are unknown, or too many for a message.
+pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp, Option<Vec<Bytes>>) {
+    let mut up_to = shard.safe_time_for_unnamed();
+    let Some(history) = shard.history.as_deref().filter(|history| history.has_all_after(after)) else {
+        return (up_to, None);
+    };
+    let (mut keys, mut bytes, mut last) = (Vec::new(), 0, after);
+    for change in history.after(after) {
+        if change.at > up_to || bytes >= KEYS_BYTES && change.at > last {
+            up_to = up_to.min(Timestamp(change.at.0 - 1));
+            break;
+        }
+        (bytes, last) = (bytes + 4 + change.key.len(), change.at);
+        keys.push(change.key.clone());
+    }
+    keys.extend(locked_keys(shard, history, (after, up_to)).cloned());
+    keys.dedup();
+    let bytes: usize = keys.iter().map(|key| 4 + key.len()).sum();
+    (up_to, (bytes <= MAX_FORWARDED_REPLY_BYTES).then_some(keys))
+}
+
+fn locked_keys<'a>(
+    shard: &'a ShardMachine,
+    history: &'a ChangeHistory,
+    (after, up_to): (Timestamp, Timestamp),
+) -> impl Iterator<Item = &'a Bytes> {
+    let prepared = shard.batches.prepared().filter(|part| after < part.locked_at && part.locked_at <= up_to);
+    let prepared = prepared.filter(|_| !shard.arbitration.planted.is(Planted::LookoutIgnoresLocks));
+    prepared.into_iter().flat_map(|part| part.locks.named()).filter(|key| history.records(key))
+}
