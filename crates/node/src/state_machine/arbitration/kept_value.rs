@@ -33,8 +33,8 @@ pub(crate) struct KeptValue {
     horizon: Timestamp,
     as_of: Timestamp,
     includes: Dots,
-    /// The writes beyond `includes` whose request IDs other attempts have used. A snapshot that
-    /// resolves them does not tell that.
+    /// The writes beyond `includes` that must not be added: those that it has already, and those
+    /// whose request IDs other attempts have used. A snapshot that resolves them does not tell that.
     duplicates: BTreeSet<Dot>,
 }
 
@@ -152,6 +152,9 @@ impl KeptValue {
             }
             let scene = (&mut state, &mut arbitration, filters);
             rule(scene, Context::Overlay(STANDSTILL), operation, lifetime, &mut || Supply::Nothing);
+            if operation.dot.number > complete.of(operation.dot.origin) {
+                self.duplicates.insert(operation.dot);
+            }
         }
         self.item = state.get(key).cloned();
         self.history = arbitration.keys.take(key).unwrap_or_default();
@@ -236,6 +239,32 @@ fn has_ended(item: &Item, operation: &Operation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::ids::NodeId;
+    use proto::ops::{StringWrite, Write};
+    use proto::tentative::Origin;
+
+    #[test]
+    fn a_write_is_added_once_although_earlier_ones_of_its_origin_may_be_missing() {
+        let operation = Operation {
+            dot: Dot { origin: Origin::first_of(NodeId(1)), number: 7 },
+            predecessor: 6,
+            time: Timestamp(5),
+            seen: Timestamp::ZERO,
+            held: Dots::NONE,
+            dep_hlc: Timestamp::ZERO,
+            dots: Dots::NONE,
+            client: None,
+            details: None,
+            write: Write::String(StringWrite::Append { key: "k".into(), value: "a".into() }),
+        };
+        let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
+        for _ in 0..2 {
+            let writes = [Held { operation: &operation, lifetime: None }];
+            kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
+            kept = KeptValue::decode(&kept.encode(b"k")).unwrap();
+        }
+        assert_eq!(kept.item().unwrap().value, Item::string(b"a", Timestamp::ZERO).value);
+    }
 
     #[test]
     fn a_string_that_was_restored_without_an_appended_part_lacks_it() {
