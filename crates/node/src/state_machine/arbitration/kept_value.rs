@@ -34,7 +34,8 @@ pub(crate) struct KeptValue {
     as_of: Timestamp,
     includes: Dots,
     /// The writes beyond `includes` that must not be added: those that it has already, and those
-    /// whose request IDs other attempts have used. A snapshot that resolves them does not tell that.
+    /// whose request IDs other attempts have used. A snapshot that resolves them does not tell
+    /// that.
     duplicates: BTreeSet<Dot>,
 }
 
