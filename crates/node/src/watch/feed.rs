@@ -27,7 +27,7 @@ const PULL_BYTES: usize = 2 * 1024 * 1024;
 /// Merged changes that are kept for clients between two requests.
 const KEPT_BYTES: usize = 1024 * 1024;
 /// A feed that has waited this long for the lookouts pulls by itself, so that it can fail alone.
-const LOOKOUT_PATIENCE: Duration = Duration::from_secs(1);
+const LOOKOUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A change in its final position.
 #[derive(Debug)]
@@ -266,7 +266,7 @@ impl Feed {
             if let Some(until) = shard.sleeps_until() {
                 let Some(wanted) = wanted else { continue };
                 since = waited_since.unwrap_or(since);
-                if wanted <= until && ctx.now - since < LOOKOUT_PATIENCE {
+                if wanted <= until && ctx.now - since < LOOKOUT_TIMEOUT {
                     self.waits_since = Some(since);
                     lookouts.want(group, wanted, number);
                     continue;

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A start stops counting after this long, so that a failed shard does not hold up the queue.
-const PATIENCE: Duration = Duration::from_millis(500);
+const START_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
@@ -61,7 +61,7 @@ impl Pacing {
     /// Returns the watchers that have waited for too long.
     pub(super) fn check(&mut self, now: Mono) -> Vec<ConnectionId> {
         while let Some((&number, _)) =
-            self.starting.first_key_value().filter(|(_, it)| now - it.0 >= PATIENCE)
+            self.starting.first_key_value().filter(|(_, it)| now - it.0 >= START_TIMEOUT)
         {
             self.end(number);
         }

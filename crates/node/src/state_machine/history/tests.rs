@@ -1,3 +1,5 @@
+//! The rules by which a history keeps and drops its scopes and changes.
+
 use super::scopes::{LIFETIME_MS, SWEEP_MS};
 use super::*;
 use proto::limits::{MIN_WATCH_SCOPES, WATCH_BACKLOG_MS};
