@@ -185,10 +185,31 @@ CASES: dict[str, Callable[[Cluster, argparse.Namespace], Iterator[Row]]] = {
 }
 
 
+def switch_on_stable_reads(cluster: Cluster) -> None:
+    call(cluster.victim, "linearizable", "QUARTET", "SETTINGS", "stable-reads", "on")
+    partitioned.wait_for("stable reads", lambda: all(node.metric("stable_reads") for node in cluster.nodes))
+
+
+def report(cases: list[Callable[[Cluster, argparse.Namespace], Iterator[Row]]], options: argparse.Namespace, stable_reads: bool = False) -> int:
+    """Runs each case on a new cluster, and prints its rows. Returns the exit code."""
+    print("| case | measured | target | met |\n|---|--:|--:|---|")
+    results = []
+    for case in cases:
+        with partitioned.start(options.binary, ["--cores=1"]) as cluster:
+            if stable_reads:
+                switch_on_stable_reads(cluster)
+            for row in case(cluster, options):
+                print(f"| {row.what} | {row.measured} | {row.target} | {'yes' if row.is_met else '**no**'} |")
+                results.append(row.is_met)
+    print(f"{results.count(True)} passed, {results.count(False)} failed, 0 skipped")
+    return int(not all(results))
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("binary", nargs="?", default=os.environ.get("QUARTET_BIN", ""), help="a release build of quartet")
     parser.add_argument("--only", action="append", choices=CASES, help="run this case; can be repeated")
+    parser.add_argument("--stable-reads", action="store_true", help="switch stable reads on before each case")
     parser.add_argument("--expiries", type=int, default=280_000, help="keys that expire at the majority")
     parser.add_argument("--cache-entries", type=int, default=30_000, help="evictable keys of 1 kB at the majority")
     parser.add_argument("--deletions", type=int, default=200_000, help="keys that are deleted while a node is down")
@@ -196,15 +217,7 @@ def main() -> int:
     options = parser.parse_args()
     if not Path(options.binary).is_file():
         parser.error("the argument or QUARTET_BIN must name the quartet binary")
-    print("| case | measured | target | met |\n|---|--:|--:|---|")
-    results = []
-    for name in options.only or CASES:
-        with partitioned.start(options.binary, ["--cores=1"]) as cluster:
-            for row in CASES[name](cluster, options):
-                print(f"| {row.what} | {row.measured} | {row.target} | {'yes' if row.is_met else '**no**'} |")
-                results.append(row.is_met)
-    print(f"{results.count(True)} passed, {results.count(False)} failed, 0 skipped")
-    return int(not all(results))
+    return report([CASES[name] for name in options.only or CASES], options, options.stable_reads)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,8 @@
 
 import os
 import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from support import LIMIT_S, NODES, PORTS, isolated, next_event, plain, until
@@ -73,6 +75,26 @@ def test_a_watch_at_an_isolated_node_reports_it_and_catches_up(connect_as, key):
         connect_as("sync").set(key, 1)
         until(lambda: isinstance(next_event(watch, "behind").error, BehindError))
     assert next_event(watch).value == b"1"
+
+
+def test_a_hundred_waiters_need_few_requests_for_each_grant(connect_as, key):
+    def count(field):
+        return sum(node.info("all")[field] for node in nodes)
+
+    def take():
+        with db.lock(key, ttl=600):
+            pass
+
+    db, nodes = connect_as("cluster", max_connections=200), [plain(port) for port in PORTS]
+    before = count("total_commands_processed")
+    with ThreadPoolExecutor(100) as pool:
+        with db.lock(key, ttl=600):
+            waiters = [pool.submit(take) for _ in range(100)]
+            time.sleep(1)
+        assert [waiter.result() for waiter in waiters] == [None] * 100
+    requests = count("total_commands_processed") - before
+    print(f"{requests / 100} requests for each grant")
+    assert requests <= 10 * 100
 
 
 def test_watches_resume_at_another_node_after_a_kill(connect_as, key):

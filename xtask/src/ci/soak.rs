@@ -99,7 +99,17 @@ fn release_binary() -> Vec<Step> {
         Step {
             name: "weak-targets",
             tools: &[PYTHON],
-            commands: &["python3 tests/endurance/targets.py", "python3 tests/endurance/idempotency_keys.py"],
+            commands: &[
+                "python3 tests/endurance/targets.py",
+                "python3 tests/endurance/targets.py --stable-reads",
+                "python3 tests/endurance/idempotency_keys.py",
+            ],
+            ..RELEASE
+        },
+        Step {
+            name: "watch-targets",
+            tools: &[PYTHON],
+            commands: &["python3 tests/endurance/watches.py"],
             ..RELEASE
         },
         Step {
