@@ -6,6 +6,7 @@ The files `packages.*` do the main job of each package, in database 0, which is 
 Those named `restarted_worker.*` restart the idle worker of each queue, and then enqueue jobs, in both databases too.
 Those named `killed_leader.*` fill queues, and the leader of their database is killed while they work. `redis-py` are that library's own tests.
 `sessions.py` keeps web sessions active through a partition, on a cluster of its own.
+Everything in Python runs with each version of redis-py in REDIS_PY.
 
 Needs QUARTET_BIN, and the packages that .ci/run installs below target/gate/applications. `run.py WORD` runs the tests whose name contains WORD.
 """
@@ -26,13 +27,14 @@ from cluster import Cluster  # noqa: E402 - it is in a folder beside this one
 from wire import Wire  # noqa: E402
 
 PACKAGES = HERE.parents[1] / "target/gate/applications"
+REDIS_PY = ("6.4.0", "8.2.1")
 LIMIT_S = 180
 # How the keys of database 1 begin.
 DATABASE_1 = b"{\x00\x01\x34}"
 
 
 def start(command, addresses, database=1):
-    environment = {**os.environ, "DATABASE": str(database), "PYTHONPATH": str(PACKAGES / "python"), "NODE_PATH": str(PACKAGES / "node/node_modules")}
+    environment = {**os.environ, "DATABASE": str(database), "NODE_PATH": str(PACKAGES / "node/node_modules")}
     process = subprocess.Popen([*command, *addresses], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     end = threading.Timer(LIMIT_S, process.kill)
     end.daemon = True
@@ -68,15 +70,15 @@ def under_kills(cluster, command):
     return passed, failed + (not killed)
 
 
-def redis_py(cluster):
+def redis_py(cluster, version):
     """Its tests of commands, pipelines, locks and scripts. Those of SORT look keys up by patterns, which takes a numbered database."""
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join([str(PACKAGES / "python"), str(HERE)])}
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join([os.environ["PYTHONPATH"], str(HERE)])}
     files = [f"tests/test_{name}.py" for name in ["commands", "pipeline", "lock", "scripting"]]
     options = ["-q", "--tb=short", "--disable-warnings", "-p", "redis_py_plugin", "-m", "not (onlycluster or redismod or replica)"]
     for database, names in [(0, "not test_sort_"), (1, "test_sort_")]:
         url = f"redis://{cluster.nodes[0]['resp']}/{database}"
         command = [sys.executable, "-B", "-m", "pytest", *options, "-k", names, "--redis-url", url, "--redis-mod-url", url, *files]
-        ran = subprocess.run(command, cwd=PACKAGES / "redis-py", env=environment, capture_output=True, text=True, timeout=LIMIT_S)
+        ran = subprocess.run(command, cwd=PACKAGES / f"redis-{version}", env=environment, capture_output=True, text=True, timeout=LIMIT_S)
         print(ran.stdout, ran.stderr, flush=True)
         yield sum(map(int, re.findall(r"(\d+) passed", ran.stdout))), int(ran.returncode != 0)
 
@@ -93,15 +95,17 @@ def on_a_cluster(tests):
             print(str(error).splitlines()[0])
 
 
-def main():
-    os.environ["QUARTET_BIN"] = os.path.abspath(os.environ.get("QUARTET_BIN", ""))
-    if not os.access(os.environ["QUARTET_BIN"], os.X_OK):
-        sys.exit("QUARTET_BIN must name the quartet binary")
-    word = " ".join(sys.argv[1:])
-    programs = {".py": sys.executable, ".js": "node", ".rb": "ruby", ".php": "php"}
+def run(word, version):
+    """Returns the results of the tests whose name contains the word. Those in other languages run with the first version only."""
+    os.environ["PYTHONPATH"] = os.pathsep.join([str(PACKAGES / f"redis-{version}/installed"), str(PACKAGES / "python")])
+    programs = {".py": sys.executable} | ({".js": "node", ".rb": "ruby", ".php": "php"} if version == REDIS_PY[0] else {})
+    found = subprocess.run([sys.executable, "-c", "import redis; print(redis.__version__)"], capture_output=True, text=True).stdout.strip()
+    if found != version:
+        sys.exit(f"redis-py {version} is not installed below {PACKAGES}")
+    print(f"with redis-py {version}", flush=True)
 
     def commands(name):
-        return [[programs[path.suffix], str(path)] for path in sorted(HERE.glob(f"{name}.*")) if word in path.name]
+        return [[programs[path.suffix], str(path)] for path in sorted(HERE.glob(f"{name}.*")) if word in path.name and path.suffix in programs]
 
     def packages(cluster):
         addresses = [node["resp"] for node in cluster.nodes]
@@ -110,10 +114,17 @@ def main():
 
     results = on_a_cluster(packages)
     if word in "redis-py":
-        results += on_a_cluster(redis_py)
+        results += on_a_cluster(lambda cluster: redis_py(cluster, version))
     for command in commands("killed_leader"):
         results += on_a_cluster(lambda cluster, command=command: [under_kills(cluster, command)])
-    results += [report(start(command, [])) for command in commands("sessions")]
+    return results + [report(start(command, [])) for command in commands("sessions")]
+
+
+def main():
+    os.environ["QUARTET_BIN"] = os.path.abspath(os.environ.get("QUARTET_BIN", ""))
+    if not os.access(os.environ["QUARTET_BIN"], os.X_OK):
+        sys.exit("QUARTET_BIN must name the quartet binary")
+    results = [result for version in REDIS_PY for result in run(" ".join(sys.argv[1:]), version)]
     passed, failed = (sum(column) for column in zip(*results, strict=True))
     print(f"{passed} passed, {failed} failed, 0 skipped")
     return 1 if failed else 0

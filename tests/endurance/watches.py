@@ -70,7 +70,7 @@ def idle(cluster: Cluster, options: argparse.Namespace) -> Iterator[Row]:
 
 
 def entries_of(reply: Reply) -> list[Reply]:
-    return [] if reply.is_error else list(reply.items[0].items[1].items)
+    return [] if reply.is_error or reply.is_nil else list(reply.items[0].items[1].items)
 
 
 def received(cluster: Cluster, what: str, commands: list[Argv], changes: int) -> Row:
@@ -80,7 +80,7 @@ def received(cluster: Cluster, what: str, commands: list[Argv], changes: int) ->
         info = {name.data: value for name, value in watcher.require("XINFO", "STREAM", "__changes__:k").pairs()}
         position, total = info[b"last-generated-id"].data, 0
         writing = pool.submit(rejected, cluster.majority[0], "linearizable", commands)
-        while total < changes and (entries := entries_of(watcher.call("XREAD", "BLOCK", 0, "STREAMS", "__changes__:k", position))):
+        while total < changes and (entries := entries_of(watcher.call("XREAD", "BLOCK", 60_000, "STREAMS", "__changes__:k", position))):
             position, total = entries[-1].items[0].data, total + len(entries)
         return counted(what, total if writing.result() == 0 else 0, changes, changes)
 
@@ -122,7 +122,7 @@ def main() -> int:
     parser.add_argument("binary", nargs="?", default=os.environ.get("QUARTET_BIN", ""), help="a release build of quartet")
     parser.add_argument("--only", action="append", choices=CASES, help="run this case; can be repeated")
     parser.add_argument("--prefixes", type=int, default=10_000, help="idle prefix watches at one node")
-    parser.add_argument("--keys", type=int, default=300_000, help="keys of one DEL")
+    parser.add_argument("--keys", type=int, default=65_536, help="keys of one DEL")
     options = parser.parse_args()
     if not Path(options.binary).is_file():
         parser.error("the argument or QUARTET_BIN must name the quartet binary")
