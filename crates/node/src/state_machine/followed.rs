@@ -96,8 +96,8 @@ impl ShardMachine {
             ) => {
                 return drop(self.followed.changes.pop());
             }
-            (LogEntry::Tentative { operation, .. }, Applied::Tentative { verdict, .. }) => {
-                KeyChange::Resolved(Box::new(operation.clone()), *verdict == Verdict::Applied)
+            (LogEntry::Tentative { operation, .. }, Applied::Tentative { took_effect, .. }) => {
+                KeyChange::Resolved(Box::new(operation.clone()), *took_effect)
             }
             (
                 LogEntry::Write { action: EntryAction::Apply(write), .. },

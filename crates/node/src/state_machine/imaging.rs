@@ -185,10 +185,10 @@ impl ShardMachine {
                 return;
             }
             // No overlay shows a hint, so it counts like a strong write.
-            (LogEntry::Tentative { operation, .. }, Applied::Tentative { verdict, .. })
+            (LogEntry::Tentative { operation, .. }, Applied::Tentative { took_effect, .. })
                 if !operation.dot.origin.is_hints() =>
             {
-                let write = Box::new((Operation::clone(operation), *verdict == Verdict::Applied));
+                let write = Box::new((Operation::clone(operation), *took_effect));
                 images.iter_mut().take(1).zip([write]).for_each(|(image, write)| image.write = Some(write));
             }
             (_, Applied::Batch(BatchProgress::Applied(_, committed))) => {

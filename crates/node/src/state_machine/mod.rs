@@ -118,6 +118,8 @@ pub enum Applied {
         at: Timestamp,
         /// The outcome of the write.
         verdict: Verdict,
+        /// Whether it was applied, and was not a duplicate. A duplicate has that verdict too.
+        took_effect: bool,
     },
     /// The shard's part of a batch has changed.
     Batch(BatchProgress),
@@ -409,11 +411,17 @@ impl ShardMachine {
         let before = self.before(&operation.write);
         let later: Vec<_> = operation.writes().skip(1).map(|write| (self.before(write), write)).collect();
         let endangered = self.value_that_may_expire_late(at, operation);
+        let is_duplicate = arbitration::is_duplicate(&*self, operation);
         let verdict = arbitration::resolve(self, at, operation);
         self.followed.expired.extend(endangered.filter(|(key, _)| self.state.get(key).is_none()));
         self.notify_written(before, &operation.write, None);
         later.into_iter().for_each(|(before, write)| self.notify_events(before, write, None, false));
-        Applied::Tentative { dot: operation.dot, at, verdict }
+        Applied::Tentative {
+            dot: operation.dot,
+            at,
+            verdict,
+            took_effect: verdict == Verdict::Applied && !is_duplicate,
+        }
     }
 
     /// The time by which this origin was listed. `None` if it is not listed and so accepts no

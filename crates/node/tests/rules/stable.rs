@@ -14,7 +14,7 @@ use proto::command::Request;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
 use proto::level::{Ladder, Level};
-use proto::outcome::Outcome;
+use proto::outcome::{Outcome, State};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
@@ -613,4 +613,36 @@ fn large_images_and_a_cut_that_stands_still_pause_stable_reads_and_fail_no_reque
         cluster.pass(55_000);
         await_status(cluster, StableStatus::On);
     }
+}
+
+#[test]
+fn a_duplicate_that_was_resolved_after_the_cut_does_not_make_a_committed_value_tentative() {
+    let cluster = &mut settled(Planted::Nothing);
+    cluster.lost = Some(Box::new(|message| brings(message, A, AWAY) || brings(message, B, AWAY)));
+    cluster.call(A, "WITH {a}other linearizable ID c:1 DO INCR {a}other");
+    let client = Client::new(cluster, AWAY);
+    client.ask(cluster, "WITH a causal ID c:1 DO INCR a");
+    stop_b(cluster);
+    cluster.pass(300);
+    assert_eq!(cluster.call(A, "GET a"), text("1"));
+    let reply = client.ask(cluster, "GET@causal a");
+    assert_eq!(reply == Some(text("1")), cluster.achieved.state == State::Committed, "{reply:?}");
+}
+
+#[test]
+fn a_cached_view_does_not_count_a_duplicate_that_the_log_has_dropped() {
+    let cluster = &mut each_leads_its_shard(Planted::Nothing);
+    cluster.call(A, "SET a 0");
+    cluster.pass(100);
+    cluster.lost = Some(Box::new(|message| {
+        matches!(message, Message::ProposeTentative { .. } | Message::ReplicateTentative { .. })
+    }));
+    (0..300).for_each(|_| drop(cluster.call(AWAY, "INCR@eventual a")));
+    assert_eq!(cluster.call(AWAY, "GET@eventual a"), text("300"));
+    for line in ["WITH {a}other linearizable ID c:1 DO INCR {a}other", "WITH a eventual ID c:1 DO INCR a"] {
+        Client::new(cluster, A).send(cluster, line, None);
+    }
+    cluster.pass(50);
+    assert_eq!([cluster.call(A, "GET a"), cluster.call(A, "GET {a}other")], [text("0"), text("1")]);
+    assert_eq!(cluster.call(AWAY, "GET@eventual a"), text("300"));
 }
