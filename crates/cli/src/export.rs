@@ -52,10 +52,10 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     let mut out = OutputBuffer::default();
     sources.iter().for_each(|source| line::write_library(source, &mut out.0));
     let out = Mutex::new(out);
-    let mut count = 0;
+    let (mut count, mut denied) = (0, Vec::new());
     let done = databases.into_iter().try_for_each(|database| {
         let exporter = Exporter { client: client.in_database(database), database, out: &out };
-        patterns.iter().try_for_each(|pattern| {
+        let exported = patterns.iter().try_for_each(|pattern| {
             each_page(&exporter.client, pattern.as_deref(), |keys| {
                 for existed in for_each_key(keys, |key| exporter.export(key)) {
                     count += u64::from(existed?);
@@ -63,14 +63,28 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
                 progress.show(format_args!("{} exported", progress::keys(count)));
                 Ok(())
             })
-        })
+        });
+        match exported {
+            Err(failure) if arguments.db.is_none() && denies_database(&failure) => {
+                denied.push(database.to_string());
+                Ok(())
+            }
+            other => other,
+        }
     });
     // Completed keys are useful even if the export failed.
     out.into_inner().unwrap_or_else(PoisonError::into_inner).flush()?;
     done?;
+    if !denied.is_empty() {
+        progress.eprint(format_args!("quartet: this user may not read databases {}", denied.join(", ")));
+    }
     let libraries = progress::and_libraries(sources.len() as u64);
     progress.eprint(format_args!("{} exported{libraries}", progress::keys(count)));
     Ok(Exit::Done)
+}
+
+fn denies_database(failure: &Failure) -> bool {
+    failure.message.as_ref().is_some_and(|text| text.contains("No permissions to access database"))
 }
 
 /// If stdout is an empty file, as after `> FILE`, removes the permissions of group and others. A

@@ -8,7 +8,7 @@ use crate::dev;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
 use metadata::Address;
-use server::config::{Config, TlsFiles, TlsMode};
+use server::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -47,6 +47,15 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     let join = arguments.join.iter().map(|address| address.trim().parse::<Address>());
     let join =
         join.collect::<Result<_, _>>().map_err(|error| Failure::bad_input(format!("--join: {error}")))?;
+    let client_auth = match arguments.tls_client_auth.as_deref() {
+        Some("certificate") => ClientAuth::Certificate,
+        Some("certificate-and-password") => ClientAuth::CertificateAndPassword,
+        _ => ClientAuth::Optional,
+    };
+    if client_auth != ClientAuth::Optional && arguments.tls.as_deref() == Some("optional") {
+        let why = "--tls-client-auth requires certificates, but --tls optional admits clients without TLS";
+        return Err(Failure::bad_input(arguments.sources.locate(why)));
+    }
     // Each option may come from another source, so clap cannot check this.
     let Start { tls_cert, tls_key, tls, tls_client_ca, peer_cert, peer_key, peer_ca, .. } = arguments;
     for (option, is_set, needed, file) in [
@@ -54,6 +63,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
         ("tls-key", tls_key.is_some(), "tls-cert", tls_cert),
         ("tls", tls.is_some(), "tls-cert", tls_cert),
         ("tls-client-ca", tls_client_ca.is_some(), "tls-cert", tls_cert),
+        ("tls-client-auth", client_auth != ClientAuth::Optional, "tls-client-ca", tls_client_ca),
         ("peer-cert", peer_cert.is_some(), "peer-key", peer_key),
         ("peer-key", peer_key.is_some(), "peer-cert", peer_cert),
         ("peer-ca", peer_ca.is_some(), "peer-cert", peer_cert),
@@ -95,7 +105,9 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     if tls.as_deref() == Some("optional") {
         config.tls_mode = TlsMode::Optional;
     }
+    config.client_auth = client_auth;
     config.audit_log.clone_from(&arguments.audit_log);
+    config.audit_log_bytes = arguments.audit_log_size.unwrap_or(config.audit_log_bytes);
     config.zone.clone_from(&arguments.zone);
     config.memory_limit_bytes = arguments.memory_limit;
     config.script_budget = arguments.script_budget;

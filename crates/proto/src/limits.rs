@@ -432,8 +432,14 @@ pub const MAX_LOGIN_WAIT_MS: u64 = 5_000;
 /// Pairs of a user and an address whose failed logins a node counts. Beyond that it forgets those
 /// with the fewest.
 pub const MAX_LOGIN_SOURCES: usize = 4_096;
-/// Records that wait for the audit log. Further ones are dropped and counted.
+/// Records that wait for the audit log. Further ones are dropped and counted. Logins and denials
+/// may take half of it.
 pub const MAX_AUDIT_QUEUE: usize = 8_192;
+/// The logins, and the denials, of one user that get lines of their own in ten seconds. Further
+/// ones are counted.
+pub const MAX_AUDIT_LINES_PER_USER: u32 = 1_000;
+/// The size at which the audit log is rotated, unless `--audit-log-size` changes it.
+pub const DEFAULT_AUDIT_LOG_BYTES: u64 = 64 * 1024 * 1024;
 /// Different records whose repetitions the audit log counts at one time. Further ones are written
 /// each time.
 pub const MAX_AUDIT_REPEATED: usize = 1_024;

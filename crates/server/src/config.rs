@@ -66,10 +66,14 @@ pub struct Config {
     pub tls: Option<TlsFiles>,
     /// Whether those ports then also serve clients without TLS.
     pub tls_mode: TlsMode,
+    /// Whether clients need a certificate.
+    pub client_auth: ClientAuth,
     /// The certificate for peer links, and the CA whose certificates peers must have.
     pub peer_tls: Option<TlsFiles>,
     /// The file of the audit log.
     pub audit_log: Option<PathBuf>,
+    /// The size at which that file is rotated; 0 for never.
+    pub audit_log_bytes: u64,
     /// This node's failure domain: a machine, rack or building.
     pub zone: Option<String>,
     /// Above this limit, writes that grow the data are rejected.
@@ -107,6 +111,18 @@ pub enum TlsMode {
     Optional,
 }
 
+/// What clients must present to a node that has a CA for their certificates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ClientAuth {
+    /// A certificate is one way to log in.
+    #[default]
+    Optional,
+    /// Every client needs a certificate, and must log in with it or with a password.
+    Certificate,
+    /// Every client needs a certificate, and must log in with a password.
+    CertificateAndPassword,
+}
+
 impl Config {
     /// Settings of a cluster of one that listens on 127.0.0.1.
     pub fn new(data: PathBuf) -> Config {
@@ -136,8 +152,10 @@ impl Config {
             admin_password: None,
             tls: None,
             tls_mode: TlsMode::default(),
+            client_auth: ClientAuth::default(),
             peer_tls: None,
             audit_log: None,
+            audit_log_bytes: proto::limits::DEFAULT_AUDIT_LOG_BYTES,
             zone: None,
             memory_limit_bytes: None,
             script_budget: DEFAULT_SCRIPT_BUDGET,

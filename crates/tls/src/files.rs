@@ -1,6 +1,7 @@
 //! Reads certificates, private keys and CA bundles from PEM files.
 
-use rustls::pki_types::pem::{self, PemObject};
+use crate::sections::{self, Section};
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
@@ -62,13 +63,47 @@ impl PemFile {
     /// # Errors
     /// It has no certificate, or is not valid PEM.
     pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, FileError> {
-        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
-        match all.map_err(|error| self.malformed(&error))? {
-            all if all.is_empty() => {
-                Err(self.error("it has no certificate in PEM format (BEGIN CERTIFICATE)"))
-            }
-            all => Ok(all),
+        let mut all = Vec::new();
+        for section in self.sections()?.0.iter().filter(|section| is_certificate(section)) {
+            let der = CertificateDer::from_pem_slice(section.strict("CERTIFICATE").as_bytes());
+            let der = der.map_err(|_| self.error("it is not valid PEM"))?;
+            // OpenSSL's trust settings follow the certificate.
+            let has_trailer = section.label == "TRUSTED CERTIFICATE";
+            all.push(
+                first_element(&der).filter(|_| has_trailer).map_or(der.clone(), |own| own.to_vec().into()),
+            );
         }
+        if all.is_empty() {
+            self.check_sections()?;
+            return Err(self.error(
+                "it has no certificate in PEM format (BEGIN CERTIFICATE); convert DER with `openssl x509 -inform der -in FILE`, and PKCS #12 with `openssl pkcs12 -nokeys -in FILE`",
+            ));
+        }
+        Ok(all)
+    }
+
+    fn sections(&self) -> Result<(Vec<Section>, bool), FileError> {
+        sections::split(&self.bytes).map_err(|why| self.error(why))
+    }
+
+    /// Checks that a file of certificates has nothing that is meant to have an effect, and has
+    /// none.
+    ///
+    /// # Errors
+    /// What is ignored.
+    pub fn check_sections(&self) -> Result<(), FileError> {
+        let (sections, has_stray_end) = self.sections()?;
+        let has = |label: &str| sections.iter().any(|section| section.label == label);
+        Err(self.error(match () {
+            () if has_stray_end => "a PEM section has no valid BEGIN line",
+            () if has("X509 CRL") => {
+                "it has a revocation list, which is not supported; disable the certificates' users instead"
+            }
+            () if has("PKCS7") => {
+                "it has a PKCS #7 section; convert that with `openssl pkcs7 -print_certs -in FILE`"
+            }
+            () => return Ok(()),
+        }))
     }
 
     /// Its certificates as trusted CAs.
@@ -90,22 +125,33 @@ impl PemFile {
     /// # Errors
     /// It has no unencrypted key.
     pub fn private_key(&self) -> Result<PrivateKeyDer<'static>, FileError> {
-        PrivateKeyDer::from_pem_slice(&self.bytes).map_err(|error| match error {
-            _ if self.bytes.windows(9).any(|word| word == b"ENCRYPTED") => {
-                self.error("the key is encrypted; decrypt it with `openssl pkey`")
-            }
-            pem::Error::NoItemsFound => self.error("it has no private key in PEM format (BEGIN PRIVATE KEY)"),
-            error => self.malformed(&error),
+        let sections = self.sections()?.0;
+        let Some(key) = sections.iter().find(|section| section.label.ends_with("PRIVATE KEY")) else {
+            return Err(self.error(
+                "it has no private key in PEM format (BEGIN PRIVATE KEY); convert DER with `openssl pkey -inform der -in FILE`, and PKCS #12 with `openssl pkcs12 -nocerts -noenc -in FILE`",
+            ));
+        };
+        // The library's own errors would quote the key.
+        PrivateKeyDer::from_pem_slice(key.strict(&key.label).as_bytes()).map_err(|_| {
+            let is_encrypted = self.bytes.windows(9).any(|word| word == b"ENCRYPTED");
+            self.error(if is_encrypted {
+                "the key is encrypted; decrypt it with `openssl pkey`"
+            } else {
+                "it is not valid PEM"
+            })
         })
     }
+}
 
-    /// The library's own text would quote the file, which may be a key.
-    fn malformed(&self, error: &pem::Error) -> FileError {
-        self.error(match error {
-            pem::Error::MissingSectionEnd { .. } => "it is truncated: a PEM section has no END line",
-            _ => "it is not valid PEM",
-        })
-    }
+fn is_certificate(section: &Section) -> bool {
+    matches!(&section.label[..], "CERTIFICATE" | "TRUSTED CERTIFICATE" | "X509 CERTIFICATE")
+}
+
+/// The DER sequence at the beginning, if it has a length of one to three bytes in the long form.
+fn first_element(der: &[u8]) -> Option<&[u8]> {
+    let [0x30, form @ 0x81..=0x83, rest @ ..] = der else { return None };
+    let digits = rest.get(..usize::from(form - 0x80))?;
+    der.get(..2 + digits.len() + digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit)))
 }
 
 /// A certificate chain with its private key.
@@ -115,12 +161,12 @@ impl PemFile {
 pub fn identity(certificate: &PemFile, key: &PemFile) -> Result<CertifiedKey, FileError> {
     let chain = certificate.certificates()?;
     ParsedCertificate::try_from(&chain[0]).map_err(|error| {
-        certificate.error(format!("the certificate is malformed or not X.509 version 3: {error}"))
+        certificate.error(format!("the certificate is malformed or not X.509 version 3 ({error}); `openssl x509 -req` issues version 3 if you add `-extfile <(echo subjectAltName=DNS:HOST)`"))
     })?;
     CertifiedKey::from_der(chain, key.private_key()?, &crate::provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => key
             .error(format!("the key does not match the first certificate in {}", certificate.path.display())),
-        _ => key.error("unsupported key; use ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits"),
+        _ => key.error("unsupported key; use ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits. If an ECDSA key lacks its public part, add that with `openssl ec -in FILE`"),
     })
 }
 
@@ -130,6 +176,31 @@ mod tests {
 
     fn file(name: &str, text: &str) -> PemFile {
         PemFile { path: name.into(), bytes: text.into() }
+    }
+
+    #[test]
+    fn every_certificate_of_an_untidy_bundle_is_read() {
+        let [one, other] =
+            [(); 2].map(|()| rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap().cert);
+        let (first, second) = (one.pem(), other.pem());
+        for text in [
+            format!("\u{feff}{first}{second}"),
+            format!("{}{second}", first.trim_end()),
+            format!("{first}    {}", second.replace('\n', "\n    ")),
+            format!("subject=CN=ca\r\n{first}{second}").replace('\n', "\r"),
+            format!("{first}{}", second.replace("CERTIFICATE", "TRUSTED CERTIFICATE")),
+            format!("# {}\n{first}{second}", second.trim_end().replace('\n', "\n# ")),
+        ] {
+            let bundle = file("ca.pem", &text);
+            assert_eq!(bundle.certificates(), Ok(vec![one.der().clone(), other.der().clone()]), "{text}");
+            assert_eq!(bundle.check_sections(), Ok(()));
+        }
+        assert_eq!(first_element(&[one.der(), &[0x30, 0][..]].concat()), Some(&one.der()[..]));
+        for ignored in
+            [second.replacen("-----BEGIN", "----BEGIN", 1), second.replace("CERTIFICATE", "X509 CRL")]
+        {
+            assert!(file("ca.pem", &format!("{first}{ignored}")).check_sections().is_err(), "{ignored}");
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@
 pub mod blocking;
 mod client;
 pub mod files;
+mod sections;
 mod socket;
 
 pub use client::{ClientTls, explain};

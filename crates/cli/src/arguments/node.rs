@@ -143,6 +143,10 @@ pub(crate) struct Start {
     /// CAs of client certificates; such a certificate logs in as the user that it names
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_client_ca: Option<PathBuf>,
+    /// Whether every client needs such a certificate, alone or with a password; no client is then
+    /// `default` without a login [default: optional]
+    #[arg(long, value_name = "MODE", value_parser = ["optional", "certificate", "certificate-and-password"])]
+    pub(crate) tls_client_auth: Option<String>,
     /// PEM certificate that this node presents to other nodes, in addition to the cluster secret
     #[arg(long, value_name = "FILE")]
     pub(crate) peer_cert: Option<PathBuf>,
@@ -152,10 +156,14 @@ pub(crate) struct Start {
     /// Require other nodes to present a certificate from these CAs
     #[arg(long, value_name = "FILE")]
     pub(crate) peer_ca: Option<PathBuf>,
-    /// Append logins, denials and administrative commands to this file as JSON lines; reopened on
-    /// SIGHUP
+    /// Append logins, denials and administrative commands to this file as JSON lines, or to stdout
+    /// for `-`; reopened on SIGHUP
     #[arg(long, value_name = "FILE")]
     pub(crate) audit_log: Option<PathBuf>,
+    /// Rotate the audit log at this size, and keep only the administrative records of older files;
+    /// `off` leaves rotation to you [default: 64MiB]
+    #[arg(long, value_name = "BYTES", value_parser = bytes_or_off)]
+    pub(crate) audit_log_size: Option<u64>,
     /// After SIGTERM, keep serving for this long while /readyz returns 503, so that load balancers
     /// can react
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = delay)]
@@ -226,4 +234,9 @@ pub(crate) struct Dev {
     /// their links [default: the secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
+}
+
+/// A size, or 0 for `off`.
+fn bytes_or_off(text: &str) -> Result<u64, String> {
+    if text == "off" { Ok(0) } else { bytes(text) }
 }

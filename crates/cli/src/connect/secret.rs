@@ -27,11 +27,21 @@ pub(crate) fn from_file_or_environment(file: Option<&Path>, name: &str) -> Resul
                 .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", file.display())))?;
             let bytes = text::utf8(&bytes);
             let first = text::lines(&bytes).next().map_or(&[][..], |(_, line)| line);
+            if has_further_text(&bytes) {
+                output::eprint(format_args!(
+                    "quartet: {} has more than one line; only the first is the secret, even if it looks like a comment",
+                    file.display()
+                ));
+            }
             secret(first, &file.display().to_string()).map(Some)
         }
         (None, Some(value)) if !value.is_empty() => secret(&text::utf8(value.as_bytes()), name).map(Some),
         (None, _) => Ok(None),
     }
+}
+
+fn has_further_text(bytes: &[u8]) -> bool {
+    text::lines(bytes).skip(1).any(|(_, line)| !line.trim_ascii().is_empty())
 }
 
 /// Warns if a variable is set but empty, since the user may believe that a password is set.
@@ -77,6 +87,11 @@ mod tests {
             Some("\"se same\" "),
             "quotes and spaces are kept"
         );
+    }
+
+    #[test]
+    fn only_text_after_the_first_line_gets_a_warning() {
+        assert!(has_further_text(b"# cluster password\r\nsesame") && !has_further_text(b"sesame\n\n \r\n"));
     }
 
     #[test]

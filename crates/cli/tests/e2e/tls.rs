@@ -255,3 +255,89 @@ fn a_certificate_that_the_other_end_would_reject_is_not_reloaded() {
     }
     cluster.client().set("k", "v", &SetOptions::new()).unwrap();
 }
+
+/// A node with the user `ann`. Its clients are one without a certificate, `ann`, and `admin`.
+fn with_client_auth(mode: &str) -> (ManualCluster, impl Sized, [Connector; 3]) {
+    let cluster = ManualCluster::new();
+    let dir = cluster.dir.path().join("tls");
+    certs(&dir, &["--host", "127.0.0.1", "--user", "ann"]);
+    let path = |name: &str| dir.join(name).display().to_string();
+    std::fs::write(path("admin"), "root").unwrap();
+    let files = [
+        ("tls-cert", "node.crt"),
+        ("tls-key", "node.key"),
+        ("tls-client-ca", "ca.crt"),
+        ("admin-password-file", "admin"),
+    ];
+    let options = files.map(|(option, file)| format!("--{option}={}", path(file)));
+    let node = cluster.spawn(
+        0,
+        &[&["--shards=1", "--tls-client-auth", mode][..], &options.each_ref().map(String::as_str)].concat(),
+    );
+    let without = Connector::new().tls(ClientTls::from_files(Some(&dir.join("ca.crt")), None).unwrap());
+    let admin = as_ann(&dir, &dir).user("admin").password("root");
+    until("the user exists", || change_user(&cluster, &admin, "SETUSER ann on >sesame ~* +@all"));
+    (cluster, node, [without, as_ann(&dir, &dir), admin])
+}
+
+fn change_user(cluster: &ManualCluster, admin: &Connector, line: &str) -> bool {
+    let words: Vec<&[u8]> = ["ACL"].into_iter().chain(line.split(' ')).map(str::as_bytes).collect();
+    let reply = Connection::open_with(&cluster.address(0, 0), admin, TIMEOUT)
+        .and_then(|mut it| it.call(&words, TIMEOUT));
+    reply.is_ok_and(|reply| !reply.is_error())
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_revoked_certificate_is_the_default_user_only_if_its_name_is_unknown_and_certificates_are_optional() {
+    let nobody = "";
+    for (mode, expected) in [
+        ("optional", ["default", "ann", "ann", "default", nobody, "default"]),
+        ("certificate", [nobody, "ann", "ann", nobody, nobody, nobody]),
+        ("certificate-and-password", [nobody, nobody, "ann", nobody, nobody, nobody]),
+    ] {
+        let (cluster, _node, [without, ann, admin]) = with_client_auth(mode);
+        let user = |connector: &Connector| match whoami(&cluster.address(0, 0), connector) {
+            Ok(Reply::Bulk(name)) => String::from_utf8_lossy(&name).into_owned(),
+            _ => nobody.to_owned(),
+        };
+        let logins = [("ann", "sesame"), ("default", "any")]
+            .map(|(name, password)| ann.clone().user(name).password(password));
+        let mut users = vec![user(&without), user(&ann), user(&logins[0]), user(&logins[1])];
+        for revocation in ["SETUSER ann off", "DELUSER ann"] {
+            assert!(change_user(&cluster, &admin, revocation));
+            users.push(user(&ann));
+        }
+        assert_eq!(users, expected, "{mode}");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn doctor_names_a_new_certificate_that_is_early_or_has_the_wrong_chain_or_host() {
+    let cluster = start(1, &["--shards", "2", "--tls", "optional"]);
+    let (own, files) = (cluster.plan().certificates(), tempfile::tempdir().expect("a directory"));
+    let read = |path: std::path::PathBuf| std::fs::read_to_string(path).unwrap();
+    let expect = |chain: &str, key: &str, why: &str| {
+        std::fs::write(own.join("node.key"), key)
+            .and_then(|()| std::fs::write(own.join("node.crt"), chain))
+            .unwrap();
+        let mut socket = Socket::connect(&cluster.node(1).resp);
+        until(why, || format!("{:?}", socket.call("QUARTET DOCTOR")).contains(why));
+    };
+    let issue = |host: &str, first_year: i32| {
+        let (mut params, key) =
+            (rcgen::CertificateParams::new([host.to_owned()]).unwrap(), rcgen::KeyPair::generate().unwrap());
+        params.not_before = rcgen::date_time_ymd(first_year, 1, 1);
+        (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
+    };
+    certs(files.path(), &["--host", "127.0.0.1"]);
+    let chain = read(own.join("node.crt")) + &read(files.path().join("node.crt"));
+    expect(&chain, &read(own.join("node.key")), "has issued the first one");
+    for (host, year, why) in
+        [("127.0.0.1", 3000, "not valid before 3000"), ("other.test", 2000, "no longer names")]
+    {
+        let (chain, key) = issue(host, year);
+        expect(&chain, &key, why);
+    }
+}

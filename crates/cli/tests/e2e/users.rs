@@ -205,6 +205,9 @@ fn the_audit_log_records_events_and_nothing_shows_a_password() {
     }
     assert!(Socket::log_in(at, "ann", "hunter2").error("GET b\\x1b").starts_with("NOPERM"));
     admin.call("QUARTET USERS 'user bob on >hunter1 +get' DRYRUN");
+    admin.call("QUARTET USERS 'user bob on >hunter1 +get'");
+    admin.call("FUNCTION LOAD \"#!lua name=shop\\nredis.register_function('f', function() end)\"");
+    admin.ok("FUNCTION DELETE shop");
     admin.ok("FLUSHALL");
     let records = || -> Vec<Value> {
         let text = std::fs::read_to_string(&log).unwrap_or_default();
@@ -228,9 +231,12 @@ fn the_audit_log_records_events_and_nothing_shows_a_password() {
         ("login", "ann", "auth", "failed"),
         ("login", "ann", "auth", "ok"),
         ("denial", "ann", "get", "denied"),
+        ("function", "default", "function|load", "ok"),
+        ("function", "default", "function|delete", "ok"),
     ] {
         assert!(has(event, user, command, outcome), "{event} {command}: {:#?}", records());
     }
+    assert!(records().iter().any(|record| record["deleted"][0] == "ann"), "{:#?}", records());
     while !shown.contains("FLUSHALL") {
         shown += &format!("{:?}", monitor.reply());
     }
@@ -267,4 +273,27 @@ fn repeated_failed_logins_are_delayed_and_others_are_not_locked_out() {
     assert!(started.elapsed().as_millis() >= 700, "{:?}", started.elapsed());
     assert_eq!(web::metric(&cluster.node(1).http, "quartet_login_failures_total"), 10.0);
     guesser.ok("AUTH ann sesame");
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn an_export_has_the_databases_that_its_user_may_read() {
+    let cluster = TestCluster::start(1);
+    let mut admin = Socket::connect(&cluster.node(1).resp);
+    for line in [
+        "ACL SETUSER ann on >sesame ~* +@all db=0,2",
+        "SET a 1",
+        "SELECT 1",
+        "SET b 1",
+        "SELECT 2",
+        "SET c 1",
+    ] {
+        admin.ok(line);
+    }
+    let mut export = Command::new(QUARTET);
+    export.args(["export", "--at", &format!("redis://ann@{}", cluster.node(1).resp)]);
+    let output = run(export.env("QUARTET_REQUIREPASS", "sesame"), b"");
+    expect_exit(&output, 0);
+    assert_eq!(stdout(&output).lines().count(), 2);
+    assert!(stderr(&output).contains("may not read databases 1, 3"), "{}", stderr(&output));
 }

@@ -175,3 +175,43 @@ fn the_command_line_watches_one_database_and_a_disconnect_ends_the_read() {
     drop(blocked);
     until("it is gone", || socket.info("blocked_clients") == 0);
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn the_wait_of_a_stream_does_not_count_as_latency() {
+    let cluster = TestCluster::start(1);
+    let (mut socket, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(1).http);
+    let mut events = Events::open(http, "key=k", "X-Nothing: 1");
+    events.expect("ready");
+    let served = || web::metric(http, "quartet_level_duration_seconds_count{level=\"sequential\"}");
+    let before = served();
+    socket.ok("SET k v");
+    events.expect("change");
+    assert_eq!(served(), before);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_change_has_its_value_only_for_a_user_who_may_get_it() {
+    let cluster = TestCluster::start(1);
+    let mut admin = Socket::connect(&cluster.node(1).resp);
+    admin.ok("ACL SETUSER ann on >sesame ~* +@stream +scan \"(~open +get)\"");
+    admin.ok("MSET hidden secret open shown");
+    let login = format!("Authorization: {}", web::basic("ann:sesame"));
+    let mut events = Events::open(&cluster.node(1).http, "prefix=&initial=true", &login);
+    let expect_both = |events: &mut Events| {
+        let mut changes = [(); 2].map(|()| events.expect("change").1);
+        changes.sort_by_key(|change| change["key"].to_string());
+        assert_eq!(changes.map(|change| change.get("value").cloned()), [None, Some(json!("shown"))]);
+    };
+    events.expect("ready");
+    expect_both(&mut events);
+    events.expect("synced");
+    admin.ok("MSET hidden secret open shown");
+    expect_both(&mut events);
+    let reply = format!(
+        "{:?}",
+        Socket::log_in(&cluster.node(1).resp, "ann", "sesame").call("XRANGE __changes__: - +")
+    );
+    assert!(reply.contains("hidden") && reply.contains("shown") && !reply.contains("secret"), "{reply}");
+}

@@ -13,12 +13,16 @@ use super::lookouts::Lookouts;
 use super::{ReaderId, WatchContext};
 use crate::planted::Planted;
 use crate::small_map::SmallMap;
+use proto::acl::WatchRights;
+use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use proto::time::Mono;
-use proto::watch::{Page, PullId, PullKind, RENEWAL_MS, Scope, StoredChange, UNUSED_MS, position};
+use proto::watch::{
+    ItemSummary, Page, PullId, PullKind, RENEWAL_MS, Scope, StoredChange, UNUSED_MS, position,
+};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -35,7 +39,22 @@ pub(super) struct MergedChange {
     pub(super) id: StreamId,
     pub(super) change: StoredChange,
     /// Built once for all readers.
-    pub(super) entry: Reply,
+    entry: Reply,
+}
+
+impl MergedChange {
+    /// The entry as a user may see it.
+    pub(super) fn entry_for(&self, rights: Option<&WatchRights>) -> Option<Reply> {
+        let Some(rights) = rights else { return Some(self.entry.clone()) };
+        let key = self.change.key.slice_ref(plain(&self.change.key));
+        rights.shows_key(&key).then(|| {
+            if rights.shows_value(&key) {
+                return self.entry.clone();
+            }
+            let item = self.change.item.clone().map(|item| ItemSummary { value: None, ..item });
+            StoredChange { item, ..self.change.clone() }.entry(self.id)
+        })
+    }
 }
 
 #[derive(Debug, Default)]

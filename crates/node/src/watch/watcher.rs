@@ -6,8 +6,7 @@
 
 use super::feed::Feed;
 use super::probe::Span;
-use proto::acl::Rights;
-use proto::database::{Database, plain};
+use proto::acl::WatchRights;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_WATCH_READ_BYTES};
 use proto::reply::Reply;
@@ -29,7 +28,7 @@ pub(crate) struct Watcher {
 #[derive(Debug)]
 pub(crate) struct Terms {
     pub(crate) query: WatchQuery,
-    pub(crate) rights: Option<Rights>,
+    pub(crate) rights: Option<WatchRights>,
     /// The present is not earlier than the time of the request's session.
     pub(crate) session: Timestamp,
     /// A position after this time is checked against the present.
@@ -228,9 +227,8 @@ impl Reader {
                     "ERR these changes have more than {MAX_COLLECTION_REPLY_BYTES} bytes; use a smaller COUNT"
                 )));
             }
-            let key = &merged.change.key;
-            if terms.rights.as_ref().is_none_or(|rights| rights.may_read(Database::of(key), plain(key))) {
-                self.entries.push((merged.change.at, merged.entry.clone()));
+            if let Some(entry) = merged.entry_for(terms.rights.as_ref()) {
+                self.entries.push((merged.change.at, entry));
                 self.bytes += merged.change.weight_bytes();
             }
             position = merged.id;

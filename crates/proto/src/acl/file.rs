@@ -35,7 +35,8 @@ pub fn parse(text: &[u8]) -> Result<BTreeMap<String, User>, FileError> {
         return Err(FileError { line: None, why: format!("it is longer than {MAX_ACL_FILE_BYTES} bytes") });
     }
     let mut users = BTreeMap::new();
-    for (line, number) in text.split(|byte| *byte == b'\n').zip(1..) {
+    let end_of_line = if text.contains(&b'\n') { b'\n' } else { b'\r' };
+    for (line, number) in text.split(|byte| *byte == end_of_line).zip(1..) {
         let invalid = |why: String| FileError { line: Some(number), why };
         let words: Vec<&[u8]> = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).collect();
         let (name, rules) = match &words[..] {
@@ -43,6 +44,13 @@ pub fn parse(text: &[u8]) -> Result<BTreeMap<String, User>, FileError> {
             [b"user", name, rules @ ..] => (check_name(name).map_err(invalid)?, rules),
             _ => return Err(invalid("expected `user NAME` and the user's rules".to_owned())),
         };
+        // A password hash also starts with `#`.
+        let is_hash = |rest: &[u8]| rest.len() >= 16 && rest.iter().take(16).all(u8::is_ascii_hexdigit);
+        if rules.iter().any(|rule| rule.strip_prefix(b"#").is_some_and(|rest| !is_hash(rest))) {
+            return Err(invalid(
+                "`#` must begin a password hash; put a comment on a line of its own".to_owned(),
+            ));
+        }
         let user = User::new(name).with_rules(rules).map_err(|error| {
             invalid(format!("invalid rule '{}': {}", redact(error.rule.as_bytes()), error.why))
         })?;

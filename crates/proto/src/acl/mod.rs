@@ -22,6 +22,7 @@ pub use check::{Denial, Rights};
 pub use rule::{RuleError, redact};
 pub use selector::Selector;
 pub use user::{User, check_name};
+pub use watches::WatchRights;
 
 use crate::limits::{MAX_CLIENT_NAME_BYTES, MAX_USER_NAME_BYTES};
 use crate::log_entry::ClientRequestId;

@@ -13,6 +13,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 const UNKNOWN_NAME: &str = "Unknown command or category name in ACL";
+/// Categories of Redis that have only commands which Quartet lacks. A rule for one has no effect.
+const EMPTY_CATEGORIES: [&str; 9] =
+    ["@array", "@bloom", "@cms", "@cuckoo", "@json", "@search", "@tdigest", "@timeseries", "@topk"];
 /// A bit for each database that clients can select.
 const ALL_DATABASES: u16 = u16::MAX;
 
@@ -180,6 +183,9 @@ impl Selector {
     }
 
     fn add_commands(&mut self, name: &str, allows: bool, names: Names) -> Result<(), String> {
+        if EMPTY_CATEGORIES.contains(&name) {
+            return Ok(());
+        }
         let target = Target::parse(name, allows, names)?;
         self.commands.retain(|(earlier, _)| !target.replaces(earlier));
         self.commands.push((target, allows));
@@ -303,7 +309,9 @@ impl Target {
             |name: &str| lookup(name.as_bytes()).is_some_and(|row| !row.subcommands().is_empty());
         match name.rsplit_once('|') {
             _ if is_known(name) => Ok(Target::Command(name.to_owned())),
-            Some(("module" | "hotkeys", _)) => Ok(Target::Command(name.to_owned())),
+            _ if matches!(name.split('|').next(), Some("module" | "hotkeys" | "commandlog")) => {
+                Ok(Target::Command(name.to_owned()))
+            }
             Some((command, _)) if allows && is_known(command) && command.contains('|') => {
                 Err("Allowing first-arg of a subcommand is not supported".to_owned())
             }

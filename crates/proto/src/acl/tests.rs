@@ -183,3 +183,11 @@ fn request_ids_of_different_users_never_collide() {
     assert_ne!(scoped("a", "bc"), scoped("ab", "c"));
     assert!(scoped("a", "c").len() > MAX_CLIENT_NAME_BYTES);
 }
+
+#[test]
+fn files_of_other_servers_and_editors_are_read_or_their_fault_is_named() {
+    let users =
+        file::parse(b"# users\ruser a on +@all -@array -@json +commandlog|get\ruser b off\r").unwrap();
+    assert_eq!(users.keys().collect::<Vec<_>>(), ["a", "b"]);
+    assert!(file::parse(b"user a on # the shop").unwrap_err().why.contains("comment"));
+}

@@ -4,7 +4,7 @@
 //! also applies to errors: the coordinator returns them only if no such key exists.
 
 use super::{Scope, WatchTarget};
-use crate::acl::Rights;
+use crate::acl::WatchRights;
 use crate::command::Command;
 use crate::commands::check_key;
 use crate::database::{Database, plain};
@@ -23,8 +23,8 @@ pub struct WatchRequest {
     pub query: WatchQuery,
     /// How long it waits for a change: zero if it does not block, `None` without a limit.
     pub timeout_ms: Option<u64>,
-    /// If set, it returns only the changes of keys that these rights allow reading.
-    pub rights: Option<Rights>,
+    /// If set, it returns only what these rights show.
+    pub rights: Option<WatchRights>,
     /// If one of these keys exists, this command runs instead.
     pub stored: Option<(Vec<Bytes>, Command)>,
 }

@@ -22,6 +22,11 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
                 "free space on that disk; the node's log has the error",
             ));
         }
+        for warning in &status.certificate_warnings {
+            let message =
+                format!("clients may reject node {}, or it may reject them: {warning}", status.node);
+            found.push(Kind::CertificateUnusable.finding([status.node], message, "replace the file"));
+        }
         for error in &status.certificate_errors {
             let message = format!("node {} keeps its previous TLS files: {error}", status.node);
             found.push(Kind::CertificateRejected.finding(
@@ -47,6 +52,26 @@ fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
         );
         let action = "restart the unprotected nodes with the same password (--requirepass-file)";
         found.push(Kind::PasswordMissing.finding(open, message, action));
+    }
+    let with_ca: Vec<u64> =
+        with(false).filter(|status| status.has_client_ca).map(|status| status.node).collect();
+    if !with_ca.is_empty() {
+        let message = format!(
+            "on {}, a client without a certificate, or with that of a deleted user, is `default` without a password",
+            node_list(&with_ca)
+        );
+        let action = "start the nodes with --tls-client-auth certificate, or disable the user `default`";
+        found.push(Kind::CertificateNotRequired.finding(with_ca, message, action));
+    }
+    let ignoring: Vec<u64> =
+        survey.statuses.values().filter(|it| it.ignores_password_file).map(|it| it.node).collect();
+    if !ignoring.is_empty() {
+        let message = format!(
+            "the password file of {} has no effect: the cluster stores the user `default` with another password",
+            node_list(&ignoring)
+        );
+        let action = "set the intended password with ACL SETUSER default, or update the file and restart";
+        found.push(Kind::PasswordFileIgnored.finding(ignoring, message, action));
     }
     let exposed: Vec<u64> = with(false).filter(|status| status.exposed).map(|status| status.node).collect();
     if !exposed.is_empty() {

@@ -29,6 +29,12 @@ pub(super) struct Status {
     #[serde(default)]
     pub certificate_errors: Vec<String>,
     #[serde(default)]
+    pub certificate_warnings: Vec<String>,
+    #[serde(default)]
+    pub has_client_ca: bool,
+    #[serde(default)]
+    pub ignores_password_file: bool,
+    #[serde(default)]
     pub audit_log_failing: bool,
     #[serde(default)]
     pub rebuilding: usize,

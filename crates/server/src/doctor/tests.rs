@@ -396,6 +396,12 @@ fn certificates_are_reported_when_their_renewal_is_overdue() {
         Cluster::of(3).at(1, |status| status["certificate_errors"] = json!(["a.key: it is empty"]));
     assert_contains(&rejected.finds(&["certificate_rejected"]), "a.key: it is empty");
     Cluster::of(3).at(1, |status| status["audit_log_failing"] = json!(true)).finds(&["audit_log_failing"]);
+    Cluster::of(3)
+        .at(1, |status| status["ignores_password_file"] = json!(true))
+        .finds(&["password_file_ignored"]);
+    Cluster::of(3)
+        .at(1, |status| status["certificate_warnings"] = json!(["x"]))
+        .finds(&["certificate_unusable"]);
 }
 
 #[test]

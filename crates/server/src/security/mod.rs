@@ -44,9 +44,13 @@ impl Security {
         metrics: &Arc<Metrics>,
     ) -> Result<Arc<Security>, ServerError> {
         Ok(Arc::new(Security {
-            users: NodeUsers::new(config.password.as_deref(), config.admin_password.as_deref()),
+            users: NodeUsers::new(
+                config.password.as_deref(),
+                config.admin_password.as_deref(),
+                config.client_auth,
+            ),
             certificates: tls::Certificates::start(config, metrics)?,
-            audit: AuditLog::start(config.audit_log.as_deref(), metrics)?,
+            audit: AuditLog::start(config.audit_log.as_deref(), config.audit_log_bytes, metrics)?,
             is_exposed,
             protected_peers: Mutex::default(),
             metrics: metrics.clone(),

@@ -14,12 +14,18 @@ pub(crate) struct SecurityStatus {
     exposed: bool,
     /// If clients need not log in here: the members that have a password.
     protected_peers: Vec<NodeId>,
+    /// Whether clients can present certificates.
+    has_client_ca: bool,
+    /// Whether the stored user `default` lacks the password of `--requirepass-file`.
+    ignores_password_file: bool,
     /// `off`, `optional` or `required`.
     tls: &'static str,
     /// The files in use.
     certificates: Vec<super::tls::CertificateStatus>,
     /// Why the files on disk differ from those in use.
     certificate_errors: Vec<String>,
+    /// Why some clients reject the files in use.
+    certificate_warnings: Vec<String>,
     /// Whether the latest write to the audit log failed.
     audit_log_failing: bool,
 }
@@ -31,6 +37,8 @@ impl Security {
             has_password: !self.users.table().is_open(),
             exposed: self.is_exposed,
             protected_peers: self.better_protected_peers(),
+            has_client_ca: self.certificates.has_client_ca(),
+            ignores_password_file: self.users.ignores_password_file(),
             tls: match self.certificates.client_mode() {
                 None => "off",
                 Some(TlsMode::Optional) => "optional",
@@ -38,6 +46,7 @@ impl Security {
             },
             certificates,
             certificate_errors,
+            certificate_warnings: self.certificates.warnings(),
             audit_log_failing: self.audit.is_failing(),
         }
     }

@@ -19,7 +19,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use bytes::Bytes;
-use proto::acl::{DEFAULT_USER, Denial, Rights};
+use proto::acl::{DEFAULT_USER, Denial, WatchRights};
 use proto::commands::{Row, resolve};
 use proto::database::{Database, plain};
 use proto::watch::WatchTarget;
@@ -143,7 +143,7 @@ async fn log_in(
             None => {
                 return Ok(security
                     .log_in_by_certificate(&client.certificate_names, client.remote)
-                    .or_else(|| users.anonymous()));
+                    .or_else(|| users.anonymous(&client.certificate_names)));
             }
         },
     };
@@ -243,7 +243,7 @@ impl Caller {
         &self,
         target: &WatchTarget,
         database: Database,
-    ) -> Result<Option<Rights>, Problem> {
+    ) -> Result<Option<WatchRights>, Problem> {
         if self.account.is_unrestricted {
             return Ok(None);
         }

@@ -6,7 +6,7 @@
 //!
 //! *DNS rebinding.* A page's owner can point its host name at this machine. The browser then treats
 //! the page as same-origin, and only the host name reveals the attack. So a node that listens on
-//! loopback without a password accepts a page's request only if the host is an IP address or
+//! loopback without a password serves the admin routes only if the host is an IP address or
 //! `localhost`.
 //!
 //! Requests for keys are not checked, because a proxy that forwards its public name looks the same.
@@ -17,16 +17,25 @@ use super::problem::Problem;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use std::net::IpAddr;
 
+const FOREIGN_HOST: &str = "this node has no password, so it does not serve /admin under a domain name; use localhost or an IP address as the Host, or set a password";
+
 /// Rejects a request that a browser sent for a page of another origin. `is_open`: the node listens
 /// on loopback and has no password.
 pub(super) fn check(method: &Method, headers: &HeaderMap, is_open: bool) -> Result<(), Problem> {
-    if method.is_safe() {
-        return Ok(());
-    }
     let header_value = |name: &str| {
         let value = headers.get(name)?;
         Some(String::from_utf8_lossy(value.as_bytes()).trim().to_ascii_lowercase())
     };
+    // A page's reads have no header that sets them apart from those of programs. Those may use a
+    // name without a dot, which nobody can register.
+    if method.is_safe() {
+        return match header_value("host")
+            .filter(|host| is_open && host.contains('.') && !is_ip_or_localhost(host))
+        {
+            Some(_) => Err(Problem::new(StatusCode::FORBIDDEN, "cross_site", FOREIGN_HOST)),
+            None => Ok(()),
+        };
+    }
     let rejected = |what: &str| {
         Problem::new(
             StatusCode::FORBIDDEN,
@@ -120,6 +129,8 @@ mod tests {
         let rebound = page("evil.example:7101", "http://evil.example:7101");
         assert_eq!(outcome(true, &rebound), Err("cross_site"));
         assert_eq!(outcome(false, &rebound), Ok(()));
+        let read = HeaderMap::from_iter([(header::HOST, header::HeaderValue::from_static("evil.example"))]);
+        assert_eq!([true, false].map(|is_open| check(&Method::GET, &read, is_open).is_ok()), [false, true]);
         for (host, origin) in [
             ("localhost:7101", "http://localhost:7101"),
             ("db.localhost:7101", "http://db.localhost:7101"),

@@ -114,6 +114,8 @@ struct InFlight {
     name: &'static str,
     level: Level,
     started: Mono,
+    /// Whether it may wait for a change. That time is not the node's latency.
+    blocks: bool,
     responder: oneshot::Sender<Completion>,
 }
 
@@ -295,7 +297,8 @@ impl Calls {
     ) {
         self.request_count += 1;
         let (connection, level) = (foreign_connection(self.request_count), request.ladder.strongest());
-        self.in_flight.insert(connection, InFlight { name, level, started: now.mono, responder });
+        let blocks = matches!(&request.command, proto::command::Command::Changes(watch) if watch.blocks());
+        self.in_flight.insert(connection, InFlight { name, level, started: now.mono, blocks, responder });
         core.step(now, Input::Request { connection, request: RequestId(1), body: request });
     }
 
@@ -382,7 +385,9 @@ impl Calls {
         match &outcome {
             Outcome::Done { .. } => {
                 self.tally.answered(achieved.level);
-                self.tally.served(achieved.level, now.mono - call.started);
+                if !call.blocks {
+                    self.tally.served(achieved.level, now.mono - call.started);
+                }
             }
             Outcome::Failed(failure) => self.tally.failed(call.level, failure.kind),
         }

@@ -12,6 +12,7 @@ use axum::Extension;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
+use proto::acl::WatchRights;
 use proto::command::Command;
 use proto::commands::{parse_request_in, resolve};
 use proto::database::Database;
@@ -138,16 +139,23 @@ impl Watch {
         match self.caller.app.handoff.data(row.name, request).await.0 {
             Outcome::Done { mut reply, certificate } => {
                 if let (Some(rights), "describe", Reply::Array(items)) = (&rights, row.name, &mut reply) {
-                    let hidden = items
-                        .iter_mut()
-                        .zip(&argv[1..])
-                        .filter(|(_, key)| !rights.may_read(self.database, key));
-                    hidden.for_each(|(item, _)| *item = Reply::Nil);
+                    items.iter_mut().zip(&argv[1..]).for_each(|(item, key)| restrict(item, key, rights));
                 }
                 Ok((reply, position::after(certificate.as_of)))
             }
             Outcome::Failed(failure) => Err(Problem::from_failure(&failure)),
         }
+    }
+}
+
+/// Removes what a user may not see from an element of the reply to `DESCRIBE`.
+fn restrict(item: &mut Reply, key: &Bytes, rights: &WatchRights) {
+    match item {
+        _ if !rights.shows_key(key) => *item = Reply::Nil,
+        Reply::Map(fields) if !rights.shows_value(key) => {
+            fields.retain(|(name, _)| *name != Reply::bulk("value"))
+        }
+        _ => {}
     }
 }
 

@@ -3,25 +3,25 @@
 //!
 //! A thread writes the file, so a slow disk delays no request. If the queue is full or a write
 //! fails, records are dropped, and a later line has their number. A record that repeats within ten
-//! seconds is written once at first, and once more with the number of repetitions.
+//! seconds is written once at first, and once more with the number of repetitions. So are a
+//! user's logins and denials beyond a limit, even if they differ. `file` bounds the space on disk.
 
+mod file;
 mod record;
 
 pub(crate) use record::{Event, Record};
 
-use crate::disk::private;
 use crate::error::ServerError;
 use crate::os::clock;
+use file::AuditFile;
 use observe::metrics::Metrics;
 use proto::ids::NodeId;
-use proto::limits::{MAX_AUDIT_QUEUE, MAX_AUDIT_REPEATED};
+use proto::limits::{MAX_AUDIT_LINES_PER_USER, MAX_AUDIT_QUEUE, MAX_AUDIT_REPEATED};
 use serde::Serialize;
 use std::collections::HashMap;
-use std::fs::File;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -41,6 +41,8 @@ pub(crate) struct AuditLog {
 struct Shared {
     node: AtomicU64,
     must_reopen: AtomicBool,
+    /// The logins and denials in the queue.
+    queued_attempts: AtomicUsize,
     /// Whether the latest write failed.
     is_failing: AtomicBool,
     metrics: Arc<Metrics>,
@@ -54,23 +56,24 @@ enum Message {
     Finish(SyncSender<()>),
 }
 
-fn open(path: &Path) -> io::Result<File> {
-    private::file_options().append(true).create(true).open(path)
-}
-
 impl AuditLog {
     /// Opens the file and starts its thread. Without a path, nothing is recorded.
-    pub(super) fn start(path: Option<&Path>, metrics: &Arc<Metrics>) -> Result<AuditLog, ServerError> {
+    pub(super) fn start(
+        path: Option<&Path>,
+        max_bytes: u64,
+        metrics: &Arc<Metrics>,
+    ) -> Result<AuditLog, ServerError> {
         let shared = Arc::new(Shared {
             node: AtomicU64::new(0),
             must_reopen: AtomicBool::new(false),
+            queued_attempts: AtomicUsize::new(0),
             is_failing: AtomicBool::new(false),
             metrics: metrics.clone(),
         });
         let Some(path) = path else { return Ok(AuditLog { queue: None, shared }) };
         let cannot =
             |error| ServerError::new(format!("cannot open the audit log {}: {error}", path.display()));
-        let writer = Writer::new(path, open(path).map_err(cannot)?, shared.clone());
+        let writer = Writer::new(AuditFile::open(path, max_bytes).map_err(cannot)?, shared.clone());
         let (queue, messages) = sync_channel(MAX_AUDIT_QUEUE);
         std::thread::Builder::new()
             .name("quartet-audit".into())
@@ -96,9 +99,12 @@ impl AuditLog {
 
     /// Queues a record. It never blocks.
     pub(crate) fn write(&self, record: impl FnOnce() -> Record) {
-        if let Some(queue) = &self.queue
-            && queue.try_send(Message::Record(clock::wall_us(), record())).is_err()
-        {
+        let Some(queue) = &self.queue else { return };
+        let (record, attempts) = (record(), &self.shared.queued_attempts);
+        let count = usize::from(record.is_attempt());
+        let has_room = attempts.fetch_add(count, Ordering::Relaxed) < MAX_AUDIT_QUEUE / 2 || count == 0;
+        if !has_room || queue.try_send(Message::Record(clock::wall_us(), record)).is_err() {
+            attempts.fetch_sub(count, Ordering::Relaxed);
             self.shared.metrics.security.audit_dropped.inc();
         }
     }
@@ -119,15 +125,17 @@ impl AuditLog {
 
 /// The state of the thread.
 struct Writer {
-    path: PathBuf,
-    file: File,
+    file: AuditFile,
     shared: Arc<Shared>,
     /// The recent records, each with the number and the latest time of its repetitions.
     repeated: HashMap<Record, (u64, u64)>,
     /// The dropped records that a line has reported.
     reported_drops: u64,
-    /// A failed write may have left a part of a line in this file.
-    may_end_within_line: bool,
+    /// For each kind of attempt and user: its recent lines, and the number and the latest time of
+    /// the records that got none.
+    lines: HashMap<Record, (u32, (u64, u64))>,
+    /// Whether the latest rotation failed.
+    cannot_rotate: bool,
 }
 
 #[derive(Serialize)]
@@ -141,32 +149,20 @@ struct Line<T> {
 }
 
 impl Writer {
-    fn new(path: &Path, file: File, shared: Arc<Shared>) -> Writer {
-        Writer {
-            path: path.to_owned(),
-            file,
-            shared,
-            repeated: HashMap::new(),
-            reported_drops: 0,
-            may_end_within_line: false,
-        }
+    fn new(file: AuditFile, shared: Arc<Shared>) -> Writer {
+        let (repeated, lines) = Default::default();
+        Writer { file, shared, repeated, reported_drops: 0, lines, cannot_rotate: false }
     }
 
     fn run(mut self, messages: &Receiver<Message>) {
         let mut summarized = Instant::now();
         loop {
             let message = messages.recv_timeout(POLL_INTERVAL);
-            if self.shared.must_reopen.swap(false, Ordering::Relaxed) {
-                match open(&self.path) {
-                    Ok(file) => {
-                        self.may_end_within_line &= file.metadata().is_ok_and(|metadata| metadata.len() > 0);
-                        self.file = file;
-                    }
-                    Err(error) => tracing::warn!(
-                        "cannot reopen the audit log {}: {error}; keeping the previous file",
-                        self.path.display()
-                    ),
-                }
+            if self.shared.must_reopen.swap(false, Ordering::Relaxed)
+                && let Err(error) = self.file.reopen()
+            {
+                let path = self.file.path().display();
+                tracing::warn!("cannot reopen the audit log {path}: {error}; keeping the previous file");
             }
             match message {
                 Ok(Message::Record(time_us, record)) => self.add(time_us, record),
@@ -185,10 +181,20 @@ impl Writer {
     }
 
     fn add(&mut self, time_us: u64, record: Record) {
+        self.shared.queued_attempts.fetch_sub(usize::from(record.is_attempt()), Ordering::Relaxed);
         let merged = record.merged();
         if let Some(repetitions) = self.repeated.get_mut(&merged) {
             *repetitions = (repetitions.0 + 1, time_us);
             return;
+        }
+        if record.is_attempt() {
+            let is_crowded = self.lines.len() >= MAX_AUDIT_REPEATED;
+            let (lines, counted) = self.lines.entry(record.summary(is_crowded)).or_default();
+            if *lines >= MAX_AUDIT_LINES_PER_USER {
+                *counted = (counted.0 + 1, time_us);
+                return;
+            }
+            *lines += 1;
         }
         if !self.write(time_us, &record, None) {
             self.shared.metrics.security.audit_dropped.inc();
@@ -199,7 +205,13 @@ impl Writer {
 
     /// Writes the numbers of repeated and of dropped records.
     fn summarize(&mut self) {
-        let mut repeated: Vec<_> = self.repeated.drain().filter(|(_, (count, _))| *count > 0).collect();
+        self.rotate();
+        let mut repeated: Vec<_> = self
+            .repeated
+            .drain()
+            .chain(self.lines.drain().map(|(record, (_, counted))| (record, counted)))
+            .filter(|(_, (count, _))| *count > 0)
+            .collect();
         repeated.sort_by_key(|(_, (_, time_us))| *time_us);
         for (record, (count, time_us)) in repeated {
             if !self.write(time_us, &record, Some(count)) {
@@ -218,24 +230,34 @@ impl Writer {
         let time = format!("{:.3}", jiff::Timestamp::from_microsecond(time_us as i64).unwrap_or_default());
         let line = Line { time, node: self.shared.node.load(Ordering::Relaxed), content, repetitions };
         let json = serde_json::to_string(&line).expect("texts and numbers are valid JSON");
-        let mut text = String::from(if self.may_end_within_line { "\n" } else { "" });
+        let mut text = String::new();
         for character in json.chars() {
             match proto::printable::is_control(character) {
                 true => text.push_str(&format!("\\u{:04x}", u32::from(character))),
                 false => text.push(character),
             }
         }
-        let result = self.file.write_all((text + "\n").as_bytes());
+        let result = self.file.append(&text);
         if let (Err(error), false) =
             (&result, self.shared.is_failing.swap(result.is_err(), Ordering::Relaxed))
         {
             tracing::warn!(
                 "cannot write the audit log {}: {error}; records are being dropped",
-                self.path.display()
+                self.file.path().display()
             );
         }
-        self.may_end_within_line = result.is_err();
+        if !self.cannot_rotate {
+            self.rotate();
+        }
         result.is_ok()
+    }
+
+    /// After a failure, the next summary tries again.
+    fn rotate(&mut self) {
+        let result = self.file.rotate();
+        if let (Err(error), false) = (&result, std::mem::replace(&mut self.cannot_rotate, result.is_err())) {
+            tracing::warn!("cannot rotate the audit log {}: {error}", self.file.path().display());
+        }
     }
 }
 
@@ -252,10 +274,40 @@ mod tests {
     }
 
     #[test]
+    fn a_flood_of_different_denials_is_counted_and_displaces_nothing() {
+        let (dir, metrics) = (tempfile::tempdir().expect("a directory"), Arc::new(Metrics::new()));
+        let path = dir.path().join("audit.log");
+        let log = AuditLog::start(Some(&path), 0, &metrics).expect("it opens");
+        for number in 0..50_000 {
+            log.write(|| {
+                Record::new(Event::Denial, "shop", None, "get").with_detail(&format!("key {number}"))
+            });
+            if number % 500 == 0 {
+                log.write(|| command("ACL DELUSER bob"));
+            }
+        }
+        let (done, waiting) = sync_channel(1);
+        log.queue.as_ref().expect("it is on").send(Message::Finish(done)).expect("it runs");
+        waiting.recv().expect("it finishes");
+        let text = std::fs::read_to_string(&path).expect("it exists");
+        let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect(line)).collect();
+        let count = |event: &str, field: &str| {
+            lines
+                .iter()
+                .filter(|line| line["event"] == event)
+                .map(|line| line[field].as_u64().unwrap_or(1))
+                .sum::<u64>()
+        };
+        assert_eq!(count("users", "repetitions"), 100);
+        assert_eq!(count("denial", "repetitions") + count("dropped", "records"), 50_000);
+        assert!(lines.len() < 4 * MAX_AUDIT_LINES_PER_USER as usize, "{} lines", lines.len());
+    }
+
+    #[test]
     fn repetitions_and_dropped_records_are_counted_and_secrets_are_hidden() {
         let (dir, metrics) = (tempfile::tempdir().expect("a directory"), Arc::new(Metrics::new()));
         let path = dir.path().join("audit.log");
-        let log = AuditLog::start(Some(&path), &metrics).expect("it opens");
+        let log = AuditLog::start(Some(&path), 0, &metrics).expect("it opens");
         for _ in 0..100 {
             log.write(|| Record::new(Event::Login, "a\n\u{9b}", None, "auth").ended("failed"));
         }

@@ -24,6 +24,8 @@ pub(crate) enum Event {
     /// Any other command in `@admin`.
     Admin,
     Flush,
+    /// A change of the stored functions.
+    Function,
 }
 
 impl Event {
@@ -33,6 +35,9 @@ impl Event {
         match row.family {
             Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply) => Some(Event::Users),
             _ if row.categories().intersects(Categories::ADMIN) => Some(Event::Admin),
+            _ if matches!(row.name, "function|load" | "function|delete" | "function|restore") => {
+                Some(Event::Function)
+            }
             _ => matches!(row.name, "flushall" | "flushdb" | "function|flush" | "script|flush")
                 .then_some(Event::Flush),
         }
@@ -49,6 +54,9 @@ pub(crate) struct Record {
     command: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     arguments: Vec<String>,
+    /// The users that an ACL file has deleted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    deleted: Vec<String>,
     outcome: &'static str,
     #[serde(skip_serializing_if = "String::is_empty")]
     detail: String,
@@ -58,7 +66,8 @@ impl Record {
     /// A record with the outcome `ok`.
     pub(crate) fn new(event: Event, user: &str, address: Option<SocketAddr>, command: &str) -> Record {
         let (user, command) = (user.to_owned(), command.to_owned());
-        Record { event, user, address, command, arguments: Vec::new(), outcome: "ok", detail: String::new() }
+        let (arguments, deleted, detail) = Default::default();
+        Record { event, user, address, command, arguments, deleted, outcome: "ok", detail }
     }
 
     pub(crate) fn with_detail(self, detail: &str) -> Record {
@@ -95,6 +104,11 @@ impl Record {
                 {
                     REDACTED.to_owned()
                 }
+                // Code may contain secrets. The first line of a library has its name.
+                _ if row.name == "function|restore" && at == 0 => REDACTED.to_owned(),
+                _ if row.name == "function|load" => {
+                    String::from_utf8_lossy(word).lines().next().unwrap_or_default().to_owned()
+                }
                 Family::Acl(AclCommand::DryRun) if at > 1 => REDACTED.to_owned(),
                 Family::Server(ServerCommand::ConfigSet) if at % 2 == 1 && is_secret(&words[at - 1]) => {
                     REDACTED.to_owned()
@@ -128,6 +142,15 @@ impl Record {
             Reply::Error(text) if text.starts_with("UNKNOWN") => self.ended("unknown"),
             // A nil array is an EXEC whose watched key has changed.
             Reply::Error(_) | Reply::NilArray => self.ended("failed"),
+            Reply::Array(changes) if self.command == "quartet|users" => {
+                let name = |change: &Reply| match change {
+                    Reply::Bulk(line) => {
+                        Some(String::from_utf8_lossy(line.strip_prefix(b"delete ")?).into_owned())
+                    }
+                    _ => None,
+                };
+                Record { deleted: changes.iter().filter_map(name).collect(), ..self }
+            }
             _ => self,
         }
     }
@@ -151,9 +174,19 @@ impl Record {
         merged
     }
 
+    /// Whether any client can cause it: a login or a denial.
+    pub(super) fn is_attempt(&self) -> bool {
+        matches!(self.event, Event::Login | Event::Denial)
+    }
+
+    /// The record under which the attempts of its user are counted, or those of all users.
+    pub(super) fn summary(&self, of_all_users: bool) -> Record {
+        let user = if of_all_users { "(several)" } else { &self.user };
+        Record::new(self.event, user, None, "").ended(self.outcome).with_detail("too many to list")
+    }
+
     /// Whether repetitions may be counted instead of written. Changes keep their order.
     pub(super) fn may_be_merged(&self) -> bool {
-        matches!(self.event, Event::Login | Event::Denial)
-            || self.event == Event::Admin && self.arguments.is_empty()
+        self.is_attempt() || self.event == Event::Admin && self.arguments.is_empty()
     }
 }

@@ -23,13 +23,13 @@ use tls::files::{FileError, PemFile, identity};
 
 const SUPPORTED: &str = "the provider supports TLS 1.2 and 1.3";
 
-/// TLS 1.2 and 1.3. A client certificate is optional, because users may have passwords instead.
+/// TLS 1.2 and 1.3. A client certificate may be optional, because users may have passwords instead.
 pub(super) fn for_clients(contents: &Contents) -> Result<Arc<ServerConfig>, FileError> {
     let identity = SingleCertAndKey::from(identity(&contents.certificate, &contents.key)?);
     let config = ServerConfig::builder_with_provider(tls::provider())
         .with_safe_default_protocol_versions()
         .expect(SUPPORTED)
-        .with_client_cert_verifier(client_verifier(contents.ca.as_ref(), true)?)
+        .with_client_cert_verifier(client_verifier(contents.ca.as_ref(), !contents.requires_certificate)?)
         .with_cert_resolver(Arc::new(identity));
     Ok(Arc::new(config))
 }

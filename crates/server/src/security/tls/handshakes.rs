@@ -47,6 +47,15 @@ pub(crate) async fn begins_handshake(stream: &TcpStream) -> Option<bool> {
     }
 }
 
+fn with_user_names(stream: TlsStream<TcpStream>) -> io::Result<Negotiated> {
+    let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    if certificate.is_some_and(|der| inspect::has_expired(der, super::now_s())) {
+        return Err(io::Error::other("the certificate of its resumed session has expired"));
+    }
+    let names = certificate.map(|der| inspect::user_names(der)).unwrap_or_default();
+    Ok(Negotiated::Tls(Box::new(stream), names))
+}
+
 /// A handle to the thread.
 #[derive(Debug)]
 pub(crate) struct Handshakes {
@@ -94,12 +103,10 @@ impl Handshakes {
             return None;
         }
         let accepting = TlsAcceptor::from(self.certificates.for_clients()?).accept(stream);
-        match timeout_at(deadline, accepting).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-            Ok(stream) => {
-                let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-                let names = certificate.map(|der| inspect::user_names(der)).unwrap_or_default();
-                Some(Negotiated::Tls(Box::new(stream), names))
-            }
+        let accepted =
+            timeout_at(deadline, accepting).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+        match accepted.and_then(with_user_names) {
+            Ok(negotiated) => Some(negotiated),
             Err(error) => {
                 self.certificates.metrics.security.tls_handshake_failures.inc();
                 if let Some(others) = locked(&self.throttle).admit(self.clock.mono()) {

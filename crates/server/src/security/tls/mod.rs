@@ -14,7 +14,7 @@ mod inspect;
 pub(crate) use configs::PeerTls;
 
 use super::locked;
-use crate::config::{Config, TlsFiles, TlsMode};
+use crate::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use crate::error::ServerError;
 use observe::metrics::Metrics;
 use rustls::ServerConfig;
@@ -32,8 +32,8 @@ pub(crate) struct Certificates {
     clients: Option<(TlsMode, Reloading<Arc<ServerConfig>>)>,
     peers: Peers,
     reload: SyncSender<()>,
-    /// The advertised hosts.
-    hosts: Mutex<Vec<String>>,
+    /// The advertised hosts, each with whether a certificate has named it since the start.
+    hosts: Mutex<Vec<(String, bool)>>,
     metrics: Arc<Metrics>,
 }
 
@@ -64,14 +64,17 @@ struct Contents {
     certificate: PemFile,
     key: PemFile,
     ca: Option<PemFile>,
+    /// Whether the other end must present a certificate of those CAs.
+    requires_certificate: bool,
 }
 
 impl Contents {
-    fn read(files: &TlsFiles) -> Result<Contents, FileError> {
+    fn read(files: &TlsFiles, requires_certificate: bool) -> Result<Contents, FileError> {
         Ok(Contents {
             certificate: PemFile::read(&files.certificate)?,
             key: PemFile::read(&files.key)?,
             ca: files.ca.as_deref().map(PemFile::read).transpose()?,
+            requires_certificate,
         })
     }
 }
@@ -107,11 +110,25 @@ impl<T: FromFiles> Loaded<T> {
 
     /// Why the other end would reject the certificate now.
     fn defect(&self) -> Option<FileError> {
-        if self.validities[0].end <= (crate::os::clock::wall_us() / 1_000_000) as i64 {
-            return Some(self.contents.certificate.error("the certificate has expired"));
+        let (Contents { certificate, ca, .. }, now_s) = (&self.contents, now_s());
+        if self.validities[0].end <= now_s {
+            return Some(certificate.error("the certificate has expired"));
+        }
+        if self.validities[0].start > now_s {
+            let start = jiff::Timestamp::from_second(self.validities[0].start).unwrap_or_default();
+            return Some(certificate.error(format!("the certificate is not valid before {start}")));
+        }
+        let of_ca = |ca: &PemFile| ca.check_sections().and_then(|()| inspect::check_ca_keys(ca));
+        let checked = certificate.check_sections().and_then(|()| inspect::check_issuer(certificate, now_s));
+        if let Err(defect) = checked.and_then(|()| ca.iter().try_for_each(of_ca)) {
+            return Some(defect);
         }
         T::verify(&self.contents).err()
     }
+}
+
+fn now_s() -> i64 {
+    (crate::os::clock::wall_us() / 1_000_000) as i64
 }
 
 /// A configuration that is built from a certificate, its key and a CA bundle.
@@ -149,8 +166,8 @@ impl FromFiles for PeerTls {
 }
 
 impl<T: FromFiles> Reloading<T> {
-    fn load(files: &TlsFiles) -> Result<Reloading<T>, ServerError> {
-        let loaded = Contents::read(files).and_then(Loaded::new);
+    fn load(files: &TlsFiles, requires_certificate: bool) -> Result<Reloading<T>, ServerError> {
+        let loaded = Contents::read(files, requires_certificate).and_then(Loaded::new);
         let loaded = loaded.map_err(|error| ServerError::new(error.to_string()))?;
         if let Some(defect) = loaded.defect() {
             tracing::warn!("{defect}; replace the file");
@@ -166,7 +183,7 @@ impl<T: FromFiles> Reloading<T> {
     /// Returns whether the configuration has changed.
     fn reload(&self, metrics: &Metrics) -> bool {
         let before = locked(&self.state).contents.clone();
-        let loaded = Contents::read(&self.files)
+        let loaded = Contents::read(&self.files, before.requires_certificate)
             .and_then(|contents| (contents != before).then(|| Loaded::<T>::new(contents)).transpose());
         let mut state = locked(&self.state);
         let loaded = loaded.and_then(|loaded| match loaded.as_ref().and_then(Loaded::defect) {
@@ -191,7 +208,7 @@ impl<T: FromFiles> Reloading<T> {
     }
 
     fn report(&self, certificates: &mut Vec<CertificateStatus>, errors: &mut Vec<String>) {
-        let (state, now_s) = (locked(&self.state), (crate::os::clock::wall_us() / 1_000_000) as i64);
+        let (state, now_s) = (locked(&self.state), now_s());
         certificates.extend(T::OPTIONS.iter().zip(&state.validities).map(|(option, validity)| {
             CertificateStatus {
                 option,
@@ -207,9 +224,12 @@ impl<T: FromFiles> Reloading<T> {
 impl Certificates {
     /// Loads the files and starts the thread that follows them.
     pub(crate) fn start(config: &Config, metrics: &Arc<Metrics>) -> Result<Arc<Certificates>, ServerError> {
-        let clients = config.tls.as_ref().map(Reloading::load);
+        let clients = config
+            .tls
+            .as_ref()
+            .map(|files| Reloading::load(files, config.client_auth != ClientAuth::Optional));
         let peers = match (&config.peer_tls, &config.secret) {
-            (Some(files), _) => Peers::FromFiles(Box::new(Reloading::load(files)?)),
+            (Some(files), _) => Peers::FromFiles(Box::new(Reloading::load(files, true)?)),
             (None, Some(_)) => Peers::Generated(PeerTls::generated()),
             (None, None) => Peers::Plain,
         };
@@ -264,19 +284,40 @@ impl Certificates {
     /// Logs a warning, now and after each reload, for each advertised host that the certificate of
     /// the client ports does not name.
     pub(crate) fn check_hosts(&self, hosts: &[&str]) {
-        *locked(&self.hosts) = hosts.iter().map(|host| (*host).to_owned()).collect();
+        *locked(&self.hosts) = hosts.iter().map(|host| ((*host).to_owned(), false)).collect();
         self.warn_of_missing_hosts();
     }
 
     fn warn_of_missing_hosts(&self) {
         let Some((_, clients)) = &self.clients else { return };
         let certificate = locked(&clients.state).contents.certificate.clone();
-        for host in locked(&self.hosts).iter().filter(|host| !inspect::is_valid_for(&certificate, host)) {
+        for (host, was_named) in locked(&self.hosts).iter_mut() {
+            if inspect::is_valid_for(&certificate, host) {
+                *was_named = true;
+                continue;
+            }
             tracing::warn!(
                 "the certificate in {} is not valid for the advertised host {host}, so cluster clients will reject this node; add that name, or change --advertise",
                 clients.files.certificate.display()
             );
         }
+    }
+
+    /// What is wrong with the files of the client ports, apart from their expiry. A certificate may
+    /// lack the advertised host on purpose, but not if an earlier one had it.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let Some((_, clients)) = &self.clients else { return Vec::new() };
+        let state = locked(&clients.state);
+        let (certificate, mut all) = (state.contents.certificate.clone(), Vec::new());
+        all.extend(state.defect().filter(|_| state.validities[0].end > now_s()));
+        drop(state);
+        for (host, _) in locked(&self.hosts)
+            .iter()
+            .filter(|(host, was_named)| *was_named && !inspect::is_valid_for(&certificate, host))
+        {
+            all.push(certificate.error(format!("it no longer names the advertised host {host}")));
+        }
+        all.iter().map(|error| format!("{}: {}", error.path.display(), error.why)).collect()
     }
 
     /// The files in use, and the errors of the latest reload.

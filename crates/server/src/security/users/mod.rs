@@ -12,6 +12,7 @@ pub(crate) mod log;
 
 use super::audit::{Event, Record};
 use super::{Security, locked};
+use crate::config::ClientAuth;
 use crate::links::Throttle;
 use crate::os::clock::Clock;
 use backoff::{Attempt, Backoff};
@@ -90,6 +91,7 @@ pub(crate) struct UserTable {
     pub generation: u64,
     accounts: BTreeMap<String, Arc<Account>>,
     stored: Arc<Users>,
+    client_auth: ClientAuth,
 }
 
 impl UserTable {
@@ -107,14 +109,34 @@ impl UserTable {
         self.accounts.get(account.user.name()).filter(|now| now.created == account.created).cloned()
     }
 
-    /// The user of a client that has not logged in, if there is one.
-    pub(crate) fn anonymous(&self) -> Option<Arc<Account>> {
-        self.accounts.get(DEFAULT_USER).filter(|default| default.user.is_open()).cloned()
+    /// The user of a client that has not logged in, if there is one. `certificate` has the names in
+    /// its certificate. That of a disabled user must not gain the rights of `default`.
+    pub(crate) fn anonymous(&self, certificate: &[String]) -> Option<Arc<Account>> {
+        let is_disabled = |name| self.accounts.get(name).is_some_and(|found| !found.user.is_enabled);
+        let is_allowed = self.client_auth == ClientAuth::Optional && !certificate.iter().any(is_disabled);
+        self.accounts.get(DEFAULT_USER).filter(|default| is_allowed && default.user.is_open()).cloned()
     }
 
     /// Whether clients need not log in.
     pub(crate) fn is_open(&self) -> bool {
-        self.anonymous().is_some()
+        self.anonymous(&[]).is_some()
+    }
+
+    /// Whether a password logs a user in. With required certificates, `nopass` accepts none.
+    fn accepts(&self, account: &Account, password: &[u8]) -> bool {
+        account.accepts(password) && (self.client_auth == ClientAuth::Optional || !account.user.is_open())
+    }
+
+    /// Whether a certificate can log its connection in.
+    pub(crate) fn accepts_certificates(&self) -> bool {
+        self.client_auth != ClientAuth::CertificateAndPassword
+    }
+
+    /// Whether a user has any way to log in. `has_client_ca`: the node verifies certificates.
+    pub(crate) fn admits(&self, user: &User, has_client_ca: bool) -> bool {
+        has_client_ca && self.accepts_certificates()
+            || user.is_open() && self.client_auth == ClientAuth::Optional
+            || user.password_hashes().next().is_some()
     }
 
     pub(crate) fn stores_default(&self) -> bool {
@@ -131,6 +153,7 @@ impl UserTable {
     pub(crate) fn named_by(&self, certificate: &[String]) -> Option<Arc<Account>> {
         certificate
             .iter()
+            .filter(|_| self.accepts_certificates())
             .filter_map(|name| self.accounts.get(name))
             .find(|found| found.user.is_enabled && (found.created > 0 || found.user.name() == DEFAULT_USER))
             .cloned()
@@ -180,8 +203,13 @@ pub(crate) enum LoginError {
 pub(crate) const LOCKED: &str = "LOADING this node is waiting for the cluster's users from the other nodes";
 
 impl NodeUsers {
-    pub(super) fn new(password: Option<&[u8]>, admin_password: Option<&[u8]>) -> NodeUsers {
-        let empty = UserTable { generation: 0, accounts: BTreeMap::new(), stored: Arc::default() };
+    pub(super) fn new(
+        password: Option<&[u8]>,
+        admin_password: Option<&[u8]>,
+        client_auth: ClientAuth,
+    ) -> NodeUsers {
+        let empty =
+            UserTable { generation: 0, accounts: BTreeMap::new(), stored: Arc::default(), client_auth };
         let users = NodeUsers {
             default: User::unrestricted(DEFAULT_USER, password.map(trimmed)),
             admin: admin_password.map(|password| User::unrestricted(ADMIN_USER, Some(password))),
@@ -234,6 +262,15 @@ impl NodeUsers {
         self.replace(None);
     }
 
+    /// Whether clients can log in as `default`, but not with the password of the options.
+    pub(super) fn ignores_password_file(&self) -> bool {
+        let table = self.table();
+        let Some(current) = table.accounts.get(DEFAULT_USER).filter(|it| it.user.is_enabled) else {
+            return false;
+        };
+        self.default.password_hashes().any(|own| current.user.password_hashes().all(|hash| hash != own))
+    }
+
     /// Whether this is a user from the node's options that no command can change.
     pub(crate) fn is_fixed(&self, name: &str) -> bool {
         self.admin.is_some() && name == ADMIN_USER
@@ -255,7 +292,8 @@ impl NodeUsers {
         accounts.retain(|_, _| known.is_some());
         accounts.extend(self.admin.clone().map(|admin| (ADMIN_USER.to_owned(), Account::new(admin, 0))));
         let generation = before.generation + 1;
-        *locked(&self.table) = Arc::new(UserTable { generation, accounts, stored });
+        *locked(&self.table) =
+            Arc::new(UserTable { generation, accounts, stored, client_auth: before.client_auth });
         self.generation.store(generation, Ordering::Release);
     }
 
@@ -318,7 +356,7 @@ impl Security {
         if !backoff.delay(&attempt, Duration::MAX, now).is_zero() {
             return Err(LoginError::TooEarly);
         }
-        let account = found.clone().filter(|found| found.accepts(password));
+        let account = found.clone().filter(|found| self.users.table().accepts(found, password));
         backoff.record(&attempt, account.is_some(), now);
         drop(backoff);
         account.ok_or_else(|| {
@@ -330,7 +368,7 @@ impl Security {
 
     /// Logs a new connection in by the names in its certificate, and records the result.
     pub(crate) fn log_in_by_certificate(&self, names: &[String], remote: SocketAddr) -> Option<Arc<Account>> {
-        let first = names.first()?;
+        let first = names.first().filter(|_| self.users.table().accepts_certificates())?;
         let account = self.users.table().named_by(names);
         match &account {
             Some(account) => self.logged_in(account, "certificate", remote),
@@ -406,7 +444,7 @@ mod tests {
 
     #[test]
     fn trailing_line_breaks_of_the_default_password_are_ignored() {
-        let table = NodeUsers::new(Some(b"open sesame"), Some(b"root")).table();
+        let table = NodeUsers::new(Some(b"open sesame"), Some(b"root"), ClientAuth::Optional).table();
         let accepts = |name: &str, password: &[u8]| table.get(name.as_bytes()).expect(name).accepts(password);
         assert!(accepts("default", b"open sesame") && accepts("default", b"open sesame\r\n"));
         for wrong in [&b"open sesame "[..], b"\nopen sesame", b"\n", b"", b"root"] {

@@ -38,7 +38,7 @@ impl Connection {
     pub(crate) fn begin_session(&mut self, by_certificate: Option<Arc<Account>>, security: &Security) {
         // The next command checks that this is still the user's current account.
         self.users_generation = 0;
-        match by_certificate.or_else(|| security.users.table().anonymous()) {
+        match by_certificate.or_else(|| security.users.table().anonymous(&self.certificate_names)) {
             Some(account) => self.log_in(account),
             None => self.decoder = RequestDecoder::unauthenticated(),
         }

@@ -188,7 +188,10 @@ impl RespFrontend {
         let table = self.shared.security.users.table();
         connection.users_generation = table.generation;
         let Some(before) = &connection.session.account else {
-            return table.anonymous().into_iter().for_each(|default| connection.log_in(default));
+            return table
+                .anonymous(&connection.certificate_names)
+                .into_iter()
+                .for_each(|default| connection.log_in(default));
         };
         let has_other_rights =
             table.successor(before).is_some_and(|after| after.user.rights != before.user.rights);

@@ -106,7 +106,7 @@ impl RespFrontend {
         let row = resolve(&argv).expect("it is in the table");
         let has_client_ca = self.shared.security.certificates.has_client_ca();
         kept.chain(file.values())
-            .filter(|user| has_client_ca || user.is_open() || user.password_hashes().next().is_some())
+            .filter(|user| table.admits(user, has_client_ca))
             .any(|user| user.is_enabled && user.rights.check(row, &argv, Database::MAIN).is_ok())
     }
 
