@@ -361,3 +361,50 @@ tests:
         expr: *firing
         exp_samples:
           - {labels: '{alertname="QuartetBackupOverdue"}', value: 1}
+
+  - name: A cluster whose targets have vanished is unavailable, although another cluster works
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quartet", instance="a", cluster="x"}', values: 1 stale}
+      - {series: 'up{job="quartet", instance="b", cluster="y"}', values: 1x400}
+      - {series: 'quartet_shards{job="quartet", instance="b", cluster="y"}', values: 32x400}
+      - {series: 'quartet_shards_without_leader{job="quartet", instance="b", cluster="y"}', values: 0x400}
+    promql_expr_test:
+      - eval_time: 90m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="QuartetClusterUnavailable", cluster="x"}', value: 1}
+      - {eval_time: 370m, expr: *firing, exp_samples: []}
+
+  - name: A member whose target has vanished is reported by its ID
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quartet", instance="a"}', values: 1x30}
+      - {series: 'quartet_shards{job="quartet", instance="a"}', values: 32x30}
+      - {series: 'quartet_shards_without_leader{job="quartet", instance="a"}', values: 0x30}
+      - {series: 'quartet_peer_heard{job="quartet", instance="a", node="2"}', values: 1x30}
+      - {series: 'quartet_peer_heard{job="quartet", instance="a", node="5"}', values: 1 0x29}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing, exp_samples: []}
+      - eval_time: 6m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="QuartetNodeUnavailable", instance="node 5", node="5"}', value: 1}
+
+  - name: Dropped audit records fire at once, and failing handshakes if they last
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quartet", instance="a"}', values: 1x30}
+      - {series: 'quartet_shards{job="quartet", instance="a"}', values: 32x30}
+      - {series: 'quartet_shards_without_leader{job="quartet", instance="a"}', values: 0x30}
+      - {series: 'quartet_audit_records_dropped_total{job="quartet", instance="a"}', values: 0 1x29}
+      - {series: 'quartet_tls_handshake_failures_total{job="quartet", instance="a"}', values: 0+60x30}
+    promql_expr_test:
+      - eval_time: 2m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="QuartetAuditRecordsDropped", instance="a"}', value: 1}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="QuartetTlsHandshakesFailing", instance="a"}', value: 1}

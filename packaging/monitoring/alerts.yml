@@ -6,10 +6,11 @@ groups:
   - name: quartet
     rules:
       - alert: QuartetClusterUnavailable
-        # An isolated node sees no leaders, so one node that sees all of them is enough.
+        # An isolated node sees no leaders, so one node that sees all of them is enough. The targets
+        # of a cluster can also vanish, such as when all its pods are pending.
         expr: |
           (
-            count by (job, cluster) (up{job="quartet"})
+            count by (job, cluster) (max_over_time(up{job="quartet"}[6h]))
             unless on (job, cluster)
             (quartet_shards_without_leader{job="quartet"} == 0 and quartet_shards{job="quartet"} > 0)
           )
@@ -47,14 +48,19 @@ groups:
           runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetreplicasdiverged
 
       - alert: QuartetNodeUnavailable
+        # A member whose target has vanished shows only in its peers' metrics, under its ID.
         expr: |
-          up{job="quartet"} == 0 or quartet_ready{job="quartet"} == 0
+          (up{job="quartet"} == 0 or quartet_ready{job="quartet"} == 0)
+          or on (job, cluster) label_replace(
+            max by (job, cluster, node) (quartet_peer_heard{job="quartet"}) == 0,
+            "instance", "node $1", "node", "(.*)"
+          )
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is down or not ready"
-          description: "The node cannot be scraped, or /readyz returns 503."
+          description: "The node cannot be scraped, /readyz returns 503, or no other node reaches it."
           runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetnodeunavailable
 
       - alert: QuartetNodeRestarting
@@ -144,6 +150,27 @@ groups:
           summary: "{{ $labels.instance }} rejects connections"
           description: "The node is at its connection limit."
           runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetconnectionlimitreached
+
+      - alert: QuartetTlsHandshakesFailing
+        expr: |
+          rate(quartet_tls_handshake_failures_total{job="quartet"}[2m]) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "TLS handshakes fail on {{ $labels.instance }}"
+          description: "Clients reject the node's certificate, or the node rejects theirs."
+          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartettlshandshakesfailing
+
+      - alert: QuartetAuditRecordsDropped
+        expr: |
+          increase(quartet_audit_records_dropped_total{job="quartet"}[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} lacks records"
+          description: "The node could not write its audit log, or not fast enough."
+          runbook_url: https://example.invalid/quartet/blob/main/docs/operations/monitoring.md#quartetauditrecordsdropped
 
       - alert: QuartetWritesUnresolved
         expr: |

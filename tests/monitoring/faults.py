@@ -5,6 +5,8 @@ import re
 import secrets
 import shutil
 import signal
+import socket
+import ssl
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
@@ -68,6 +70,23 @@ def resources_run_out_and_a_link_fails(cluster: Cluster, _: Prometheus) -> Itera
     filler.unlink()
     cluster.change("QUARTET", "FAULT", "HEAL")
     cluster.change("DEL", *ballast)
+
+
+def handshakes_and_the_audit_log_fail(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
+    node = cluster.nodes[0]
+
+    def distrust() -> None:
+        host, port = node.address.rsplit(":", 1)
+        with socket.create_connection((host, int(port))) as stream, suppress(ssl.SSLError):
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(stream, server_hostname=host)
+
+    node.audit_log.unlink()
+    node.audit_log.symlink_to("/dev/full")
+    node.process.send_signal(signal.SIGHUP)
+    with repeating([distrust, lambda: node.require("CONFIG", "SET", "timeout", 0)], pause_s=0.1):
+        yield Expected({("QuartetTlsHandshakesFailing", node.instance), ("QuartetAuditRecordsDropped", node.instance)})
+    node.audit_log.unlink()
+    node.process.send_signal(signal.SIGHUP)
 
 
 def disks_are_slow(cluster: Cluster, _: Prometheus) -> Iterator[Expected]:
@@ -147,5 +166,6 @@ FAULTS = [
     a_node_is_isolated,
     resources_run_out_and_a_link_fails,
     memory_is_corrupt_and_a_node_crashes,
+    handshakes_and_the_audit_log_fail,
     disks_are_slow,
 ]

@@ -46,6 +46,7 @@ class Node:
         self.disk.mkdir()
         mount = ["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", str(self.disk)]
         subprocess.run(mount, check=True)
+        self.audit_log = cluster.directory / f"audit-{index}.log"
         cluster.stack.callback(lambda: subprocess.run(["umount", "--lazy", self.disk], check=True))
         self.start()
         cluster.stack.callback(self.kill)
@@ -66,6 +67,7 @@ class Node:
             "tls-key": cluster.directory / "tls/node.key",
         }
         command = ["prlimit", f"--nofile={OPEN_FILES}", str(cluster.binary), "start", "--allow-faults"]
+        command += [f"--audit-log={self.audit_log}"]
         command += [f"--{name}={value}" for name, value in options.items()]
         environment = {**cluster.environment, **environment}
         with self.log.open("ab") as log:
