@@ -41,6 +41,7 @@ export class Claim {
   readonly #prefix: string;
   #value = '';
   #mayQueue = true;
+  #queuedAt?: number;
   #validUntil = 0;
 
   constructor(
@@ -117,8 +118,13 @@ export class Claim {
     if (this.#mayQueue && waitMs > 0) {
       const queueMs = Math.ceil(Math.min(waitMs, MAX_TTL_MS));
       const context = { ...this.#context, retryForMs: 0, timeoutMs: queueMs + TIMEOUT_MS, signal };
+      // With this, the waiter keeps its position if its node fails.
+      this.#queuedAt ??= performance.now();
+      const options = [this.ttlMs, queueMs / 1000, 'WAITED', Math.round(performance.now() - this.#queuedAt)];
       try {
-        return await this.#write(context, ['bsetnx', this.#key, this.#value, this.ttlMs, queueMs / 1000]);
+        const token = await this.#write(context, ['bsetnx', this.#key, this.#value, ...options]);
+        this.#queuedAt = undefined;
+        return token;
       } catch (error) {
         if (isTemporary(error) || signal?.aborted) throw error;
         // The cluster or the user lacks the command. Any other cause fails SET too.

@@ -21,13 +21,18 @@ import { ImplicitSession, type Session } from './session';
 import { LINEARIZABLE } from './terms';
 
 const BLOCK_MS = 1000;
-/** A node reports within three seconds that it is cut off. A longer silence is a failure of the node. */
-const TIMEOUT_MS = BLOCK_MS + 5000;
+/** A large commit can take this long. Probes detect a silent node much earlier. */
+const TIMEOUT_MS = 120_000;
 const PAGE = 128;
 const REPLAY_PAGE = 512;
 const SCAN_COUNT = 2000;
-/** The most steps of a listing between two replays. It gets there while replays find no changes. */
-const MAX_STEPS = 8;
+/**
+ * The steps of a listing between two replays double up to this number, while a replay covers less than
+ * this time and these bytes. The nodes keep more than twice as much of any changes.
+ */
+const MAX_STEPS = 16;
+const REPLAY_MS = 3000;
+const REPLAY_BYTES = 1 << 20;
 
 export interface WatchOptions {
   /** Watches one key instead of a prefix. */
@@ -133,7 +138,8 @@ export class Follower {
 
   async #beginReplay(rest?: Step): Promise<WatchEvent[]> {
     const end = await this.#present();
-    [this.#steps, this.#interval] = [0, Math.min(2 * this.#interval, MAX_STEPS)];
+    const isRecent = parseInt(end) < parseInt(this.#position) + REPLAY_MS;
+    [this.#steps, this.#interval] = [0, isRecent ? Math.min(2 * this.#interval, MAX_STEPS) : 1];
     this.#step = () => this.#replay(end, rest);
     return [];
   }
@@ -142,7 +148,7 @@ export class Follower {
   async #replay(end: string, rest?: Step): Promise<WatchEvent[]> {
     const page = await this.#send(['xrange', this.#stream, `(${this.#position}`, end, 'COUNT', REPLAY_PAGE]);
     const changes = this.#take(page as Entry[]).map((change) => withToJSON({ ...change, id: undefined }));
-    if (changes.length > 0) this.#interval = 1;
+    if (changes.reduce((sum, { value }) => sum + (value?.length ?? 0), 0) >= REPLAY_BYTES) this.#interval = 1;
     if (changes.length >= REPLAY_PAGE) return changes;
     this.#position = later(this.#position, end);
     this.#step = rest ?? this.#follow;

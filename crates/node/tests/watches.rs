@@ -4,7 +4,7 @@ use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use metadata::settings::WATCH_HISTORY;
 use metadata::state::Change;
-use node::io::Input;
+use node::io::{Busy, Input};
 use proto::command::Command;
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
@@ -334,6 +334,21 @@ fn an_isolated_node_does_not_look_quiet_and_the_others_continue() {
     assert_eq!(failure(&mut cluster, 0, short), ErrorKind::Behind);
     cluster.call(2, "SET k v");
     assert_eq!(entries(cluster.reply_to(1, other)).1, ["k set string v"]);
+}
+
+#[test]
+fn a_leader_that_runs_a_slow_command_is_not_silent() {
+    let mut cluster = cluster();
+    let waiting = send(&mut cluster, 0, "XREAD BLOCK 0 STREAMS __changes__: $");
+    cluster.pass(100);
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::Pulled { .. })));
+    for _ in 0..150 {
+        cluster.inputs.push_back((0, Input::Busy(Busy::Peer(NodeId(2)))));
+        cluster.pass(40);
+    }
+    cluster.lost = None;
+    cluster.call(1, "SET k v");
+    assert_eq!(entries(cluster.reply_to(0, waiting)).1, ["k set string v"]);
 }
 
 #[test]

@@ -18,6 +18,9 @@ pub struct Blocking {
     pub tries: Vec<(Slot, Step)>,
     /// How long the client blocks. `None` means no timeout.
     pub timeout_ms: Option<u64>,
+    /// How long the client has waited before this command, which counts for its position in a
+    /// queue.
+    pub waited_ms: u64,
 }
 
 impl Blocking {

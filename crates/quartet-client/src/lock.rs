@@ -81,6 +81,8 @@ pub(crate) struct Claim {
     value: Bytes,
     options: LockOptions,
     waits_until: Option<Instant>,
+    /// When it joined the queue, so that it keeps its position if its node fails.
+    queued_at: Option<Instant>,
     phase: Phase,
     pause: Duration,
     pub(crate) token: u64,
@@ -103,6 +105,7 @@ impl Claim {
             value: Bytes::new(),
             options: options.clone(),
             waits_until: options.wait.and_then(|wait| now.checked_add(wait)),
+            queued_at: None,
             phase: Phase::Contacting,
             pause: Duration::ZERO,
             token: 0,
@@ -129,6 +132,9 @@ impl Claim {
                 let (ttl_ms, timeout_s) = (self.options.ttl.as_millis(), left.as_secs_f64());
                 let mut words = vec!["BSETNX".into(), self.key.clone(), self.new_value()?];
                 words.extend([ttl_ms.to_string().into(), format!("{timeout_s:.3}").into()]);
+                let sent = Instant::now() + pause;
+                let waited = sent - *self.queued_at.get_or_insert(sent);
+                words.extend(["WAITED".into(), waited.as_millis().to_string().into()]);
                 Command::new(words, 1, Access::Bare)?.queued(left)
             }
             Phase::Polling | Phase::LastAttempt => {
@@ -190,6 +196,7 @@ impl Claim {
         let (ttl, is_held) = (self.options.ttl, answer.reply != Reply::NilArray && answer.took_effect()?);
         let margin = Duration::from_millis(MAX_CLOCK_OFFSET_MS).min(ttl / 4) + ttl / 100;
         self.valid_until = if is_held { sent + (ttl - margin) } else { sent };
+        self.queued_at.take_if(|_| is_held);
         self.token = match self.token {
             0 if is_held => version,
             token => token,

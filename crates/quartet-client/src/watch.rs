@@ -11,7 +11,7 @@ use proto::watch::{Follower, WatchEvent, WatchTarget, position};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How long one read waits for a change. A node that hangs is noticed a few seconds later.
+/// How long one read waits for a change.
 const BLOCK: Duration = Duration::from_secs(2);
 
 /// What to watch, and from where. By default, a watch starts at the present.

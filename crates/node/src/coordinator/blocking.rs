@@ -201,6 +201,7 @@ impl Coordinator {
         blocked.deadlines.extend(until.map(|until| (until, id)));
         blocked.by_connection.insert(connection, id);
         let nothing = plain(Reply::NilArray);
+        let since_ms = self.wall_ms.saturating_sub(blocking.waited_ms);
         let steps: Vec<Step> = match blocking.tries.first() {
             Some((_, Step::Read(Read::Stream(_)) | Step::Write(Write::Stream(_)))) => {
                 blocking.into_one().into_iter().collect()
@@ -220,7 +221,7 @@ impl Coordinator {
             nothing,
             achieved: Achieved::default(),
             trying: None,
-            since_ms: self.wall_ms,
+            since_ms,
             until,
             may_wait: until != Some(now),
             stopped: blocked.stopped.remove(&connection),

@@ -41,6 +41,7 @@ impl Coordinator {
     /// Extends all default deadlines by `span`.
     pub(crate) fn extend_deadlines(&mut self, span: Duration, now: Mono) {
         self.promote_begun_by(now);
+        self.watching.excuse(span);
         for (id, flight) in &mut self.in_flight {
             let by = span.min(flight.extension_left);
             if by.is_zero() {

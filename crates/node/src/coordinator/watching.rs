@@ -60,6 +60,10 @@ impl Watching {
         self.watches.blocked()
     }
 
+    pub(super) fn excuse(&mut self, span: Duration) {
+        self.watches.excuse(span);
+    }
+
     pub(crate) fn usage(&self) -> WatchUsage {
         self.watches.usage()
     }

@@ -6,7 +6,7 @@ use crate::resources::resend_timer::ResendTimer;
 use crate::small_map::SmallMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId, Term};
-use proto::limits::MAX_WATCH_SILENCE_MS;
+use proto::limits::{MAX_BUSY_MS, MAX_WATCH_SILENCE_MS};
 use proto::peer::Message;
 use proto::time::Mono;
 use proto::watch::{Pull, PullId, PullKind, Scope};
@@ -32,6 +32,8 @@ struct OpenPull {
     kind: PullKind,
     /// Since when the shard owes a reply.
     since: Mono,
+    /// The time since then in which a node was running a slow command.
+    excused: Duration,
     /// The leader that it was last sent to, and when to send it again.
     sent: Option<((Term, NodeId), ResendTimer)>,
 }
@@ -48,7 +50,7 @@ impl Exchange {
         match self.0.get_mut(&group) {
             Some(open) if open.kind.is_held() && !kind.is_held() => (open.kind, open.sent) = (kind, None),
             Some(_) => {}
-            None => drop(self.0.insert(group, OpenPull { kind, since, sent: None })),
+            None => drop(self.0.insert(group, OpenPull { kind, since, excused: Duration::ZERO, sent: None })),
         }
     }
 
@@ -68,10 +70,17 @@ impl Exchange {
         self.0.len()
     }
 
+    /// Gives the shards more time, because a node is busy.
+    pub(super) fn excuse(&mut self, span: Duration) {
+        for open in self.0.values_mut() {
+            open.excused = (open.excused + span).min(Duration::from_millis(MAX_BUSY_MS));
+        }
+    }
+
     /// A shard that has not replied in time.
     pub(super) fn silent_group(&self, now: Mono) -> Option<GroupId> {
         let limit = Duration::from_millis(MAX_WATCH_SILENCE_MS);
-        self.0.iter().find(|(_, open)| now - open.since >= limit).map(|(group, _)| *group)
+        self.0.iter().find(|(_, open)| now - open.since >= limit + open.excused).map(|(group, _)| *group)
     }
 
     /// Sends the pulls that are new or overdue, or whose leader has changed.

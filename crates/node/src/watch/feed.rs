@@ -178,6 +178,10 @@ impl Feed {
         !self.readers.is_empty() && self.exchange.len() == 0 && self.wanted <= self.up_to
     }
 
+    pub(super) fn excuse(&mut self, span: Duration) {
+        self.exchange.excuse(span);
+    }
+
     /// A shard that has not replied in time.
     pub(super) fn silent_group(&self, now: Mono) -> Option<GroupId> {
         self.exchange.silent_group(now)

@@ -145,6 +145,14 @@ impl Feeds {
         self.lookouts.pull(ctx);
     }
 
+    /// Gives the open pulls more time.
+    pub(super) fn excuse(&mut self, span: Duration) {
+        for number in self.dirty.union(&self.unsettled) {
+            self.all.entry(*number).and_modify(|feed| feed.excuse(span));
+        }
+        self.lookouts.excuse(span);
+    }
+
     /// Drops unused feeds, and lets lost pulls be repeated. Returns the readers of the feeds that
     /// have ended, each with the shard that was silent.
     pub(super) fn check(&mut self, now: Mono, wall_ms: u64, is_crowded: bool) -> Vec<(ReaderId, GroupId)> {

@@ -17,6 +17,7 @@ use proto::time::Mono;
 use proto::watch::{PullId, PullKind, Scope};
 use std::collections::BTreeSet;
 use std::mem::take;
+use std::time::Duration;
 
 /// The number in the pulls of lookouts. Feeds and probes have greater ones.
 const NUMBER: u64 = 0;
@@ -86,6 +87,10 @@ impl Lookouts {
         };
         (lookout.reached, lookout.wanted) = (lookout.reached.max(up_to), Timestamp::ZERO);
         take(&mut lookout.waiters)
+    }
+
+    pub(super) fn excuse(&mut self, span: Duration) {
+        self.exchange.excuse(span);
     }
 
     /// Lets lost pulls be repeated. Returns a shard that has not replied in time. The caller must

@@ -172,6 +172,12 @@ impl Watches {
         }
     }
 
+    /// Does not count the time of a slow command as silence. It may be the commit that is awaited.
+    pub(crate) fn excuse(&mut self, span: Duration) {
+        self.feeds.excuse(span);
+        self.probes.values_mut().for_each(|probe| probe.exchange.excuse(span));
+    }
+
     /// Handles a leader's reply.
     pub(crate) fn receive(&mut self, group: GroupId, number: u64, pulled: Pulled) {
         match pulled {

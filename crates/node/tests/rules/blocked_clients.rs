@@ -135,6 +135,18 @@ fn waiters_get_a_lock_in_the_order_of_their_arrival() {
 }
 
 #[test]
+fn a_waiter_that_has_changed_nodes_keeps_its_position() {
+    let cluster = &mut each_leads_its_shard(Planted::Nothing);
+    cluster.call(B, "SET b holder");
+    queue_for_lock(cluster, A, "later", 60_000);
+    cluster.pass(100);
+    let moved = cluster.send(CLIENT, "BSETNX b earlier 60000 0 WAITED 500");
+    cluster.pass(20);
+    cluster.call(B, "DEL b");
+    assert_eq!(cluster.reply_to(CLIENT, moved), Reply::OK);
+}
+
+#[test]
 fn a_lock_passes_on_when_it_expires_and_through_a_failover() {
     let cluster = &mut each_leads_its_shard(Planted::Nothing);
     cluster.call(B, "SET b holder PX 3000");

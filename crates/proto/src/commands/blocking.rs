@@ -45,9 +45,9 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("source destination timeout")
         .keys(1, 2, 1, &["RW access delete", "RW insert"])
         .levels(Levels::Strong),
-    Row::new("bsetnx", 5, &["write", "denyoom", "blocking"], Family::Data(bsetnx))
+    Row::new("bsetnx", -5, &["write", "denyoom", "blocking"], Family::Data(bsetnx))
         .docs("string", "quartet", "Like SET NX PX, but waits in a queue while the key exists.")
-        .syntax("key value milliseconds timeout")
+        .syntax("key value milliseconds timeout [WAITED milliseconds]")
         .keys(1, 1, 1, &["OW insert"])
         .levels(Levels::Strong),
     Row::new("bzmpop", -5, &["write", "blocking", "movablekeys"], Family::Data(bzmpop))
@@ -84,7 +84,7 @@ fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {
 
 fn blocking(pops: Vec<(Slot, Write)>, timeout_ms: Option<u64>) -> ParseResult {
     let tries = pops.into_iter().map(|(slot, pop)| (slot, Step::Write(pop))).collect();
-    Ok(Command::Blocking(Box::new(Blocking { tries, timeout_ms })))
+    Ok(Command::Blocking(Box::new(Blocking { tries, timeout_ms, waited_ms: 0 })))
 }
 
 /// One pop for each run of keys in one slot.
@@ -123,7 +123,15 @@ fn bsetnx(row: &Row, argv: &[Bytes]) -> ParseResult {
         get: false,
         integer_reply: false,
     };
-    blocking(vec![(slot_of(&argv[1]), Write::String(set))], timeout(&argv[4])?)
+    let waited_ms = match &argv[5..] {
+        [] => 0,
+        [name, ms] if name.eq_ignore_ascii_case(b"waited") => {
+            super::number::parse_u64(ms).ok_or_else(syntax)?
+        }
+        _ => return Err(syntax()),
+    };
+    let tries = vec![(slot_of(&argv[1]), Step::Write(Write::String(set)))];
+    Ok(Command::Blocking(Box::new(Blocking { tries, timeout_ms: timeout(&argv[4])?, waited_ms })))
 }
 
 fn bzpopmin(_: &Row, argv: &[Bytes]) -> ParseResult {

@@ -407,7 +407,11 @@ impl ReadOptions {
             tries.push((slot_of(&run[0]), step(run, &self.ids[at..at + run.len()])?));
             at += run.len();
         }
-        Ok(Command::Blocking(Box::new(Blocking { tries, timeout_ms: self.block.unwrap_or(Some(0)) })))
+        Ok(Command::Blocking(Box::new(Blocking {
+            tries,
+            timeout_ms: self.block.unwrap_or(Some(0)),
+            waited_ms: 0,
+        })))
     }
 }
 

@@ -20,8 +20,11 @@ const SCAN_COUNT: &str = "2000";
 const PAGE: usize = 128;
 /// The changes of one `XRANGE`. They fit into a reply even with the largest values.
 const REPLAY_PAGE: usize = 512;
-/// The most steps of a listing between two replays. It gets there while replays find no changes.
-const MAX_STEPS: u32 = 8;
+/// The steps of a listing between two replays double up to this number, while a replay covers less
+/// than this time and these bytes. The nodes keep more than twice as much of any changes.
+const MAX_STEPS: u32 = 16;
+const REPLAY_MS: u64 = 3_000;
+const REPLAY_BYTES: usize = 1024 * 1024;
 
 /// The keys to watch, as a client names them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,8 +167,10 @@ impl Follower {
         match self.phase {
             Phase::Starting => Some(vec![self.start_at(present()?)]),
             Phase::Listing if self.listing.needs_replay() => {
-                self.phase = Phase::Replaying(present()?);
-                (self.listing.steps, self.listing.interval) = (0, MAX_STEPS.min(2 * self.listing.interval));
+                let end = present()?;
+                let is_recent = end.ms < self.position.ms + REPLAY_MS;
+                self.listing.interval = if is_recent { MAX_STEPS.min(2 * self.listing.interval) } else { 1 };
+                (self.phase, self.listing.steps) = (Phase::Replaying(end), 0);
                 Some(Vec::new())
             }
             Phase::Listing => self.list(reply),
@@ -196,12 +201,12 @@ impl Follower {
     }
 
     fn replay(&mut self, reply: &Reply, end: StreamId) -> Option<Vec<WatchEvent>> {
-        let changes = self.take(elements(reply)?)?.into_iter();
-        let mut events: Vec<_> =
-            changes.map(|change| WatchEvent::Change(Change { id: None, ..change })).collect();
-        if !events.is_empty() {
+        let changes = self.take(elements(reply)?)?;
+        if changes.iter().filter_map(Change::value).map(Bytes::len).sum::<usize>() >= REPLAY_BYTES {
             self.listing.interval = 1;
         }
+        let mut events: Vec<_> =
+            changes.into_iter().map(|change| WatchEvent::Change(Change { id: None, ..change })).collect();
         if events.len() < REPLAY_PAGE {
             (self.position, self.phase) = (self.position.max(end), Phase::Listing);
             if self.listing.is_complete() {

@@ -450,6 +450,8 @@ impl Shared {
         let mut connection = match self.idle_connection(&endpoint) {
             Some(connection) => connection,
             None => {
+                // A lock or a watch may wait long for its reply, but not for a connection.
+                let until = until.min(Instant::now() + self.options.attempt);
                 let opened = Connection::open_until(&attempt.to, &self.connector, until)?
                     .select(state.database, until)?;
                 if state.is_no_touch { opened.without_touch(until)? } else { opened }

@@ -22,6 +22,9 @@ use std::time::Duration;
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// How much longer a node that responds to probes may take to deliver the changes of a watch.
+const LARGE_COMMIT: Duration = Duration::from_secs(120);
+
 /// The driver's next step for a call.
 #[derive(Debug)]
 pub enum Step {
@@ -147,8 +150,12 @@ impl Call {
                 if routing.should_refresh_map(now) {
                     commands.push(slot_map_request());
                 }
-                let queued = if let Wait::Queue(wait) = self.command.wait() { wait } else { Duration::ZERO };
-                Step::Attempt(Attempt { to, commands, until: until + queued })
+                let extra = match self.command.wait() {
+                    Wait::Queue(wait) => wait,
+                    Wait::Watch(_) => LARGE_COMMIT,
+                    Wait::None => Duration::ZERO,
+                };
+                Step::Attempt(Attempt { to, commands, until: until + extra })
             }
         }
     }

@@ -139,7 +139,7 @@ impl Together {
             self.wrapped.insert((connection, request), RequestForm::AtQueue);
             let pop = take_from(beside(key, "queue"), shards, number.is_multiple_of(3));
             let tries = vec![(*slot, Step::Write(Write::List(pop)))];
-            let blocking = Blocking { tries, timeout_ms: Some(BLOCK_TIMEOUT_MS) };
+            let blocking = Blocking { tries, timeout_ms: Some(BLOCK_TIMEOUT_MS), waited_ms: 0 };
             return Request { command: Command::Blocking(Box::new(blocking)), ..body };
         }
         if number % 5 > 1 {

@@ -102,7 +102,7 @@ impl World {
         config.record_applied = true;
         if let Some(bytes) = self.params.watch_history_bytes {
             config.watch_history_bytes = bytes;
-            (config.watch_backlog_bytes, config.watch_page_bytes) = (bytes, bytes as usize / 16);
+            (config.watch_backlog_bytes, config.watch_page_bytes) = (bytes, bytes as usize / 64);
         }
         config.tail_bytes = self.params.snapshot_log_bytes as usize;
         #[cfg(feature = "planted")]

@@ -37,6 +37,7 @@ class Claim:
         self.valid_until = -math.inf
         self._prefix, self._value = f"{owner}:" if owner else "", ""
         self._may_queue = True
+        self._queued_at = 0.0
 
     async def acquire(self, wait: float | None) -> int:
         """Returns the fencing token, which is the version of the write that took the lock."""
@@ -62,7 +63,7 @@ class Claim:
             await self.release()
 
     async def _acquire(self, until: float) -> int:
-        may_hold = False
+        may_hold, self._queued_at = False, 0.0
         while True:
             left = until - time.monotonic()
             try:
@@ -88,7 +89,10 @@ class Claim:
         self._value = self._prefix + secrets.token_hex(16)
         if self._may_queue and wait > 0:
             timeout_s = 0 if wait > _MAX_TTL_S else f"{wait + 0.001:.3f}"
-            command = Command("BSETNX", self.key, self._value, round(self.ttl * 1000), timeout_s)
+            # With this, the waiter keeps its position if its node fails.
+            self._queued_at = self._queued_at or time.monotonic()
+            waited = ("WAITED", round((time.monotonic() - self._queued_at) * 1000))
+            command = Command("BSETNX", self.key, self._value, round(self.ttl * 1000), timeout_s, *waited)
             try:
                 return await self._write(
                     replace(self.context, retry_for=0, timeout=wait + _TIMEOUT_S), command
@@ -110,6 +114,7 @@ class Claim:
         reply, achieved = await call(context, command)
         if not reply:
             return None
+        self._queued_at = 0.0
         margin = min(_MAX_CLOCK_OFFSET_S, self.ttl / 4) + self.ttl / 100
         self.valid_until = sent + self.ttl - margin
         return achieved.version

@@ -24,13 +24,14 @@ from .terms import Terms
 Events = list[Change | Status]
 
 _BLOCK_S = 1.0
-# A node reports within three seconds that it is cut off. A longer silence is a failure of the node.
-_TIMEOUT_S = _BLOCK_S + 5
+# A large commit can take this long. Probes detect a silent node much earlier.
+_TIMEOUT_S = 120.0
 _PAGE = 128
 _REPLAY_PAGE = 512
 _SCAN_COUNT = 2000
-# The most steps of a listing between two replays. It gets there while replays find no changes.
-_MAX_STEPS = 8
+# The steps of a listing between two replays double up to this number, while a replay covers less than
+# this time and these bytes. The nodes keep more than twice as much of any changes.
+_MAX_STEPS, _REPLAY_MS, _REPLAY_BYTES = 16, 3000, 1 << 20
 
 
 class Follower:
@@ -79,7 +80,9 @@ class Follower:
     async def _list(self) -> Events:
         if self._steps >= self._interval or not (self._keys or self._cursor):
             self._listed_at, self._step = await self._present(), self._replay
-            self._steps, self._interval = 0, min(2 * self._interval, _MAX_STEPS)
+            begin_ms, end_ms = (int(each.split("-")[0]) for each in (self._position, self._listed_at))
+            self._interval = min(2 * self._interval, _MAX_STEPS) if end_ms < begin_ms + _REPLAY_MS else 1
+            self._steps = 0
             return []
         events = await (self._describe() if self._keys else self._scan())
         self._steps += 1
@@ -102,7 +105,7 @@ class Follower:
         first = f"({self._position}"
         page = await self._send("XRANGE", self._stream, first, self._listed_at, "COUNT", _REPLAY_PAGE)
         events: Events = [replace(change, id=None) for change in self._take(page)]
-        if page:
+        if sum(len(fields(entry).get("value", b"")) for _, entry in page) >= _REPLAY_BYTES:
             self._interval = 1
         if len(page) < _REPLAY_PAGE:
             self._advance(self._listed_at)

@@ -10,6 +10,8 @@ use proto::watch::StoredChange;
 
 /// The size after which a list of keys ends with its commit time.
 const KEYS_BYTES: usize = 256 * 1024;
+/// The part of a change's weight that a message does not have.
+const MEMORY_ONLY_BYTES: usize = 160;
 
 /// Takes changes until the end of the commit time at which they have `usual_bytes`, or until they
 /// have `max_bytes`. If some are left, it also returns the time up to which it has taken all.
@@ -20,7 +22,11 @@ pub(super) fn page<'a>(
 ) -> (Vec<StoredChange>, Option<Timestamp>) {
     let (mut page, mut bytes) = (Vec::<StoredChange>::new(), 0);
     for change in changes {
-        if page.last().is_some_and(|last| bytes >= max_bytes || bytes >= usual_bytes && last.at < change.at) {
+        let sent_bytes = bytes - page.len() * MEMORY_ONLY_BYTES;
+        if page
+            .last()
+            .is_some_and(|last| sent_bytes >= max_bytes || bytes >= usual_bytes && last.at < change.at)
+        {
             return (page, Some(Timestamp(change.at.0 - 1)));
         }
         bytes += change.weight_bytes();
