@@ -29,6 +29,7 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   accessModes: [ReadWriteOnce]
   resources:

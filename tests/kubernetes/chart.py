@@ -65,6 +65,14 @@ def test_the_memory_limit_follows_that_of_the_pod() -> None:
         expect(f"--memory-limit={limit}\n" in text, f"a pod with {quantity} does not get {limit}")
 
 
+def test_neither_helm_nor_argo_cd_deletes_a_volume_or_a_generated_secret() -> None:
+    objects = render("restore.enabled=true,backup.enabled=true").split("\n---\n")
+    kept = [it for it in objects if re.search(r"^kind: (PersistentVolumeClaim|Secret)$", it, re.MULTILINE)]
+    expect(len(kept) == 5, f"there are {len(kept)} claims and Secrets")
+    for text in kept:
+        expect("resource-policy: keep" in text and "Prune=false,Delete=false" in text, f"this is not kept:\n{text[:300]}")
+
+
 def test_the_manifest_is_current() -> None:
     expect(MANIFEST.read_text() == manifest(), f"{MANIFEST} is stale; run tests/kubernetes/run.py --update")
     expect("kind: Secret" not in manifest(), "the manifest contains a Secret")

@@ -20,6 +20,12 @@ app.kubernetes.io/component: node
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- end }}
 
+{{/* The annotations of an object that must outlast its release. Argo CD prunes despite Helm's. */}}
+{{- define "quartet.keep" -}}
+helm.sh/resource-policy: keep
+argocd.argoproj.io/sync-options: Prune=false,Delete=false
+{{- end }}
+
 {{- define "quartet.authSecret" -}}
 {{ .Values.auth.existingSecret | default (printf "%s-auth" (include "quartet.name" .)) }}
 {{- end }}

@@ -9,7 +9,7 @@ metadata:
   labels:
     {{- include "quartet.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "quartet.keep" . | nindent 4 }}
 type: Opaque
 data:
   {{- range list "cluster-secret" "password" "admin-password" }}

@@ -8,7 +8,7 @@ metadata:
   labels:
     {{- include "quartet.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "quartet.keep" . | nindent 4 }}
 spec:
   {{- include "quartet.claimSpec" .Values.backup.volume | nindent 2 }}
 ---

@@ -12,7 +12,7 @@ metadata:
   labels:
     {{- include "quartet.nodeLabels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "quartet.keep" . | nindent 4 }}
 spec:
   {{- include "quartet.claimSpec" .Values.persistence | nindent 2 }}
 ---

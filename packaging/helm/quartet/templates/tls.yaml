@@ -48,7 +48,7 @@ metadata:
   labels:
     {{- include "quartet.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "quartet.keep" . | nindent 4 }}
 type: kubernetes.io/tls
 data:
   tls.crt: {{ b64enc $ca.Cert }}
@@ -61,7 +61,7 @@ metadata:
   labels:
     {{- include "quartet.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "quartet.keep" . | nindent 4 }}
     checksum/inputs: {{ quote $inputs }}
 type: kubernetes.io/tls
 data:
