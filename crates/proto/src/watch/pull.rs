@@ -125,7 +125,7 @@ pub enum Pulled {
     },
     /// The reply to `PullKind::Page`.
     Page(Page),
-    /// The recorded keys that were changed or locked between two times.
+    /// The recorded keys that were changed between two times, or are locked.
     Keys {
         /// The time in the pull.
         after: Timestamp,

@@ -196,7 +196,10 @@ impl HeldPull {
                 let (up_to, keys) = reply::changed_keys(shard, after);
                 let is_ready = is_overdue(up_to) || wanted.is_some_and(|wanted| up_to >= wanted);
                 let is_quiet = keys.as_ref().is_some_and(Vec::is_empty);
-                return (is_ready || !is_quiet).then_some(Pulled::Keys { after, up_to, keys });
+                return (is_ready || !is_quiet).then(|| {
+                    let keys = keys.and_then(|keys| reply::with_locked_keys(shard, keys));
+                    Pulled::Keys { after, up_to, keys }
+                });
             }
             PullKind::Changes { after, max_bytes, .. } => (after, None, max_bytes),
             PullKind::Page { after, skip, max_bytes, .. } => (after, Some(skip), max_bytes),

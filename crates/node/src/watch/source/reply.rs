@@ -2,7 +2,6 @@
 
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
-use crate::state_machine::history::ChangeHistory;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FORWARDED_REPLY_BYTES;
@@ -35,10 +34,7 @@ pub(super) fn page<'a>(
     (page, None)
 }
 
-/// A time, and the recorded keys that were changed or locked between `after` and it.
-///
-/// A locked key may get a change with an earlier time than the one returned, so its feeds must not
-/// rely on that time. The keys are `None` if some are unknown, or too many for a message.
+/// A time, and the recorded keys that were changed between `after` and it. `None` if some are unknown.
 pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp, Option<Vec<Bytes>>) {
     let mut up_to = shard.safe_time_for_unnamed();
     let Some(history) = shard.history.as_deref().filter(|history| history.has_all_after(after)) else {
@@ -53,18 +49,19 @@ pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp
         (bytes, last) = (bytes + 4 + change.key.len(), change.at);
         keys.push(change.key.clone());
     }
-    keys.extend(locked_keys(shard, history, (after, up_to)).cloned());
-    keys.dedup();
-    let bytes: usize = keys.iter().map(|key| 4 + key.len()).sum();
-    (up_to, (bytes <= MAX_FORWARDED_REPLY_BYTES).then_some(keys))
+    (up_to, Some(keys))
 }
 
-fn locked_keys<'a>(
-    shard: &'a ShardMachine,
-    history: &'a ChangeHistory,
-    (after, up_to): (Timestamp, Timestamp),
-) -> impl Iterator<Item = &'a Bytes> {
-    let prepared = shard.batches.prepared().filter(|part| after < part.locked_at && part.locked_at <= up_to);
-    let prepared = prepared.filter(|_| !shard.arbitration.planted.is(Planted::LookoutIgnoresLocks));
-    prepared.into_iter().flat_map(|part| part.locks.named()).filter(|key| history.records(key))
+/// Adds the recorded keys that are locked. Such a key may still get a change with a time that the
+/// reply has passed, so its feeds must wake. `None` if the keys are too many for a message.
+///
+/// Every reply has them, because a batch can lock more keys in later entries.
+pub(super) fn with_locked_keys(shard: &ShardMachine, mut keys: Vec<Bytes>) -> Option<Vec<Bytes>> {
+    let prepared =
+        shard.batches.prepared().filter(|_| !shard.arbitration.planted.is(Planted::LookoutIgnoresLocks));
+    let is_recorded = |key: &&Bytes| shard.history.as_ref().is_some_and(|history| history.records(key));
+    keys.extend(prepared.into_iter().flat_map(|part| part.locks.named()).filter(is_recorded).cloned());
+    keys.dedup();
+    let bytes: usize = keys.iter().map(|key| 4 + key.len()).sum();
+    (bytes <= MAX_FORWARDED_REPLY_BYTES).then_some(keys)
 }
