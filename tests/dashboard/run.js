@@ -20,7 +20,7 @@ async function clusterView(page, redis) {
 
   await test('the Cluster view shows health, links, shards, activity and the slow log', async () => {
     await see(page, '#findings h2', 'All health checks pass');
-    await see(page, '#links li', '3 up');
+    await see(page, '#links li', '3 links up');
     await page.locator('.grid .leader').nth(7).waitFor();
     await see(page, '#slowlog td', MARKUP);
     const load = setInterval(() => redis.call('GET@causal', 'user:1').catch(() => {}), 50);
@@ -51,10 +51,10 @@ async function playgroundView(page) {
   await test('a link is cut and healed with the keyboard', async () => {
     await page.getByRole('link', { name: 'Playground' }).click();
     await page.getByRole('button', { name: 'Cut the link between nodes 1 and 2' }).press('Enter');
-    await see(page, '#network li', '1 cut');
+    await see(page, '#network li', '1 link cut');
     // The link keeps the focus when the diagram is updated.
     await page.keyboard.press('Enter');
-    await see(page, '#network li', '3 up');
+    await see(page, '#network li', '3 links up');
   });
 
   await test('the tour shows each level in a partition', async () => {

@@ -43,7 +43,7 @@ async function logins(cluster, browser) {
 
   const page = await as('monitor', 'sesame');
   await test('each panel has its own permission', async () => {
-    await see(page, '#links li', '3 up');
+    await see(page, '#links li', '3 links up');
     await see(page, '#findings', 'No permission');
     await open(page, 'Playground');
     await see(page, '#play-replicas', 'No permission');
@@ -58,7 +58,7 @@ async function logins(cluster, browser) {
     await audit(page, 'unauthorized');
     await redis.acl('SETUSER', 'monitor', 'on');
     await page.locator('#connection .banner').waitFor({ state: 'detached' });
-    await see(page, '#links li', '3 up');
+    await see(page, '#links li', '3 links up');
   });
 }
 
@@ -67,13 +67,13 @@ async function deadNodes(cluster, browser) {
   const [survivor, victim] = [await openPage(browser, cluster.url(1)), await openPage(browser, cluster.url(3))];
 
   await test('a dead node is shown by the others, and on its own page', async () => {
-    await see(victim, '#links li', '3 up');
+    await see(victim, '#links li', '3 links up');
     cluster.kill(3);
     await see(victim, '#connection', 'This node does not respond');
     await audit(victim, 'offline');
     await see(survivor, '#findings li', 'node_down');
     await see(survivor, '#nodes td', 'silent');
-    await see(survivor, '#links li', '2 down');
+    await see(survivor, '#links li', '2 links down');
     await see(survivor, '#activity', 'Incomplete');
     await audit(survivor, 'dead-node');
     await survivor.goto(`${cluster.url(1)}#/keys?key=k`);
@@ -160,7 +160,7 @@ async function behindProxy(cluster, browser) {
     await see(page, '#nodes', 'Temporarily unavailable');
     await audit(page, 'unavailable');
     isUnavailable = false;
-    await see(page, '#links li', '3 up');
+    await see(page, '#links li', '3 links up');
     await see(page, '#findings h2', 'All health checks pass');
   });
 
@@ -228,7 +228,7 @@ async function keysAndClients(cluster, browser) {
     await open(page, 'Playground');
     await page.getByLabel('Type').selectOption('counter');
     await press(page, 'Isolate node 3');
-    await see(page, '#network li', '2 cut');
+    await see(page, '#network li', '2 links cut');
     const [alice, bob] = ['Alice', 'Bob'].map((name) => page.getByRole('group', { name }));
     const newest = '#requests li:first-child';
     for (const client of [alice, bob]) await client.getByLabel('Level').selectOption('causal');
@@ -257,7 +257,7 @@ async function looks(cluster, browser) {
         await audit(page, `cluster-${colorScheme}-${width}`);
         await open(page, 'Playground');
         await press(page, 'Isolate node 3');
-        await see(page, '#network li', '2 cut');
+        await see(page, '#network li', '2 links cut');
         const bob = page.getByRole('group', { name: 'Bob' });
         await bob.getByLabel('Level').selectOption('eventual');
         await press(bob, 'Write');
@@ -289,7 +289,7 @@ async function large(cluster, browser) {
   const page = await openPage(browser, cluster.url(1));
 
   await test('ten nodes with 1,024 shards', async () => {
-    await see(page, '#links li', '45 up');
+    await see(page, '#links li', '45 links up');
     await page.getByRole('button', { name: /^960–1023/ }).click();
     await see(page, '.grid th', '1020');
     await page.getByLabel('Inspect shard').fill('700');

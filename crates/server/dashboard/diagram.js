@@ -1,6 +1,7 @@
 // Draws the nodes on a circle with the links between them, as the serving node sees them.
 
 import { h } from './dom.js';
+import { count } from './format.js';
 import { members } from './status.js';
 
 const [WIDTH, HEIGHT] = [400, 250];
@@ -100,6 +101,7 @@ export function diagram(status, controls) {
     h('svg.diagram',
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: controls ? 'group' : 'img', 'aria-label': 'Nodes and links' },
       h(nodes.length > 5 ? 'g.dense' : 'g', lines), h('g', circles)),
-    h('ul.legend.centered', totals.map(({ state, total }) => h(`li.link.${state}`, `${total} ${state}`))),
+    h('ul.legend.centered',
+      totals.map(({ state, total }) => h(`li.link.${state}`, `${count(total, 'link')} ${state}`))),
   ];
 }
