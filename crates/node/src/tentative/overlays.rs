@@ -73,7 +73,9 @@ impl Source<'_> {
         let mut after = view.included().clone();
         after.join(self.machine.arbitration.marks());
         let newer = self.holdings.visible(key, &after, self.unsure(viewer));
-        newer.into_iter().all(|held| view.extend(self.machine.into(), held, &|it| self.supply(it)))
+        newer
+            .into_iter()
+            .all(|held| view.extend(self.machine.into(), held, self.now_ms, &|it| self.supply(it)))
             && view.advance(self.now_ms)
     }
 }

@@ -173,8 +173,9 @@ impl StableViews {
             self.bytes -= cached.view.bytes();
             let StableView { view, progress } = &mut *cached;
             let mut newer = source.examine(key, viewer, progress).into_iter();
-            if newer.all(|held| view.extend(source.committed, held, &|it| source.supply(key, it)))
-                && view.advance(source.newest.now_ms)
+            if newer.all(|held| {
+                view.extend(source.committed, held, source.newest.now_ms, &|it| source.supply(key, it))
+            }) && view.advance(source.newest.now_ms)
             {
                 return Ok(cached);
             }

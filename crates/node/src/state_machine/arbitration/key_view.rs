@@ -129,9 +129,16 @@ impl KeyView {
     }
 
     /// Adds a write that arrived later. It fails if the order of the stamps would give another
-    /// result.
-    pub(crate) fn extend(&mut self, shard: Committed<'_>, held: Held<'_>, supply: Supplier<'_>) -> bool {
-        let fits = self.fits(held.operation) && self.advance(held.operation.time.wall_ms());
+    /// result. The write's time may come from a fast clock, so the view does not move beyond
+    /// `now_ms`.
+    pub(crate) fn extend(
+        &mut self,
+        shard: Committed<'_>,
+        held: Held<'_>,
+        now_ms: u64,
+        supply: Supplier<'_>,
+    ) -> bool {
+        let fits = self.fits(held.operation) && self.advance(held.operation.time.wall_ms().min(now_ms));
         if fits {
             self.add(shard, held, supply);
         }
@@ -328,5 +335,37 @@ fn expiry_of(write: &Write) -> Option<u64> {
         ) => Some(*at_ms),
         Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => u64::try_from(*at_ms).ok(),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state_machine::StateMachine;
+    use proto::ids::{NodeId, Slot};
+    use proto::tentative::Origin;
+
+    /// A relative expiry would otherwise be in the view's past, and delete its key.
+    #[test]
+    fn a_write_from_a_fast_clock_does_not_move_the_view_ahead() {
+        let machine = StateMachine::shard(Slot(0), 16_384);
+        let (shard, key) = (machine.as_shard().unwrap().into(), Bytes::from("k"));
+        let operation = Operation {
+            dot: Dot { origin: Origin::first_of(NodeId(1)), number: 1 },
+            predecessor: 0,
+            time: Timestamp::from_wall_ms(30_000),
+            seen: Timestamp::ZERO,
+            held: Dots::NONE,
+            dep_hlc: Timestamp::ZERO,
+            dots: Dots::NONE,
+            client: None,
+            details: None,
+            write: Write::String(StringWrite::Append { key: key.clone(), value: "a".into() }),
+        };
+        let mut view = KeyView::new(shard, &key, 1_000, &[], &|_| Supply::Nothing);
+        assert!(
+            view.extend(shard, Held { operation: &operation, lifetime: None }, 1_200, &|_| Supply::Nothing)
+        );
+        assert_eq!(view.scratch().last().wall_ms(), 1_200);
     }
 }

@@ -34,7 +34,8 @@ pub(super) fn page<'a>(
     (page, None)
 }
 
-/// A time, and the recorded keys that were changed between `after` and it. `None` if some are unknown.
+/// A time, and the recorded keys that were changed between `after` and it. `None` if some are
+/// unknown.
 pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp, Option<Vec<Bytes>>) {
     let mut up_to = shard.safe_time_for_unnamed();
     let Some(history) = shard.history.as_deref().filter(|history| history.has_all_after(after)) else {
