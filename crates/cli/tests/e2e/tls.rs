@@ -290,16 +290,16 @@ fn change_user(cluster: &ManualCluster, admin: &Connector, line: &str) -> bool {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_revoked_certificate_is_the_default_user_only_if_its_name_is_unknown_and_certificates_are_optional() {
-    let nobody = "";
+    let rejected = "";
     for (mode, expected) in [
-        ("optional", ["default", "ann", "ann", "default", nobody, "default"]),
-        ("certificate", [nobody, "ann", "ann", nobody, nobody, nobody]),
-        ("certificate-and-password", [nobody, nobody, "ann", nobody, nobody, nobody]),
+        ("optional", ["default", "ann", "ann", "default", rejected, "default"]),
+        ("certificate", [rejected, "ann", "ann", rejected, rejected, rejected]),
+        ("certificate-and-password", [rejected, rejected, "ann", rejected, rejected, rejected]),
     ] {
         let (cluster, _node, [without, ann, admin]) = with_client_auth(mode);
         let user = |connector: &Connector| match whoami(&cluster.address(0, 0), connector) {
             Ok(Reply::Bulk(name)) => String::from_utf8_lossy(&name).into_owned(),
-            _ => nobody.to_owned(),
+            _ => rejected.to_owned(),
         };
         let logins = [("ann", "sesame"), ("default", "any")]
             .map(|(name, password)| ann.clone().user(name).password(password));

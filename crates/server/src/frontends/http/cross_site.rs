@@ -27,7 +27,7 @@ pub(super) fn check(method: &Method, headers: &HeaderMap, is_open: bool) -> Resu
         Some(String::from_utf8_lossy(value.as_bytes()).trim().to_ascii_lowercase())
     };
     // A page's reads have no header that sets them apart from those of programs. Those may use a
-    // name without a dot, which nobody can register.
+    // name without a dot, which cannot be registered.
     if method.is_safe() {
         return match header_value("host")
             .filter(|host| is_open && host.contains('.') && !is_ip_or_localhost(host))
