@@ -133,7 +133,9 @@ impl World {
             Outcome::Failed(_) => {}
         }
         let session = Session::claimed(client.token.as_bytes()).unwrap_or_default();
-        let is_covered = self.machines[node].core().is_some_and(|core| core.first().cut_covers(&session));
+        // The node may have lost power just after this reply. The next one then shows the result.
+        let Some(core) = self.machines[node].core() else { return Ok(()) };
+        let is_covered = core.first().cut_covers(&session);
         if !is_covered && !client.is_excused {
             let explanation = format!("connection {} has left its session at {session:?}", connection.0);
             return Err(Failure::safety(INVARIANT, explanation));
