@@ -39,6 +39,7 @@ mod reclaiming;
 mod removed_leader;
 mod request_ids;
 mod resolving;
+mod revocations;
 mod rules;
 mod scans;
 mod script_rights;

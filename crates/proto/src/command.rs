@@ -224,6 +224,35 @@ impl Command {
         }
     }
 
+    /// Whether it is of a kind that can change keys.
+    fn may_write(&self) -> bool {
+        match self {
+            Command::Write { .. }
+            | Command::MSet { .. }
+            | Command::Del { .. }
+            | Command::FlushAll
+            | Command::FlushMain
+            | Command::Script(_)
+            | Command::Blocking(_)
+            | Command::Items { .. }
+            | Command::Transaction { .. } => true,
+            Command::Across(across) => !matches!(across.step, Step::Read(_)),
+            Command::Read { .. }
+            | Command::MGet { .. }
+            | Command::Exists { .. }
+            | Command::DbSize
+            | Command::Keys { .. }
+            | Command::Scan { .. }
+            | Command::RandomKey
+            | Command::Watch { .. }
+            | Command::ToSubscribers(_)
+            | Command::SessionToken
+            | Command::SessionResume { .. }
+            | Command::Changes(_)
+            | Command::Wait { .. } => false,
+        }
+    }
+
     /// Moves a command that was parsed for database 0 to another database. Its keys already have
     /// the tag.
     pub(crate) fn within(self, database: Database) -> Command {
@@ -361,6 +390,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// Whether it can change keys through a log.
+    pub fn may_write_strongly(&self) -> bool {
+        self.command.may_write() && !self.ladder.strongest().is_weak()
+    }
+
     /// A command without any options: linearizable, in its connection's session.
     pub fn new(command: Command) -> Request {
         Request {

@@ -228,8 +228,9 @@ impl Payload<'_> {
         if self.left == 0 {
             return None;
         }
-        let message = self.runs.take(&mut self.input);
-        if let Some(message) = &message {
+        let mut message = self.runs.take(&mut self.input);
+        if let Some(message) = &mut message {
+            self.runs.complete(message);
             self.runs.follow(message);
             self.left -= 1;
         }

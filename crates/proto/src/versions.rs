@@ -33,6 +33,8 @@ impl Versions {
     pub const LOCK_QUEUES: u8 = 14;
     /// Idle watches share one pull for each shard, and a large commit is pulled in pages.
     pub const LOOKOUTS: u8 = 14;
+    /// A forwarded write has the revision of the users that its node enforces.
+    pub const USERS_REVISION: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

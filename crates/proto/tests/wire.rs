@@ -64,8 +64,14 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
     let (mut messages, mut entries) = (Vec::new(), vec![LogEntry::Empty { proposed }]);
     for action in writes().into_iter().map(EntryAction::Apply).chain([EntryAction::RejectLocked]) {
         entries.push(LogEntry::Write { proposed, position, client: client.clone(), action: action.clone() });
-        let forward =
-            ForwardedWrite { position, deadline_ms: d, session: proposed, client: client.clone(), action };
+        let forward = ForwardedWrite {
+            position,
+            deadline_ms: d as u32,
+            session: proposed,
+            client: client.clone(),
+            action,
+            users_revision: 0,
+        };
         messages.push(Message::ForwardWrite { group, forward });
     }
     for write in writes() {
@@ -230,8 +236,14 @@ fn forward(
     };
     let client = (client % 2 == 0).then(|| ClientRequestId { client: "me".into(), number });
     let action = EntryAction::Apply(writes().swap_remove(number as usize % 8));
-    let forward =
-        ForwardedWrite { position, deadline_ms: session, session: Timestamp(session), client, action };
+    let forward = ForwardedWrite {
+        position,
+        deadline_ms: session as u32,
+        session: Timestamp(session),
+        client,
+        action,
+        users_revision: 0,
+    };
     Message::ForwardWrite { group: GroupId(group as u32), forward }
 }
 
@@ -246,6 +258,19 @@ fn reply([number, group, incarnation, later, older, node, dot, hits]: [u64; 8]) 
         dots: Dots::from_iter([Dot { origin: Origin::first_of(NodeId(1)), number: dot - 1 }]),
         lookups: Lookups { hits: hits - 1, misses: 0 },
     }
+}
+
+#[test]
+fn each_forward_of_a_frame_keeps_its_revision_of_the_users() {
+    let with = |(number, revision)| {
+        let mut message = forward([number, 1, 1, 1, 1, 1, 1, 1]);
+        if let Message::ForwardWrite { forward, .. } = &mut message {
+            forward.users_revision = revision;
+        }
+        message
+    };
+    let sent = frame(Versions::OURS.newest, (1..).zip([0, 300, 300, 7, 0]).map(with).collect());
+    assert_eq!(Frame::decode(&sent.encode()), Ok(sent));
 }
 
 #[test]

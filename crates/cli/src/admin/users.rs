@@ -36,7 +36,20 @@ fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, 
         (false, true) => output::eprint(format_args!("this is a dry run; nothing was changed")),
         (false, false) => {}
     }
+    if !is_dry_run {
+        warn_of_outdated_nodes(access);
+    }
     Ok(changes)
+}
+
+/// The change has succeeded even if the user may not read the status.
+fn warn_of_outdated_nodes(access: &Access) {
+    let Ok(view) = connect::status(access) else { return };
+    for node in view.outdated_users_on {
+        output::eprint(format_args!(
+            "warning: node {node} is unreachable, and keeps its earlier users until it reconnects; to revoke a user there now, send it QUARTET BLOCK USER"
+        ));
+    }
 }
 
 fn lines(reply: Reply) -> Result<Vec<String>, Failure> {

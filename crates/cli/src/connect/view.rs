@@ -21,6 +21,9 @@ pub struct View {
     pub ready: bool,
     /// All members.
     pub nodes: Vec<NodeView>,
+    /// The unreachable members that may lack the latest change or deletion of a user.
+    #[serde(default)]
+    pub outdated_users_on: Vec<u64>,
     /// All shards.
     pub shards: Vec<ShardView>,
     /// The responding node's replica of the metadata group, if it has one.

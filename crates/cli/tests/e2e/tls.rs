@@ -341,3 +341,28 @@ fn doctor_names_a_new_certificate_that_is_early_or_has_the_wrong_chain_or_host()
         expect(&chain, &key, why);
     }
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn an_expired_ca_logs_no_client_in() {
+    let (cluster, _node, [_, ann, _]) = with_client_auth("certificate");
+    let (dir, other) = (cluster.dir.path().join("tls"), tempfile::tempdir().expect("a directory"));
+    let of_ca_until = |year: i32| {
+        let mut params = rcgen::CertificateParams::default();
+        params.distinguished_name.push(rcgen::DnType::CommonName, format!("CA until {year}"));
+        (params.is_ca, params.not_after) =
+            (rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained), rcgen::date_time_ymd(year, 1, 1));
+        let ca = rcgen::CertifiedIssuer::self_signed(params, rcgen::KeyPair::generate().unwrap()).unwrap();
+        let (mut params, key) = (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
+        params.distinguished_name.push(rcgen::DnType::CommonName, "ann");
+        std::fs::write(other.path().join("ann.crt"), params.signed_by(&key, &ca).unwrap().pem()).unwrap();
+        std::fs::write(other.path().join("ann.key"), key.serialize_pem()).unwrap();
+        (ca.pem(), as_ann(&dir, other.path()))
+    };
+    let [(expired, of_expired), (valid, of_valid)] = [2001, 3000].map(of_ca_until);
+    let bundle = std::fs::read_to_string(dir.join("ca.crt")).unwrap() + &expired + &valid;
+    std::fs::write(dir.join("ca.crt"), bundle).unwrap();
+    let logs_in = |connector| whoami(&cluster.address(0, 0), connector) == Ok(Reply::bulk("ann"));
+    until("the CAs are reloaded", || logs_in(&of_valid));
+    assert!(logs_in(&ann) && !logs_in(&of_expired));
+}

@@ -297,3 +297,69 @@ fn an_export_has_the_databases_that_its_user_may_read() {
     assert_eq!(stdout(&output).lines().count(), 2);
     assert!(stderr(&output).contains("may not read databases 1, 3"), "{}", stderr(&output));
 }
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
+    let mut cluster = TestCluster::start_with(3, |plan| {
+        plan.flags.extend(["--shards".into(), "6".into()]);
+        plan.environment.push(("QUARTET_CORES".into(), "2".into()));
+    });
+    let (third, http) = (cluster.node(3).resp.clone(), cluster.node(3).http.clone());
+    Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER ann on >sesame ~* +@all");
+    let mut writers = [(); 8].map(|()| Socket::log_in(&third, "ann", "sesame"));
+    cluster.pause(3);
+    let file = cluster.dir.path().join("users.acl");
+    std::fs::write(&file, "user ann off >sesame ~* +@all\n").unwrap();
+    let apply =
+        || run(Command::new(QUARTET).args(["users", "apply", "--at", &cluster.node(1).resp]).arg(&file), b"");
+    until("the change names node 3", || {
+        let applied = apply();
+        applied.status.success() && stderr(&applied).contains("node 3 is unreachable")
+    });
+    let doctor = format!("{:?}", Socket::connect(&cluster.node(1).resp).call("QUARTET DOCTOR"));
+    assert!(doctor.contains("has not reached node 3"), "{doctor}");
+
+    writers.iter_mut().zip(0..).for_each(|(writer, n)| writer.send(&format!("SET key{n} v")));
+    std::thread::scope(|scope| {
+        let put = scope.spawn(|| {
+            web::request(&http, "PUT", "/kvs/by-http", &[("Authorization", &web::basic("ann:sesame"))], b"v")
+                .status
+        });
+        cluster.resume(3);
+        assert!(put.join().unwrap() >= 400);
+    });
+    // Disabling a user keeps its connections, but not where they may have logged in too late.
+    for writer in &mut writers {
+        while let Some(reply) = writer.try_reply() {
+            assert!(reply.is_error(), "{reply:?}");
+        }
+    }
+    cluster.wait_for_service();
+    assert_eq!(Socket::connect(&third).call("DBSIZE"), Reply::Int(0));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_user_is_blocked_on_a_node_without_a_quorum_until_the_cluster_changes_it() {
+    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards".into(), "2".into()]));
+    let (first, third) = (cluster.node(1).resp.clone(), cluster.node(3).resp.clone());
+    Socket::connect(&first).ok("ACL SETUSER ann on >sesame ~* +@all");
+    split::isolate(&mut cluster, 3);
+    let (mut admin, mut ann) = (Socket::connect(&third), Socket::log_in(&third, "ann", "sesame"));
+    ann.ok("SET@eventual k v");
+    assert!(admin.error("QUARTET BLOCK bob").contains("not found"));
+    assert!(admin.error("QUARTET BLOCK default").contains("lock you out"));
+    assert_eq!([admin.call("QUARTET BLOCK ann"), admin.call("QUARTET BLOCK ann")], [1, 0].map(Reply::Int));
+    assert_eq!(ann.try_reply(), None);
+    assert!(!can_log_in(&third, "ann", "sesame") && can_log_in(&first, "ann", "sesame"));
+    assert_eq!(admin.call("QUARTET UNBLOCK ann"), Reply::Int(1));
+    assert!(can_log_in(&third, "ann", "sesame"));
+
+    admin.call("QUARTET BLOCK ann");
+    split::heal(&mut cluster);
+    Socket::connect(&first).ok("ACL SETUSER bob on");
+    assert!(!can_log_in(&third, "ann", "sesame"));
+    Socket::connect(&first).ok("ACL SETUSER ann >other");
+    assert!(can_log_in(&third, "ann", "other"));
+}

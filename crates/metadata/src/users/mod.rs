@@ -96,6 +96,13 @@ impl Users {
         self.by_name.len() <= MAX_USERS && self.by_name.iter().map(bytes).sum::<usize>() <= MAX_USERS_BYTES
     }
 
+    /// Whether `later` has changed or deleted one of these users. Only such a change can take a
+    /// permission away.
+    pub fn may_be_revoked_by(&self, later: &Users) -> bool {
+        let mut names = self.by_name.keys().map(String::as_str).chain([proto::acl::DEFAULT_USER]);
+        names.any(|name| self.by_name.get(name) != later.by_name.get(name))
+    }
+
     /// The rules of each user, for a backup.
     pub fn rules(&self) -> BTreeMap<String, Rules> {
         self.by_name.iter().map(|(name, user)| (name.clone(), user.rules.clone())).collect()

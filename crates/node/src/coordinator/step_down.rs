@@ -2,15 +2,17 @@
 //! fails.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::in_flight::{Observed, PartOperation, RequestInFlight, behind};
+use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlight, behind};
 use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
+use metadata::routing::Routing;
 use proto::error::Failure;
 use proto::level::Level;
 use proto::log_entry::EntryAction;
 use proto::outcome::Outcome;
 use proto::time::Mono;
+use std::time::Duration;
 
 impl Coordinator {
     /// Handles the timeout of a request's ladder step: the request steps down or fails.
@@ -48,6 +50,35 @@ impl Coordinator {
         for (part, failure) in failed {
             self.part_done(PartId { flight: id, part }, Outcome::Failed(failure));
         }
+    }
+
+    /// Ends every strong write that is in flight or queued, as at its deadline.
+    #[cold]
+    pub(crate) fn fail_strong_writes(&mut self, now: Mono, routing: &Routing) {
+        let mut waiting = Vec::new();
+        for (id, connection) in &mut self.connections {
+            for queued in &mut connection.waiting {
+                if queued.body.may_write_strongly() {
+                    queued.timeout = Duration::ZERO;
+                    waiting.push(*id);
+                }
+            }
+        }
+        self.promote_begun_by(now);
+        let is_strong = |part: &Part| {
+            part.outcome.is_none()
+                && matches!(part.what, PartOperation::Write(_) | PartOperation::Postponed(_))
+        };
+        let writes = self.in_flight.iter().filter(|(_, flight)| flight.parts.iter().any(is_strong));
+        for id in writes.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let Some(flight) = self.in_flight.get_mut(&id) else { continue };
+            self.deadlines.remove(&(flight.until, id));
+            flight.deadline = now;
+            self.overdue(id, now);
+            self.accept_ready_reads();
+        }
+        waiting.dedup();
+        waiting.into_iter().for_each(|id| self.advance(id, now, routing));
     }
 
     /// Whether no node may have a part of a request's writes.

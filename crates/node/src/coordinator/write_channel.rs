@@ -246,13 +246,14 @@ impl WriteChannel {
             };
             previous = pending.number;
             pending.sent_to.push(target);
-            let deadline_ms = u64::try_from((pending.deadline - now).as_millis()).unwrap_or(u64::MAX);
+            let deadline_ms = u32::try_from((pending.deadline - now).as_millis()).unwrap_or(u32::MAX);
             let forward = ForwardedWrite {
                 position,
                 deadline_ms,
                 session: pending.session,
                 client: pending.client.clone(),
                 action: pending.action.clone(),
+                users_revision: outbox.users_revision(),
             };
             outbox.send(target, Message::ForwardWrite { group, forward });
         }
@@ -287,6 +288,7 @@ impl WriteChannel {
                 session: Timestamp::ZERO,
                 client: None,
                 action: EntryAction::Nothing,
+                users_revision: outbox.users_revision(),
             };
             outbox.send(target, Message::ForwardWrite { group, forward });
         }

@@ -298,6 +298,7 @@ impl Core {
                 }
             }
             self.credit_busy_time();
+            self.enforce_users();
             self.report_subscribers();
             self.serve_queued_requests();
             self.timers();

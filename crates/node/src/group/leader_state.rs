@@ -144,7 +144,7 @@ impl LeaderState {
         if let Err(response) = self.accepted.take(&forward.position, mark, is_full) {
             return response;
         }
-        let deadline = now + Duration::from_millis(forward.deadline_ms);
+        let deadline = now + Duration::from_millis(forward.deadline_ms.into());
         let proposal = Proposal::Write { forward, deadline, refused };
         self.may_have_legacy_part |= proposal.prepares();
         self.push(proposal);
@@ -559,6 +559,7 @@ mod tests {
         };
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         ForwardedWrite {
+            users_revision: 0,
             position,
             deadline_ms: 10,
             session: Timestamp::ZERO,

@@ -68,6 +68,8 @@ pub struct Outbox {
     bulk_bytes: u64,
     /// The version in which frames are written. Every member reads it.
     version: u8,
+    /// The revision of the users that all pending writes of this worker are subject to.
+    users_revision: u32,
     /// Messages that were sent to other nodes since the node started.
     pub(crate) sent: u64,
 }
@@ -132,6 +134,16 @@ impl Outbox {
     /// Follows the cluster's version, within the versions of this build.
     pub fn set_version(&mut self, version: u8) {
         self.version = version.clamp(Versions::OURS.oldest, Versions::OURS.newest);
+    }
+
+    /// Sets the revision that forwarded writes carry from now on.
+    pub(crate) fn set_users_revision(&mut self, revision: u32) {
+        self.users_revision = revision;
+    }
+
+    /// That revision, or 0 while some member would not understand it.
+    pub(crate) fn users_revision(&self) -> u32 {
+        if self.version >= Versions::USERS_REVISION { self.users_revision } else { 0 }
     }
 
     /// Whether this node can be reached now.

@@ -43,6 +43,8 @@ pub struct Status {
     pub taking_over: usize,
     /// In how many groups this node has yet to catch up since its start.
     pub catching_up: usize,
+    /// The unreachable members that may lack the latest change or deletion of a user.
+    pub outdated_users_on: Vec<NodeId>,
     /// Bytes of data, as the node counts them for its memory limit.
     pub data_bytes: u64,
     /// The part of unresolved tentative writes, hints, and the values that they renew.

@@ -104,8 +104,10 @@ impl Queue {
                 (nothing, Some(Outcome::Failed(Failure::unknown())))
             }
         };
-        let (timeout, bytes) =
-            (Duration::from_millis(forward.deadline_ms.min(MAX_DEADLINE_MS)), request.weight_bytes());
+        let (timeout, bytes) = (
+            Duration::from_millis(u64::from(forward.deadline_ms).min(MAX_DEADLINE_MS)),
+            request.weight_bytes(),
+        );
         self.bytes += bytes;
         self.waiting.push_back(Queued {
             position: forward.position,
@@ -238,14 +240,20 @@ mod tests {
         add_with_deadline(queue, number, 2_000);
     }
 
-    fn add_with_deadline(queue: &mut Queue, number: u64, deadline_ms: u64) {
+    fn add_with_deadline(queue: &mut Queue, number: u64, deadline_ms: u32) {
         let (coordinator, incarnation) = (CoordinatorId(1).to_sequencer(), Incarnation(1));
         let position =
             ChannelPosition { coordinator, incarnation, number, previous: number - 1, acknowledged: 0 };
         let request = CrossShardRequest::Steps { watches: Vec::new(), steps: Vec::new() };
         let action = EntryAction::Sequence { request: Box::new(request), lists_keys: false };
-        let forward =
-            ForwardedWrite { position, deadline_ms, session: Timestamp::ZERO, client: None, action };
+        let forward = ForwardedWrite {
+            position,
+            deadline_ms,
+            session: Timestamp::ZERO,
+            client: None,
+            action,
+            users_revision: 0,
+        };
         assert_eq!(queue.accept(forward, 0, Mono(0)), Acceptance::Accepted);
     }
 
@@ -262,7 +270,7 @@ mod tests {
 
     #[test]
     fn a_backlog_is_rejected_early_if_it_delays_a_rejection() {
-        let executed = |deadline_ms: u64, now_ms: u64| {
+        let executed = |deadline_ms: u32, now_ms: u64| {
             let mut queue = Queue { is_backlogged: true, ..Queue::default() };
             for (number, deadline_ms) in (1..).zip([60_000, 2_000, deadline_ms, 2_000]) {
                 add_with_deadline(&mut queue, number, deadline_ms);

@@ -128,8 +128,9 @@ pub(crate) enum WorkerMessage {
     Watermark(Watermark),
     /// From the first worker: its view of the node and its peers.
     View(Box<NodeView>),
-    /// From the first worker: a newer copy of the cluster metadata.
-    Metadata(LogIndex, Box<MetadataState>),
+    /// From the first worker: a newer copy of the cluster metadata, and whether it arrived while
+    /// the node was out of touch.
+    Metadata(LogIndex, Box<MetadataState>, bool),
     /// From the first worker: the route to a node has changed.
     Route(NodeId, RouteChange),
     /// From the first worker: a message for subscribers of the receiver.

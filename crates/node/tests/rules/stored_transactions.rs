@@ -51,6 +51,7 @@ fn deliver(cluster: &mut Cluster, to: usize, message: Message) {
 
 fn forward(cluster: &mut Cluster, to: usize, action: EntryAction) {
     let forward = ForwardedWrite {
+        users_revision: 0,
         position: POSITION,
         deadline_ms: 2_000,
         session: Timestamp::ZERO,

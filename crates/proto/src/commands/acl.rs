@@ -60,6 +60,16 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("acl|whoami", 2, ANY_USER, Family::Acl(AclCommand::WhoAmI))
         .docs("server", "6.0.0", "Returns this connection's user name.")
         .acl(&[]),
+    Row::new("quartet|block", 3, ADMIN, Family::Acl(AclCommand::Block))
+        .docs(
+            "quartet",
+            "quartet",
+            "Disables a user on this node only, and closes its connections. Needs no quorum.",
+        )
+        .syntax("username"),
+    Row::new("quartet|unblock", 3, ADMIN, Family::Acl(AclCommand::Unblock))
+        .docs("quartet", "quartet", "Undoes `QUARTET BLOCK`.")
+        .syntax("username"),
     Row::new("quartet|users", -3, ADMIN, Family::Acl(AclCommand::Apply))
         .docs("quartet", "quartet", "Replaces all users with those in the text of an ACL file.")
         .syntax("text [DRYRUN]"),

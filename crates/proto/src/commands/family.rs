@@ -198,6 +198,10 @@ pub enum ServerCommand {
 pub enum AclCommand {
     /// `QUARTET USERS`.
     Apply,
+    /// `QUARTET BLOCK`.
+    Block,
+    /// `QUARTET UNBLOCK`.
+    Unblock,
     /// `ACL CAT`.
     Cat,
     /// `ACL DELUSER`.

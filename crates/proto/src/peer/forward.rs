@@ -73,13 +73,17 @@ pub struct ForwardedWrite {
     /// Its position in the coordinator's write channel.
     pub position: crate::log_entry::ChannelPosition,
     /// The remaining deadline, in milliseconds. The leader does not propose it after that.
-    pub deadline_ms: u64,
+    pub deadline_ms: u32,
     /// The time of the writer's session. The write is committed later than this.
     pub session: Timestamp,
     /// The request ID, if the client gave one.
     pub client: Option<ClientRequestId>,
     /// The write, or the read.
     pub action: EntryAction,
+    /// The revision of the users by which its node has authorized it (`Versions::USERS_REVISION`).
+    /// A frame states it once for all writes that follow.
+    #[serde(skip)]
+    pub users_revision: u32,
 }
 
 /// Identifies a rejected request.

@@ -5,8 +5,10 @@
 //! ```text
 //! forward   | 0x7e | deadline | session | action      the next number; no request ID
 //! reply     | 0x7d | reply                            the next number and commit time; no dots
+//! users     | 0x7c | revision                         precedes a forward; holds until the next one
 //! ```
 
+use super::messages::take_deadline_ms;
 use super::{Reader, Wire};
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, NodeId};
@@ -18,12 +20,14 @@ use crate::tentative::Dots;
 // No variant of `Message` has these numbers.
 const NEXT_FORWARD: u8 = 0x7e;
 const NEXT_REPLY: u8 = 0x7d;
+const USERS_REVISION: u8 = 0x7c;
 
 /// The headers that the next messages of a frame may omit. Sender and receiver each keep them.
 #[derive(Debug, Default)]
 pub(crate) struct MessageRuns {
     forward: Option<(GroupId, ChannelPosition)>,
     reply: Option<ReplyHeader>,
+    users_revision: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +43,13 @@ impl MessageRuns {
     /// Appends a message.
     #[inline]
     pub(crate) fn put(&mut self, message: &Message, out: &mut Vec<u8>) {
+        if let Message::ForwardWrite { forward, .. } = message
+            && forward.users_revision != self.users_revision
+        {
+            self.users_revision = forward.users_revision;
+            out.push(USERS_REVISION);
+            self.users_revision.put(out);
+        }
         match message {
             Message::ForwardWrite { group, forward }
                 if forward.client.is_none() && self.forward == Some((*group, forward.position)) =>
@@ -62,14 +73,23 @@ impl MessageRuns {
         self.follow(message);
     }
 
-    /// Decodes the next message. The caller passes it to `follow`.
+    /// Decodes the next message. The caller passes it to `complete` and `follow`.
     #[inline]
-    pub(crate) fn take(&self, input: &mut Reader<'_>) -> Option<Message> {
+    pub(crate) fn take(&mut self, input: &mut Reader<'_>) -> Option<Message> {
+        if input.skip([USERS_REVISION]) {
+            self.users_revision = input.take()?;
+        }
         if input.skip([NEXT_FORWARD]) {
             let (group, position) = self.forward?;
-            let (deadline_ms, session) = (input.take()?, input.take()?);
-            let forward =
-                ForwardedWrite { position, deadline_ms, session, client: None, action: input.take()? };
+            let (deadline_ms, session) = (take_deadline_ms(input)?, input.take()?);
+            let forward = ForwardedWrite {
+                position,
+                deadline_ms,
+                session,
+                client: None,
+                action: input.take()?,
+                users_revision: 0,
+            };
             Some(Message::ForwardWrite { group, forward })
         } else if input.skip([NEXT_REPLY]) {
             let ReplyHeader { group, incarnation, number, at, served_by } = self.reply?;
@@ -85,6 +105,14 @@ impl MessageRuns {
             })
         } else {
             input.take()
+        }
+    }
+
+    /// Gives a decoded forward the revision that the frame has stated.
+    #[inline]
+    pub(crate) fn complete(&self, message: &mut Message) {
+        if let Message::ForwardWrite { forward, .. } = message {
+            forward.users_revision = self.users_revision;
         }
     }
 

@@ -1,6 +1,6 @@
 //! The hand-written encodings of the most frequent peer messages.
 
-use super::{Reader, Wire, put_derived, wire_struct};
+use super::{Reader, Wire, put_derived};
 use crate::ids::{GroupId, LogIndex, ReplicaId, Term};
 use crate::outcome::State;
 use crate::peer::{
@@ -21,7 +21,29 @@ const PROPOSE_TENTATIVE: u8 = 15;
 /// read rounds use them.
 const UNUSED_FIELDS: [u8; 6] = [0; 6];
 
-wire_struct!(ForwardedWrite { position, deadline_ms, session, client, action });
+impl Wire for ForwardedWrite {
+    #[inline]
+    fn put(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+        self.deadline_ms.put(out);
+        self.session.put(out);
+        self.client.put(out);
+        self.action.put(out);
+    }
+
+    #[inline]
+    fn take(input: &mut Reader<'_>) -> Option<ForwardedWrite> {
+        let (position, deadline_ms, session) = (input.take()?, take_deadline_ms(input)?, input.take()?);
+        let (client, action) = (input.take()?, input.take()?);
+        Some(ForwardedWrite { position, deadline_ms, session, client, action, users_revision: 0 })
+    }
+}
+
+/// Decodes the deadline of a forward, for which the protocol allows 64 bits.
+#[inline]
+pub(super) fn take_deadline_ms(input: &mut Reader<'_>) -> Option<u32> {
+    input.take::<u64>().map(|ms| u32::try_from(ms).unwrap_or(u32::MAX))
+}
 
 /// Implements `Wire` for the variants of `Message` whose fields all have it.
 macro_rules! wire_message {

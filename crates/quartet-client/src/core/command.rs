@@ -24,7 +24,8 @@ use std::time::Duration;
 
 /// Commands that change a node's settings, statistics or injected faults, but no data. A retry
 /// could reach a different node.
-const CHANGES_NODES: &[&str] = &["config|resetstat", "config|set", "quartet|fault"];
+const CHANGES_NODES: &[&str] =
+    &["config|resetstat", "config|set", "quartet|block", "quartet|fault", "quartet|unblock"];
 
 /// Whether a command can be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -124,6 +124,8 @@ kinds! {
     CertificateUnusable "certificate_unusable" Warning,
     CertificateNotRequired "certificate_not_required" Warning,
     PasswordFileIgnored "password_file_ignored" Warning,
+    UsersOutdated "users_outdated" Warning,
+    UserBlocked "user_blocked" Warning,
     AuditLogFailing "audit_log_failing" Warning,
     MovesPaused "moves_paused" Warning,
     MixedVersions "mixed_versions" Info,

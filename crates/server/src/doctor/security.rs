@@ -12,6 +12,7 @@ const WARNING_PERIOD_S: i64 = 14 * DAY_S;
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     passwords(survey, found);
+    revocations(survey, found);
     for status in survey.statuses.values() {
         found.extend(status.certificates.iter().filter_map(|certificate| expiry(status.node, certificate)));
         if status.audit_log_failing {
@@ -79,6 +80,25 @@ fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
         let action =
             "set a password for the user `default` (--requirepass-file or ACL SETUSER), or disable that user";
         found.push(Kind::OpenToNetwork.finding(exposed, message, action));
+    }
+}
+
+fn revocations(survey: &Survey, found: &mut Vec<Finding>) {
+    let reported = survey.statuses.values().flat_map(|status| status.outdated_users_on.iter().copied());
+    let outdated: BTreeSet<u64> = reported.collect();
+    if !outdated.is_empty() {
+        let message = format!(
+            "the latest change of users has not reached {}, where revoked users may still log in",
+            node_list(&outdated)
+        );
+        let action = "reconnect or stop those nodes, or run QUARTET BLOCK USER on each";
+        found.push(Kind::UsersOutdated.finding(outdated, message, action));
+    }
+    for status in survey.statuses.values().filter(|status| !status.blocked_users.is_empty()) {
+        let names = proto::printable::escape(&status.blocked_users.join(", ")).to_string();
+        let message = format!("only node {} blocks these users: {names}", status.node);
+        let action = "disable them on all nodes with ACL SETUSER NAME off, or run QUARTET UNBLOCK NAME there";
+        found.push(Kind::UserBlocked.finding([status.node], message, action));
     }
 }
 

@@ -35,6 +35,10 @@ pub(super) struct Status {
     #[serde(default)]
     pub ignores_password_file: bool,
     #[serde(default)]
+    pub outdated_users_on: Vec<u64>,
+    #[serde(default)]
+    pub blocked_users: Vec<String>,
+    #[serde(default)]
     pub audit_log_failing: bool,
     #[serde(default)]
     pub rebuilding: usize,

@@ -399,6 +399,9 @@ fn certificates_are_reported_when_their_renewal_is_overdue() {
     Cluster::of(3)
         .at(1, |status| status["ignores_password_file"] = json!(true))
         .finds(&["password_file_ignored"]);
+    let outdated = Cluster::of(3).at(1, |status| status["outdated_users_on"] = json!([3]));
+    assert_contains(&outdated.finds(&["users_outdated"]), "has not reached node 3");
+    Cluster::of(3).at(1, |status| status["blocked_users"] = json!(["ann"])).finds(&["user_blocked"]);
     Cluster::of(3)
         .at(1, |status| status["certificate_warnings"] = json!(["x"]))
         .finds(&["certificate_unusable"]);

@@ -381,7 +381,8 @@ impl Driver {
         // Another worker acknowledges a change of users as soon as it receives the new metadata, so
         // the change must be in force before any output is delivered.
         if outputs.iter().any(|output| matches!(output, Output::MembersChanged)) {
-            self.runtime.security.follow_users(&self.worker.core.metadata().users);
+            let core = &self.worker.core;
+            self.runtime.security.follow_users(&core.metadata().users, core.has_missed_revocation());
         }
         // Not earlier than anything that was read in this turn: a slow link holds its frames from
         // this moment on.

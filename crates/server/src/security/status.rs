@@ -18,6 +18,8 @@ pub(crate) struct SecurityStatus {
     has_client_ca: bool,
     /// Whether the stored user `default` lacks the password of `--requirepass-file`.
     ignores_password_file: bool,
+    /// The users of `QUARTET BLOCK`.
+    blocked_users: Vec<String>,
     /// `off`, `optional` or `required`.
     tls: &'static str,
     /// The files in use.
@@ -39,6 +41,7 @@ impl Security {
             protected_peers: self.better_protected_peers(),
             has_client_ca: self.certificates.has_client_ca(),
             ignores_password_file: self.users.ignores_password_file(),
+            blocked_users: self.users.blocked(),
             tls: match self.certificates.client_mode() {
                 None => "off",
                 Some(TlsMode::Optional) => "optional",

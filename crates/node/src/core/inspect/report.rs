@@ -272,6 +272,7 @@ impl Core {
             rebuilding: self.rebuilding.len(),
             taking_over: self.taking_over(),
             catching_up: self.catching_up(),
+            outdated_users_on: self.members_with_outdated_users(),
             data_bytes: self.data_bytes() + self.unresolved_bytes(),
             unresolved_bytes: self.unresolved_bytes(),
             bookkeeping_budget_bytes: budget_bytes(&self.config, self.memory.limit_bytes()),

@@ -73,6 +73,12 @@ impl Core {
 
     /// Replaces the copy by a newer one.
     pub(in crate::core) fn adopt_metadata(&mut self, index: LogIndex, state: MetadataState) {
+        let is_late = self.check_contact();
+        self.install_metadata(index, state, is_late);
+    }
+
+    /// The part of that which every worker does. `is_late`: see `revocations`.
+    pub(in crate::core) fn install_metadata(&mut self, index: LogIndex, state: MetadataState, is_late: bool) {
         self.metadata_index = index;
         let (used, spoken) = (state.protocol(), self.config.speaks);
         if used > spoken {
@@ -82,11 +88,12 @@ impl Core {
         }
         self.outbox.set_version(used);
         if self.layout.is_first() {
-            self.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone())));
+            self.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone()), is_late));
         }
         if state != self.metadata {
             // A change of users completes only when all nodes have announced that they have it.
             self.announce_soon |= state.users != self.metadata.users;
+            self.users_arrived(&state.users, is_late);
             self.routing.update(&state);
             self.coordinator.leader_changed();
             self.key_events = key_events(&state);

@@ -18,6 +18,7 @@ use crate::core::disk::recovery::empty_machine;
 use crate::core::members::catch_up::CatchUp;
 use crate::core::members::forced_recovery;
 use crate::core::members::protocol_version::VersionProposer;
+use crate::core::members::revocations::Revocations;
 use crate::core::members::takeover::Takeover;
 use crate::core::{Core, Purpose};
 use crate::event::Event;
@@ -62,6 +63,7 @@ pub(in crate::core) struct ReplicaChanges {
     forced_recovery_since: Option<Mono>,
     pub(in crate::core) takeover: Takeover,
     pub(in crate::core) catch_up: CatchUp,
+    pub(in crate::core) revocations: Revocations,
     /// The last reports of the nodes (`usage`).
     pub(in crate::core) capacities: Capacities,
 }

@@ -7,6 +7,7 @@
 //! * `forced_recovery`: restarting a group after permanent quorum loss.
 //! * `self_removal`, `takeover`: removal of a drained node, and readiness of a replacement node.
 //! * `catch_up`: readiness after a start.
+//! * `revocations`: changes of users that reach a node late.
 //! * `usage`: reports of memory, disk space and shard sizes.
 
 pub(super) mod catch_up;
@@ -15,6 +16,7 @@ pub(super) mod local_metadata;
 pub(super) mod membership;
 pub(super) mod protocol_version;
 mod replicas;
+pub(super) mod revocations;
 mod self_removal;
 pub(super) mod takeover;
 mod usage;

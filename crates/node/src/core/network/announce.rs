@@ -25,6 +25,7 @@ impl Core {
         if self.layout.is_first() {
             let news = self.time.compare_clocks(now, self.metadata.active_members(), self.clock.newest());
             self.events.extend(news);
+            self.check_contact();
             self.outbox.round_trips_mut().retain(|node| self.metadata.members.contains_key(&node));
             let fresh = self.mesh.fresh();
             self.send_link_states(&fresh);

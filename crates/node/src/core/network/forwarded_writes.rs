@@ -31,7 +31,7 @@ impl Core {
 
     /// Queues a write for proposal, if this node is the serving leader.
     fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
-        let position = forward.position;
+        let (position, is_outdated) = (forward.position, self.has_newer_users_than(forward.users_revision));
         let group = self.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
         let view = group.view();
         if !view.leads {
@@ -60,6 +60,9 @@ impl Core {
                 self.outbox.answer(position.coordinator, answer);
             }
             return Ok(());
+        }
+        if is_outdated {
+            return Err(RejectReason::Busy);
         }
         if channel_of(id, &position) == SEQUENCER_CHANNEL {
             return as_result(self.with_sequencer(|sequencer, ctx| sequencer.accept(forward, mark, ctx)));

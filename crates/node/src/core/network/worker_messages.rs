@@ -92,7 +92,9 @@ impl Core {
                     self.with_tentative(|tentative, ctx| tentative.release(ctx, number))
                 }
                 WorkerMessage::View(view) => self.take_view(now, *view),
-                WorkerMessage::Metadata(index, state) => self.adopt_metadata(index, *state),
+                WorkerMessage::Metadata(index, state, is_late) => {
+                    self.install_metadata(index, *state, is_late)
+                }
                 WorkerMessage::Route(node, change) => self.route_changed(node, change),
                 WorkerMessage::Publish(publication) => {
                     self.subscriptions.deliver(&publication, &mut self.outbox, &mut self.out);

@@ -4,6 +4,7 @@
 //! Invariant: a guarded handler gets its [`Caller`] only from [`authorize`], and a route that
 //! `command_of` does not know is denied to every user with restrictions.
 
+use super::handoff::Login;
 use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
 use super::{AppState, dashboard, inspection, listing, query};
@@ -72,7 +73,9 @@ pub(super) async fn authorize(
     while app.security.users.phase() == UsersPhase::Awaited {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    app.handoff.is_provisional = app.security.users.phase() == UsersPhase::Starting;
+    let users = &app.security.users;
+    app.handoff.login =
+        Login { is_provisional: users.phase() == UsersPhase::Starting, generation: users.generation() };
     let command = command_of(request.method(), request.uri());
     let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
     let account = match log_in(&app.security, &client, credentials(request.headers())).await {

@@ -84,17 +84,24 @@ const CLOCK_IS_WRONG: &str = "this machine's clock differs from the majority's; 
 /// The HTTP thread's end.
 #[derive(Clone)]
 pub(crate) struct Handoff {
-    calls: SyncSender<(Call, bool)>,
+    calls: SyncSender<(Call, Login)>,
     waker: Arc<Waker>,
     metrics: Arc<Metrics>,
-    /// The caller logged in before the node had loaded the cluster's users. If there are any, its
-    /// calls fail.
-    pub(super) is_provisional: bool,
+    pub(super) login: Login,
+}
+
+/// The state of the node's users when a caller logged in.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Login {
+    /// The node had not loaded the cluster's users. If there are any, the caller's calls fail.
+    pub is_provisional: bool,
+    /// If a revocation has arrived late since this generation, its strong writes fail.
+    pub generation: u64,
 }
 
 /// The core's end.
 pub(crate) struct Calls {
-    calls: Receiver<(Call, bool)>,
+    calls: Receiver<(Call, Login)>,
     security: Arc<Security>,
     in_flight: HashMap<ConnectionId, InFlight>,
     /// Calls that need the replicas of all workers.
@@ -137,7 +144,7 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Se
         has_been_ready: false,
         is_stopping: false,
     };
-    (Handoff { calls: sender, waker, metrics, is_provisional: false }, calls)
+    (Handoff { calls: sender, waker, metrics, login: Login::default() }, calls)
 }
 
 fn failed(kind: ErrorKind, why: &str) -> Completion {
@@ -152,7 +159,7 @@ impl Handoff {
     /// If the call cannot be made, its responder is dropped.
     fn begin<T>(&self, make: impl FnOnce(oneshot::Sender<T>) -> Call) -> oneshot::Receiver<T> {
         let (responder, waiting) = oneshot::channel();
-        if self.calls.try_send((make(responder), self.is_provisional)).is_ok() {
+        if self.calls.try_send((make(responder), self.login)).is_ok() {
             let _ = self.waker.wake(); // the loop also wakes by itself
         }
         waiting
@@ -229,13 +236,19 @@ impl Calls {
 
     /// Handles all pending calls, and submits the data requests to the core.
     pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
-        while let Ok((call, is_provisional)) = self.calls.try_recv() {
+        while let Ok((call, login)) = self.calls.try_recv() {
             let users = &self.security.users;
-            if is_provisional && (users.phase() != UsersPhase::Loaded || users.table().stores_any()) {
+            if login.is_provisional && (users.phase() != UsersPhase::Loaded || users.table().stores_any()) {
                 self.reject(call, "the node was starting; retry");
                 continue;
             }
             match call {
+                Call::Data { ref request, .. }
+                    if users.has_missed_revocation_since(login.generation)
+                        && request.may_write_strongly() =>
+                {
+                    self.reject(call, "this node has just learned that the users have changed; retry")
+                }
                 Call::Data { name, request, responder } => self.submit(name, request, responder, core, now),
                 Call::MemberIds { responder } => {
                     let ids = core.metadata().members.keys().copied().collect();

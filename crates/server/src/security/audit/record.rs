@@ -33,7 +33,13 @@ impl Event {
     #[inline]
     pub(crate) fn of(row: &Row) -> Option<Event> {
         match row.family {
-            Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::Apply) => Some(Event::Users),
+            Family::Acl(
+                AclCommand::SetUser
+                | AclCommand::DelUser
+                | AclCommand::Apply
+                | AclCommand::Block
+                | AclCommand::Unblock,
+            ) => Some(Event::Users),
             _ if row.categories().intersects(Categories::ADMIN) => Some(Event::Admin),
             _ if matches!(row.name, "function|load" | "function|delete" | "function|restore") => {
                 Some(Event::Function)

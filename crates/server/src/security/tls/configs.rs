@@ -5,7 +5,7 @@
 //! `--peer-ca`, both ends also need a certificate of that CA. Its names are not checked, because
 //! the proof identifies the node.
 
-use super::Contents;
+use super::{Contents, inspect};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -42,6 +42,20 @@ fn client_verifier(
     let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(ca.roots()?), tls::provider());
     let builder = if is_optional { builder.allow_unauthenticated() } else { builder };
     builder.build().map_err(|error| ca.error(error.to_string()))
+}
+
+/// Whether a client's chain leads to a CA that has not expired. `rustls` ignores the dates of CAs.
+pub(super) fn has_valid_ca(ca: &PemFile, chain: &[CertificateDer<'_>], now_s: i64) -> bool {
+    let (Ok(cas), Ok(validities), [own, intermediates @ ..]) =
+        (ca.certificates(), inspect::validities(ca), chain)
+    else {
+        return false;
+    };
+    let valid = cas.into_iter().zip(validities).filter(|(_, validity)| validity.end > now_s);
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(valid.map(|(ca, _)| ca));
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), tls::provider()).build();
+    verifier.is_ok_and(|it| it.verify_client_cert(own, intermediates, UnixTime::now()).is_ok())
 }
 
 /// Checks that a peer with the same `--peer-ca` would accept this node's certificate.

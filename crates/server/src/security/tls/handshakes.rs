@@ -7,7 +7,7 @@
 //! Invariant: each handshake ends within `MAX_TLS_HANDSHAKE_MS`. The frontends limit their number,
 //! by counting them as connections.
 
-use super::{Certificates, inspect};
+use super::{Certificates, configs, inspect};
 use crate::config::TlsMode;
 use crate::links::Throttle;
 use crate::os::clock::Clock;
@@ -47,10 +47,17 @@ pub(crate) async fn begins_handshake(stream: &TcpStream) -> Option<bool> {
     }
 }
 
-fn with_user_names(stream: TlsStream<TcpStream>) -> io::Result<Negotiated> {
-    let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+fn with_user_names(stream: TlsStream<TcpStream>, certificates: &Certificates) -> io::Result<Negotiated> {
+    let chain = stream.get_ref().1.peer_certificates();
+    let certificate = chain.and_then(<[_]>::first);
     if certificate.is_some_and(|der| inspect::has_expired(der, super::now_s())) {
         return Err(io::Error::other("the certificate of its resumed session has expired"));
+    }
+    if let Some(chain) = chain
+        && let Some(cas) = certificates.client_cas_if_any_expired()
+        && !configs::has_valid_ca(&cas, chain, super::now_s())
+    {
+        return Err(io::Error::other("the CA of its certificate has expired"));
     }
     let names = certificate.map(|der| inspect::user_names(der)).unwrap_or_default();
     Ok(Negotiated::Tls(Box::new(stream), names))
@@ -105,7 +112,7 @@ impl Handshakes {
         let accepting = TlsAcceptor::from(self.certificates.for_clients()?).accept(stream);
         let accepted =
             timeout_at(deadline, accepting).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
-        match accepted.and_then(with_user_names) {
+        match accepted.and_then(|stream| with_user_names(stream, &self.certificates)) {
             Ok(negotiated) => Some(negotiated),
             Err(error) => {
                 self.certificates.metrics.security.tls_handshake_failures.inc();

@@ -11,7 +11,7 @@ use x509_parser::parse_x509_certificate;
 /// From and until when a certificate is valid, in seconds since the Unix epoch.
 pub(super) type Validity = Range<i64>;
 
-fn validities(file: &PemFile) -> Result<Vec<Validity>, FileError> {
+pub(super) fn validities(file: &PemFile) -> Result<Vec<Validity>, FileError> {
     let validity = |(der, number): (_, usize)| match parse_x509_certificate(der) {
         Ok((_, parsed)) => {
             Ok(parsed.validity().not_before.timestamp()..parsed.validity().not_after.timestamp())

@@ -96,6 +96,8 @@ struct Loaded<T> {
     config: T,
     /// The validity of the certificate, then that of the CA bundle.
     validities: Vec<inspect::Validity>,
+    /// When the first of the CAs expires.
+    first_ca_expiry_s: Option<i64>,
     /// Why the latest reload failed.
     error: Option<FileError>,
 }
@@ -105,7 +107,9 @@ impl<T: FromFiles> Loaded<T> {
         let config = T::build(&contents)?;
         let mut validities = vec![inspect::validity_of_chain(&contents.certificate)?];
         validities.extend(contents.ca.as_ref().map(inspect::validity_of_bundle).transpose()?);
-        Ok(Loaded { contents, config, validities, error: None })
+        let of_cas = contents.ca.as_ref().map(inspect::validities).transpose()?;
+        let first_ca_expiry_s = of_cas.into_iter().flatten().map(|validity| validity.end).min();
+        Ok(Loaded { contents, config, validities, first_ca_expiry_s, error: None })
     }
 
     /// Why the other end would reject the certificate now.
@@ -261,6 +265,12 @@ impl Certificates {
     /// Whether clients can log in with certificates.
     pub(crate) fn has_client_ca(&self) -> bool {
         self.clients.as_ref().is_some_and(|(_, clients)| clients.files.ca.is_some())
+    }
+
+    /// The file of `--tls-client-ca`, if one of its CAs has expired.
+    fn client_cas_if_any_expired(&self) -> Option<PemFile> {
+        let state = locked(&self.clients.as_ref()?.1.state);
+        state.first_ca_expiry_s.filter(|end| *end <= now_s()).and_then(|_| state.contents.ca.clone())
     }
 
     fn for_clients(&self) -> Option<Arc<ServerConfig>> {

@@ -23,7 +23,7 @@ use proto::command::{Command, Request};
 use proto::database::Database;
 use proto::limits::MAX_LOGIN_WAIT_MS;
 use proto::printable::escape;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -40,11 +40,20 @@ pub(crate) struct Account {
     pub is_unrestricted: bool,
     /// Distinguishes it from a deleted user of the same name.
     created: u64,
+    /// The generation of the table that last ended all its logins.
+    logins_since: u64,
 }
 
 impl Account {
-    fn new(user: User, created: u64) -> Arc<Account> {
-        Arc::new(Account { is_unrestricted: user.rights.is_unrestricted(), user, created })
+    fn new(user: User, created: u64, logins_since: u64) -> Arc<Account> {
+        Arc::new(Account { is_unrestricted: user.rights.is_unrestricted(), user, created, logins_since })
+    }
+
+    /// Whether a login that this account accepts would fail for `later`.
+    fn loses_a_login_to(&self, later: &User) -> bool {
+        let is_kept = |own: String| later.password_hashes().any(|hash| hash == own);
+        let keeps_passwords = !self.user.is_open() && self.user.password_hashes().all(is_kept);
+        self.user.is_enabled && !(later.is_enabled && (later.is_open() || keeps_passwords))
     }
 
     /// Makes a request this user's: its request ID, and its scripts.
@@ -91,6 +100,8 @@ pub(crate) struct UserTable {
     pub generation: u64,
     accounts: BTreeMap<String, Arc<Account>>,
     stored: Arc<Users>,
+    /// The accounts that are disabled on this node only.
+    blocked: BTreeSet<String>,
     client_auth: ClientAuth,
 }
 
@@ -104,9 +115,10 @@ impl UserTable {
         self.accounts.values()
     }
 
-    /// The current rules of a logged-in user; `None` if it was deleted.
+    /// The current rules of a logged-in user; `None` if it was deleted, or its logins were ended.
     pub(crate) fn successor(&self, account: &Account) -> Option<Arc<Account>> {
-        self.accounts.get(account.user.name()).filter(|now| now.created == account.created).cloned()
+        let now = self.accounts.get(account.user.name())?;
+        ((now.created, now.logins_since) == (account.created, account.logins_since)).then(|| now.clone())
     }
 
     /// The user of a client that has not logged in, if there is one. `certificate` has the names in
@@ -168,6 +180,10 @@ pub(crate) struct NodeUsers {
     admin: Option<User>,
     generation: AtomicU64,
     table: Mutex<Arc<UserTable>>,
+    /// The users of `QUARTET BLOCK`. The lock also serializes changes of the table.
+    blocked: Mutex<BTreeSet<String>>,
+    /// The generation of the latest table with a revocation that arrived late.
+    late_generation: AtomicU64,
     phase: AtomicU8,
     backoff: Mutex<Backoff>,
     throttle: Mutex<Throttle>,
@@ -208,20 +224,27 @@ impl NodeUsers {
         admin_password: Option<&[u8]>,
         client_auth: ClientAuth,
     ) -> NodeUsers {
-        let empty =
-            UserTable { generation: 0, accounts: BTreeMap::new(), stored: Arc::default(), client_auth };
+        let empty = UserTable {
+            generation: 0,
+            accounts: BTreeMap::new(),
+            stored: Arc::default(),
+            blocked: BTreeSet::new(),
+            client_auth,
+        };
         let users = NodeUsers {
             default: User::unrestricted(DEFAULT_USER, password.map(trimmed)),
             admin: admin_password.map(|password| User::unrestricted(ADMIN_USER, Some(password))),
             generation: AtomicU64::new(0),
             table: Mutex::new(Arc::new(empty)),
+            blocked: Mutex::default(),
+            late_generation: AtomicU64::new(0),
             phase: AtomicU8::new(UsersPhase::Starting as u8),
             backoff: Mutex::default(),
             throttle: Mutex::default(),
             log: Mutex::default(),
             clock: Clock::start(),
         };
-        users.replace(Some(&Arc::default()));
+        users.replace(Some(&Arc::default()), false);
         users
     }
 
@@ -259,7 +282,7 @@ impl NodeUsers {
             "the file `directory` is damaged; clients are rejected until another node has supplied the cluster metadata"
         );
         self.phase.store(UsersPhase::Locked as u8, Ordering::Release);
-        self.replace(None);
+        self.replace(None, false);
     }
 
     /// Whether clients can log in as `default`, but not with the password of the options.
@@ -276,24 +299,70 @@ impl NodeUsers {
         self.admin.is_some() && name == ADMIN_USER
     }
 
-    /// Builds the next table, which has only `admin` if the users are unknown. Unchanged users keep
-    /// their accounts.
-    fn replace(&self, known: Option<&Arc<Users>>) {
-        let (before, stored) = (self.table(), known.cloned().unwrap_or_default());
-        let mut accounts = BTreeMap::from([(DEFAULT_USER.to_owned(), Account::new(self.default.clone(), 0))]);
-        for (name, user) in &stored.by_name {
-            let kept = before.accounts.get(name).filter(|_| before.stored.by_name.get(name) == Some(user));
-            // Storing the default user does not make it another user.
-            let created = if name == DEFAULT_USER { 0 } else { user.created };
-            let account =
-                kept.cloned().unwrap_or_else(|| Account::new(User::stored(name, &user.rules.0), created));
-            accounts.insert(name.clone(), account);
+    /// Whether a request that was authorized in this generation may have been made after its user
+    /// was revoked.
+    pub(crate) fn has_missed_revocation_since(&self, generation: u64) -> bool {
+        generation < self.late_generation.load(Ordering::Acquire)
+    }
+
+    /// Disables a user on this node, or undoes that. Returns whether anything has changed.
+    pub(crate) fn set_blocked(&self, name: &str, is_blocked: bool) -> bool {
+        let mut blocked = locked(&self.blocked);
+        let has_changed = if is_blocked { blocked.insert(name.to_owned()) } else { blocked.remove(name) };
+        if has_changed {
+            self.rebuild(Some(&self.table().stored), &blocked, false);
         }
-        accounts.retain(|_, _| known.is_some());
-        accounts.extend(self.admin.clone().map(|admin| (ADMIN_USER.to_owned(), Account::new(admin, 0))));
+        has_changed
+    }
+
+    pub(crate) fn blocked(&self) -> Vec<String> {
+        locked(&self.blocked).iter().cloned().collect()
+    }
+
+    /// Adopts the cluster's users. A block ends when its user changes there.
+    fn replace(&self, known: Option<&Arc<Users>>, is_late: bool) {
+        let mut blocked = locked(&self.blocked);
+        let before = self.table();
+        blocked
+            .retain(|name| known.is_some_and(|now| now.by_name.get(name) == before.stored.by_name.get(name)));
+        self.rebuild(known, &blocked, is_late);
+    }
+
+    /// Builds the next table, which has only `admin` if the users are unknown. Unchanged users keep
+    /// their accounts. After a late change, clients may have logged in with revoked credentials, so
+    /// the logins of such users end.
+    fn rebuild(&self, known: Option<&Arc<Users>>, blocked: &BTreeSet<String>, is_late: bool) {
+        let (before, stored) = (self.table(), known.cloned().unwrap_or_default());
         let generation = before.generation + 1;
-        *locked(&self.table) =
-            Arc::new(UserTable { generation, accounts, stored, client_auth: before.client_auth });
+        let account_of = |name: &str| {
+            let (old, rules, is_blocked) =
+                (before.accounts.get(name), stored.by_name.get(name), blocked.contains(name));
+            let is_unchanged =
+                before.stored.by_name.get(name) == rules && before.blocked.contains(name) == is_blocked;
+            if let Some(old) = old.filter(|_| is_unchanged) {
+                return old.clone();
+            }
+            let mut user = rules.map_or_else(|| self.default.clone(), |it| User::stored(name, &it.rules.0));
+            user.is_enabled &= !is_blocked;
+            let is_logged_out = |old: &Account| is_blocked || is_late && old.loses_a_login_to(&user);
+            let logins_since =
+                old.filter(|old| !is_logged_out(old)).map_or(generation, |old| old.logins_since);
+            // Storing the default user does not make it another user.
+            Account::new(
+                user,
+                rules.filter(|_| name != DEFAULT_USER).map_or(0, |it| it.created),
+                logins_since,
+            )
+        };
+        let names =
+            stored.by_name.keys().map(String::as_str).chain([DEFAULT_USER]).filter(|_| known.is_some());
+        let mut accounts: BTreeMap<_, _> = names.map(|name| (name.to_owned(), account_of(name))).collect();
+        accounts.extend(self.admin.clone().map(|admin| (ADMIN_USER.to_owned(), Account::new(admin, 0, 0))));
+        let (blocked, client_auth) = (blocked.clone(), before.client_auth);
+        *locked(&self.table) = Arc::new(UserTable { generation, accounts, stored, blocked, client_auth });
+        if is_late {
+            self.late_generation.store(generation, Ordering::Release);
+        }
         self.generation.store(generation, Ordering::Release);
     }
 
@@ -316,7 +385,7 @@ impl NodeUsers {
 impl Security {
     /// Adopts the cluster's users for the first time, and lets clients in.
     pub(crate) fn load_users(&self, stored: &Arc<Users>) {
-        self.users.replace(Some(stored));
+        self.users.replace(Some(stored), false);
         self.users.phase.store(UsersPhase::Loaded as u8, Ordering::Release);
         self.warn_if_open();
         if self.users.table().stores_default() && !self.users.default.is_open() {
@@ -326,11 +395,12 @@ impl Security {
         }
     }
 
-    /// Adopts later changes.
-    pub(crate) fn follow_users(&self, stored: &Arc<Users>) {
+    /// Adopts later changes. `is_late`: the node was out of touch when the latest revocation
+    /// arrived.
+    pub(crate) fn follow_users(&self, stored: &Arc<Users>, is_late: bool) {
         let before = self.users.table();
         if self.users.phase() == UsersPhase::Loaded && before.stored != *stored {
-            self.users.replace(Some(stored));
+            self.users.replace(Some(stored), is_late && before.stored.may_be_revoked_by(stored));
             if !before.is_open() {
                 self.warn_if_open();
             }

@@ -1,4 +1,5 @@
-//! The ACL commands that only read. `user_changes` has those that change users.
+//! The ACL commands that concern only this node. `user_changes` has those that change the cluster's
+//! users.
 
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::misrouted;
@@ -64,6 +65,16 @@ pub(crate) fn run(
                     Err(denial) => Reply::bulk(denial.message(account.user.name())),
                 }
             }
+        },
+        (AclCommand::Block | AclCommand::Unblock, [name]) => match users.get(name).map(|it| it.user.name()) {
+            None => Reply::error(format!("ERR User '{}' not found", shown(name))),
+            Some(name)
+                if command == AclCommand::Block
+                    && (security.users.is_fixed(name) || name == connection.user()) =>
+            {
+                Reply::error(format!("ERR blocking '{name}' could lock you out of this node"))
+            }
+            Some(name) => Reply::Int(security.users.set_blocked(name, command == AclCommand::Block).into()),
         },
         (AclCommand::Load, _) => {
             Reply::error("ERR nodes read no ACL file; load one with `quartet users apply FILE`")

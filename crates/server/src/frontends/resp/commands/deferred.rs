@@ -71,6 +71,7 @@ fn changes_the_node(row: &Row, argv: &[Bytes]) -> bool {
     match row.family {
         Family::Server(ConfigSet | ConfigResetStat | LatencyReset | SlowlogReset)
         | Family::Connection(ClientKill | ClientPause | ClientUnblock | ClientUnpause) => true,
+        Family::Acl(AclCommand::Block | AclCommand::Unblock) => true,
         Family::Acl(AclCommand::Log) => argv[2..].iter().any(|word| word.eq_ignore_ascii_case(b"reset")),
         _ => false,
     }
