@@ -63,8 +63,8 @@ def test_openapi_describes_every_path(cluster):
     same(answer.status, 200)
     document = json.loads(answer.body)
     same(document["openapi"], "3.1.0")
-    admin = [f"/admin/{name}" for name in ("activity", "conflicts", "doctor", "faults", "members", "playground", "replicas/{key}", "settings", "slowlog", "status")]
-    same(sorted(document["paths"]), [*admin, "/conflicts/{key}", "/healthz", "/kvs/", "/kvs/{key}", "/metrics", "/openapi.json", "/readyz", "/watch"])
+    admin = [f"/admin/{name}" for name in ("activity", "conflicts", "doctor", "faults", "members", "nodes", "playground", "replicas/{key}", "settings", "slowlog", "status")]
+    same(sorted(document["paths"]), [*admin, "/conflicts/{key}", "/healthz", "/kvs/", "/kvs/{key}", "/metrics", "/openapi.json", "/readyz", "/watch", "/whoami"])
     same(sorted(document["paths"]["/kvs/{key}"]), ["delete", "get", "put"])
 
 

@@ -289,6 +289,16 @@ impl NodeMetrics {
         set(&self.last_backup_s, at_s.max(self.last_backup_s.get().unsigned_abs()));
     }
 
+    /// The Unix time of the start.
+    pub fn started_at_s(&self) -> u64 {
+        self.start_time_s.get().unsigned_abs()
+    }
+
+    /// The Unix time of the latest backup that completed since the start.
+    pub fn backed_up_at_s(&self) -> Option<u64> {
+        Some(self.last_backup_s.get().unsigned_abs()).filter(|at_s| *at_s > 0)
+    }
+
     /// Takes the values of the node.
     pub fn update(&self, status: &Status, stats: &InfoStats) {
         GAUGES.iter().zip(&self.gauges).for_each(|((_, _, read), gauge)| set(gauge, read(status, stats)));

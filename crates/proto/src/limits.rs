@@ -386,6 +386,8 @@ pub const MAX_MOVES: usize = 4;
 pub const MIN_REPLACE_AFTER_MS: u64 = 1_000;
 /// The longest such time: 365 days.
 pub const MAX_REPLACE_AFTER_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
+/// The longest name of a cluster.
+pub const MAX_CLUSTER_NAME_BYTES: usize = 64;
 /// The longest name of a zone.
 pub const MAX_ZONE_BYTES: usize = 64;
 

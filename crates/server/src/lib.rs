@@ -7,7 +7,8 @@
 //! * `conflicts` writes and reads the conflict file, and has a thread of its own.
 //! * `admin` relays administrative commands between members, `doctor` has the health checks, and
 //!   `faults` injects faults for testing.
-//! * `security` has TLS, the users and the audit log.
+//! * `security` has TLS, the users and the audit log. `process_status` adds the figures of the
+//!   process to the status.
 //!
 //! Further threads serve HTTP, perform TLS handshakes, reload certificates, write the audit log,
 //! resolve host names and watch for slow turns.
@@ -34,6 +35,7 @@ mod frontends;
 pub mod fuzz_entry;
 mod links;
 mod os;
+mod process_status;
 mod security;
 mod startup;
 mod trace;

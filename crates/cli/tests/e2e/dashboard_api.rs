@@ -4,6 +4,7 @@ use crate::support::harness::TestCluster;
 use crate::support::manual::ManualCluster;
 use crate::support::socket::{Socket, until};
 use crate::support::{split, web};
+use proto::reply::Reply;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -59,6 +60,56 @@ fn keys_are_listed_by_prefix_in_pages() {
         assert_eq!(web::get(http, &format!("/kvs/?prefix=a&{query}")).status, 400, "{query}");
     }
     assert_eq!(web::request(http, "DELETE", "/kvs/?prefix=a&key=axb", &[], b"").status, 400);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_listing_has_only_the_details_that_the_user_may_read() {
+    let cluster = TestCluster::start(1);
+    let (mut redis, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(1).http);
+    redis.ok("SET cart:1 book EX 100");
+    redis.ok("ACL SETUSER ann on >sesame ~cart:* db=0 +scan +type (~other:* +@all)");
+    let key = &web::get(http, "/kvs/?prefix=&details=true").json()["keys"][0];
+    assert!(key["type"] == "string" && key["memory_bytes"].as_u64() > Some(4), "{key}");
+    assert!(key["ttl_ms"].as_u64().is_some_and(|ms| ms <= 100_000), "{key}");
+    let get =
+        |path| web::request(http, "GET", path, &[("Authorization", &web::basic("ann:sesame"))], b"").json();
+    assert_eq!(
+        get("/kvs/?prefix=cart:&details=true"),
+        json!({ "keys": [{ "key": { "text": "cart:1" }, "type": "string" }], "cursor": null })
+    );
+    assert_eq!(get("/kvs/?prefix=absent"), json!({ "keys": [], "cursor": null, "restricted": true }));
+    assert_eq!(redis.call("ACL LOG"), Reply::Array(Vec::new()));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn every_user_learns_its_own_permissions_and_the_name_of_the_cluster() {
+    let cluster = TestCluster::start(1);
+    let (mut redis, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(1).http);
+    let anonymous = web::get(http, "/whoami").json();
+    assert!(anonymous["login"] == "none" && anonymous["cluster_name"].is_null(), "{anonymous}");
+    for name in ["x".repeat(65).as_str(), "\"a\\nb\"", "\"\\xff\""] {
+        assert!(redis.call(&format!("CONFIG SET cluster-name {name}")).is_error(), "{name}");
+    }
+    redis.ok("CONFIG SET cluster-name shop");
+    assert!(web::get(http, "/admin/settings").json()["eviction"].get("cluster-name").is_none());
+    redis.ok("ACL SETUSER ann on >sesame db=3 +scan +quartet|status");
+    let get = |path, login| web::request(http, "GET", path, &[("Authorization", &web::basic(login))], b"");
+    assert_eq!(
+        get("/whoami", "ann:sesame").json(),
+        json!({
+            "user": "ann", "login": "password", "cluster": anonymous["cluster"], "cluster_name": "shop",
+            "node": 1, "reports": ["/admin/nodes", "/admin/status"], "databases": [3],
+        })
+    );
+    let process = &get("/admin/nodes", "ann:sesame").json()["nodes"][0]["process"];
+    assert!(process["clients"].as_u64() >= Some(2) && process["backup_age_s"].is_null(), "{process}");
+    // The login that a logout leaves in a browser is the same as none.
+    redis.ok("ACL SETUSER default >root");
+    assert_eq!(["/dashboard/logout", "/whoami"].map(|path| get(path, "logged out:-").status), [204, 401]);
+    assert_eq!(get("/dashboard/logout", "ann:sesame").status, 401);
+    assert_eq!(redis.call("ACL LOG"), Reply::Array(Vec::new()));
 }
 
 #[test]

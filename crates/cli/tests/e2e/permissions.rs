@@ -127,6 +127,10 @@ fn every_route_needs_a_login_and_a_permission() {
                 assert_eq!(statuses, [200; 3], "{path}");
                 continue;
             }
+            if path == "/whoami" {
+                assert_eq!(statuses, [401, 200, 200]);
+                continue;
+            }
             assert_eq!(statuses[..2], [401, 403], "{method} {path}");
             assert!(![401, 403].contains(&statuses[2]), "{method} {path}");
             if path.ends_with("/k") || method != "GET" {
@@ -177,7 +181,7 @@ fn key_patterns_do_not_change_the_responses_about_allowed_keys() {
     let mut paths: Vec<String> =
         paths.filter(|path| path.contains("{key}")).map(|path| path.replace("{key}", "cart:1")).collect();
     assert!(paths.len() >= 3, "{paths:?}");
-    let listing = "/kvs/?prefix=cart:&values=true";
+    let listing = "/kvs/?prefix=cart:&values=true&details=true";
     paths.extend([listing.to_owned(), format!("{listing}&db=3"), "/admin/replicas/cart:1?db=3".to_owned()]);
     admin.ok("SELECT 3");
     admin.ok("SET cart:1 book");

@@ -22,6 +22,12 @@ impl Rights {
         selectors.any(|selector| selector.allows_database(database) && selector.allows_key(key, Access::READ))
     }
 
+    /// Whether one selector allows reading every key that starts with `prefix`.
+    pub fn may_read_prefix(&self, database: Database, prefix: &[u8]) -> bool {
+        let mut selectors = self.selectors.iter().filter(|selector| selector.allows_database(database));
+        selectors.any(|selector| selector.allows_prefix(prefix, Access::READ))
+    }
+
     /// Removes the keys that the user may not read from the reply of a command that
     /// [lists keys](Row::lists_keys). RANDOMKEY returns nil instead of such a key. The replies of
     /// other commands are not changed.

@@ -24,7 +24,8 @@ pub(crate) struct FaultView {
     pub delays: Vec<Delay>,
 }
 
-/// The core's status together with the driver's injected faults, conflict file and security state.
+/// The core's status together with the driver's injected faults, conflict file, process and
+/// security state.
 #[derive(Serialize)]
 pub(crate) struct StatusWithFaults<'a> {
     /// From the core.
@@ -34,6 +35,8 @@ pub(crate) struct StatusWithFaults<'a> {
     pub faults: &'a FaultView,
     /// From the driver.
     pub conflict_file: crate::conflicts::ConflictFileStatus,
+    /// From the driver.
+    pub process: crate::process_status::ProcessStatus,
     /// From the driver.
     #[serde(flatten)]
     pub security: crate::security::SecurityStatus,

@@ -7,7 +7,7 @@
 use super::handoff::Login;
 use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
-use super::{AppState, dashboard, inspection, listing, query};
+use super::{AppState, dashboard, inspection, listing, logout, query};
 use crate::frontends::cluster_changes::{Accepted, Rejected};
 use crate::security::audit::{Event, Record};
 use crate::security::users::log::Context;
@@ -24,9 +24,11 @@ use proto::acl::{DEFAULT_USER, Denial, WatchRights};
 use proto::commands::{Row, resolve};
 use proto::database::{Database, plain};
 use proto::watch::WatchTarget;
+use serde::Serialize;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use utoipa::ToSchema;
 
 /// How often a request checks whether the starting node has the cluster's users.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -43,11 +45,22 @@ pub(super) struct Client {
     pub user: Mutex<String>,
 }
 
+/// How a request has logged in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Login {
+    Password,
+    Certificate,
+    /// It runs as `default`, which needs no password.
+    None,
+}
+
 /// The user of a request, with the state that handlers need.
 #[derive(Clone)]
 pub(super) struct Caller {
     pub app: AppState,
     pub account: Arc<Account>,
+    pub login: Login,
     remote: SocketAddr,
 }
 
@@ -78,8 +91,9 @@ pub(super) async fn authorize(
         Login { is_provisional: users.phase() == UsersPhase::Starting, generation: users.generation() };
     let command = command_of(request.method(), request.uri());
     let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
-    let account = match log_in(&app.security, &client, credentials(request.headers())).await {
-        Ok(Some(account)) => account,
+    let credentials = credentials(request.headers()).filter(|(user, _)| user != logout::NOBODY);
+    let (account, login) = match log_in(&app.security, &client, credentials).await {
+        Ok(Some(found)) => found,
         Ok(None) | Err(LoginError::Locked) if app.security.users.is_locked() => {
             let why = LOCKED.trim_start_matches("LOADING ");
             return Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", why).into_response();
@@ -94,7 +108,7 @@ pub(super) async fn authorize(
             return Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_logins", why).into_response();
         }
     };
-    let caller = Caller { app, account, remote: client.remote };
+    let caller = Caller { app, account, login, remote: client.remote };
     let checked = match (row, &command) {
         (Some(row), Some((words, database))) => caller.check(row, words, *database),
         _ if caller.account.is_unrestricted => Ok(()),
@@ -120,7 +134,7 @@ async fn log_in(
     security: &Security,
     client: &Client,
     credentials: Option<(Vec<u8>, Vec<u8>)>,
-) -> Result<Option<Arc<Account>>, LoginError> {
+) -> Result<Option<(Arc<Account>, Login)>, LoginError> {
     let users = security.users.table();
     // A cluster without a password and without users ignores credentials, as a proxy may add them.
     let is_ignored = |name: &[u8]| users.is_open() && !users.stores_any() && users.get(name).is_none();
@@ -131,7 +145,7 @@ async fn log_in(
     let is_needed = |(name, password): &(Vec<u8>, Vec<u8>)| {
         !(is_ignored(name) || password.is_empty() && is_certified(name))
     };
-    let (account, method) = match credentials.filter(is_needed) {
+    let (account, login, method) = match credentials.filter(is_needed) {
         Some((name, password)) => {
             let started = Instant::now();
             while let delay = security.users.login_delay(&name, &password, client.remote, started.elapsed())
@@ -139,14 +153,19 @@ async fn log_in(
             {
                 tokio::time::sleep(delay).await;
             }
-            (security.log_in(&name, &password, client.remote, || describe(client.remote))?, "password")
+            (
+                security.log_in(&name, &password, client.remote, || describe(client.remote))?,
+                Login::Password,
+                "password",
+            )
         }
         None => match users.named_by(&client.certificate_names) {
-            Some(account) => (account, "certificate"),
+            Some(account) => (account, Login::Certificate, "certificate"),
             None => {
                 return Ok(security
                     .log_in_by_certificate(&client.certificate_names, client.remote)
-                    .or_else(|| users.anonymous(&client.certificate_names)));
+                    .map(|account| (account, Login::Certificate))
+                    .or_else(|| Some((users.anonymous(&client.certificate_names)?, Login::None))));
             }
         },
     };
@@ -155,7 +174,7 @@ async fn log_in(
         *previous = account.user.name().to_owned();
         security.logged_in(&account, method, client.remote);
     }
-    Ok(Some(account))
+    Ok(Some((account, login)))
 }
 
 /// The user and the password of Basic authentication. An empty user is the default one.
@@ -185,7 +204,7 @@ fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
             return Some((words, Database::MAIN));
         }
         // Every user may run it.
-        (path, _) if dashboard::has_path(path) => "HELLO",
+        (path, _) if dashboard::has_path(path) || path == "/whoami" => "HELLO",
         // The handler checks its target (`Caller::watch_rights`).
         ("/watch", _) => "HELLO",
         ("/admin/activity", _) => "QUARTET ACTIVITY",
@@ -194,7 +213,7 @@ fn command_of(method: &Method, uri: &Uri) -> Option<(Vec<Bytes>, Database)> {
         (path, &Method::DELETE) if path.starts_with("/kvs/") => return on_key("DEL", "/kvs/", &[]),
         (path, _) if path.starts_with("/kvs/") => return on_key("GET", "/kvs/", &[]),
         (path, _) if path.starts_with("/conflicts/") => return on_key("CONFLICTS", "/conflicts/", &[]),
-        ("/admin/status" | "/metrics", _) => "QUARTET STATUS",
+        ("/admin/status" | "/admin/nodes" | "/metrics", _) => "QUARTET STATUS",
         // The handler checks the key of each record.
         ("/admin/conflicts", _) => "QUARTET STATUS",
         ("/admin/doctor", _) => "QUARTET DOCTOR",
@@ -211,7 +230,7 @@ fn describe(remote: SocketAddr) -> String {
     format!("addr={remote}")
 }
 
-fn unauthorized() -> Response {
+pub(super) fn unauthorized() -> Response {
     let why = "the user or password is missing or wrong; use HTTP Basic authentication, with the user `default` for the password of --requirepass-file";
     let challenge = HeaderValue::from_static("Basic realm=\"quartet\", charset=\"UTF-8\"");
     ([(header::WWW_AUTHENTICATE, challenge)], Problem::new(StatusCode::UNAUTHORIZED, "unauthorized", why))
@@ -226,6 +245,17 @@ impl Caller {
     /// Checks a command that a handler has built.
     pub(super) fn check_words(&self, words: &[Bytes], database: Database) -> Result<(), Problem> {
         self.check(resolve(words).map_err(unexpected)?, words, database)
+    }
+
+    /// Whether the user may run a command. Unlike [`Caller::check`], it records no denial.
+    pub(super) fn may(&self, words: &[Bytes], database: Database) -> bool {
+        resolve(words).is_ok_and(|row| self.account.user.rights.check(row, words, database).is_ok())
+    }
+
+    /// Whether the user may GET a path that names no key.
+    pub(super) fn may_get(&self, path: &'static str) -> bool {
+        command_of(&Method::GET, &Uri::from_static(path))
+            .is_some_and(|(words, database)| self.may(&words, database))
     }
 
     pub(super) fn check(&self, row: &Row, words: &[Bytes], database: Database) -> Result<(), Problem> {

@@ -7,7 +7,8 @@ use crate::faults::{
     FaultClient, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults,
 };
 use crate::frontends::cluster_changes::{self, Accepted, Rejected};
-use crate::frontends::resp::{class_of, foreign_connection, members};
+use crate::frontends::resp::{class_of, cluster_name, foreign_connection, members};
+use crate::process_status::ProcessStatus;
 use crate::security::Security;
 use crate::security::users::{LOCKED, UsersPhase};
 use bytes::Bytes;
@@ -19,7 +20,7 @@ use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;
 use proto::command::Request;
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
+use proto::ids::{ClusterId, ConnectionId, GroupId, NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::{MAX_CONNECTIONS, MAX_NODES};
 use proto::outcome::{Achieved, Outcome};
@@ -30,7 +31,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use tokio::sync::oneshot;
 
-/// Calls that wait for the loop. A connection has one, or one for each member.
+/// Calls that wait for the loop. A connection has one, one for each member, or a few for the
+/// details of a listing.
 const MAX_CALLS: usize = MAX_CONNECTIONS + MAX_NODES;
 
 /// How a request ended, and what it achieved.
@@ -48,6 +50,7 @@ enum Call {
     Fault { command: FaultCommand, responder: oneshot::Sender<Result<Report, FaultError>> },
     Doctor { responder: oneshot::Sender<Reply> },
     MemberIds { responder: oneshot::Sender<Members> },
+    Identity { responder: oneshot::Sender<Identity> },
     RunOn { node: NodeId, words: Vec<Bytes>, route: Route, responder: oneshot::Sender<Reply> },
 }
 
@@ -56,6 +59,13 @@ pub(super) struct Members {
     pub ids: Vec<NodeId>,
     /// Whether this node was started with `--allow-faults`.
     pub allows_faults: bool,
+}
+
+/// This node and its cluster.
+pub(super) struct Identity {
+    pub node: NodeId,
+    pub cluster: ClusterId,
+    pub cluster_name: Option<String>,
 }
 
 /// How a command reaches another member.
@@ -170,6 +180,11 @@ impl Handoff {
         self.call(|responder| Call::MemberIds { responder }).await
     }
 
+    /// This node and its cluster; `None` while there is no cluster.
+    pub(super) async fn identity(&self) -> Option<Identity> {
+        self.call(|responder| Call::Identity { responder }).await
+    }
+
     /// Starts a command on a member.
     pub(super) fn run_on(&self, node: NodeId, words: Vec<Bytes>, route: Route) -> oneshot::Receiver<Reply> {
         self.begin(|responder| Call::RunOn { node, words, route, responder })
@@ -254,6 +269,11 @@ impl Calls {
                     let ids = core.metadata().members.keys().copied().collect();
                     drop(responder.send(Members { ids, allows_faults: self.faults.allowed }));
                 }
+                Call::Identity { responder } => drop(responder.send(Identity {
+                    node: core.node(),
+                    cluster: core.metadata().cluster,
+                    cluster_name: cluster_name(core).map(str::to_owned),
+                })),
                 Call::RunOn { node, words, route: Route::Links, responder } => {
                     let request = admin::Request::Relay { to: node, client: "HTTP".to_owned(), words };
                     self.admin_requests.push((admin::Client::Http(responder), request));
@@ -344,6 +364,7 @@ impl Calls {
                         status: &node.status(now),
                         faults: &self.faults,
                         conflict_file: ConflictFileStatus::of(&self.metrics),
+                        process: ProcessStatus::of(&self.metrics),
                         security: self.security.status(),
                     };
                     drop(responder.send(serde_json::to_string(&status).ok()));
@@ -370,7 +391,12 @@ impl Calls {
                 drop(responder.send(failed(ErrorKind::NoQuorum, why)));
             }
             Call::Status { responder } | Call::Members { responder } => drop(responder.send(None)),
-            Call::Order { .. } | Call::Settings { .. } | Call::MemberIds { .. } | Call::RunOn { .. } => {} // dropping the sender means "not ready"
+            // Dropping the sender means "not ready".
+            Call::Order { .. }
+            | Call::Settings { .. }
+            | Call::MemberIds { .. }
+            | Call::Identity { .. }
+            | Call::RunOn { .. } => {}
             Call::Ready { responder, .. } => drop(responder.send(Err(why.to_owned()))),
             Call::Metrics { responder } => drop(responder.send(self.metrics.text())),
             Call::Doctor { responder } => drop(responder),
@@ -448,6 +474,7 @@ impl Calls {
                 status: &status,
                 faults: &self.faults,
                 conflict_file: ConflictFileStatus::of(&self.metrics),
+                process: ProcessStatus::of(&self.metrics),
                 security: self.security.status(),
             },
             &self.metrics,

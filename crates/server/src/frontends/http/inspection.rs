@@ -1,5 +1,5 @@
-//! Routes that collect a reply from several members: `/admin/activity`, `/admin/slowlog` and
-//! `/admin/replicas/{key}`.
+//! Routes that collect a reply from several members: `/admin/nodes`, `/admin/activity`,
+//! `/admin/slowlog` and `/admin/replicas/{key}`.
 //!
 //! A member that does not reply gets an entry with an `error`, so one failed node hides no other.
 
@@ -16,6 +16,7 @@ use proto::database::{Database, plain};
 use proto::ids::NodeId;
 use proto::limits::MAX_KEY_BYTES;
 use proto::reply::Reply;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -68,6 +69,35 @@ pub(super) async fn ask(
 pub(super) fn parsed(reply: &Reply) -> Value {
     let Reply::Bulk(text) = reply else { return Value::Null };
     serde_json::from_slice(text).unwrap_or_default()
+}
+
+/// The fields of a status that describe the node itself. Those that its version lacks are null.
+#[derive(Deserialize, Serialize)]
+struct Resources {
+    version: String,
+    data_bytes: u64,
+    memory_limit_bytes: Option<u64>,
+    disk: Option<String>,
+    disk_free_bytes: Option<u64>,
+    certificates: Option<Value>,
+    process: Option<Value>,
+}
+
+/// Returns each member's version, memory, disk, clients, certificates and latest backup.
+#[utoipa::path(get, path = "/admin/nodes", tag = "admin", responses(
+    (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates` and `process` from the status of each member, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients` and `backup_age_s`, and is null for a member of an earlier version", body = serde_json::Value, content_type = "application/json"),
+    (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+))]
+pub(super) async fn nodes(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
+    let read = |reply: &Reply| match reply {
+        Reply::Bulk(status) => json!(serde_json::from_slice::<Resources>(status).ok()),
+        _ => Value::Null,
+    };
+    let nodes = members(&caller, Route::Links).await?;
+    let nodes = ask(&caller, &nodes, &["QUARTET", "STATUS"].map(Bytes::from), Route::Links, read).await;
+    Ok(Json(json!({ "nodes": nodes })))
 }
 
 /// Returns each member's request counts and latency histograms by consistency level, since its

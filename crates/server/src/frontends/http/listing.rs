@@ -1,6 +1,7 @@
 //! `GET /kvs/?prefix=`: lists keys in pages, in the order of SCAN.
 
 use super::access::Caller;
+use super::key_details::{self, KeyDetails};
 use super::kvs::{submit, unexpected};
 use super::options::Options;
 use super::parameters::{HeaderOptions, QueryOptions};
@@ -14,12 +15,13 @@ use bytes::Bytes;
 use proto::commands::{parse_in, resolve};
 use proto::database::Database;
 use proto::glob::pattern_of_prefix;
+use proto::level::Level;
 use proto::limits::{MAX_KEY_BYTES, MAX_LISTED_KEYS, MAX_SHOWN_VALUE_BYTES};
 use proto::reply::Reply;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-pub(super) const PARAMETERS: [&str; 5] = ["prefix", "limit", "cursor", "values", "db"];
+pub(super) const PARAMETERS: [&str; 6] = ["prefix", "limit", "cursor", "values", "details", "db"];
 const DEFAULT_LIMIT: usize = 100;
 /// The SCAN calls of one page. They bound its time if few keys match.
 const MAX_CALLS: usize = 12;
@@ -30,6 +32,10 @@ pub(super) struct Page {
     keys: Vec<Entry>,
     /// Pass this as `cursor` to get the next page. Null on the last page.
     cursor: Option<String>,
+    /// Present if the user's key patterns do not cover the prefix, so that keys may be hidden. It
+    /// does not reveal whether any are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restricted: Option<bool>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -38,6 +44,8 @@ struct Entry {
     /// With `values=true`: the first 4 KiB of the value, if it is a string.
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Text>,
+    #[serde(flatten)]
+    details: KeyDetails,
 }
 
 /// Whether a request asks for a listing instead of one key.
@@ -56,6 +64,7 @@ pub(super) fn has_prefix(uri: &Uri) -> bool {
         ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, description = "The approximate number of keys; 100 by default"),
         ("cursor" = Option<String>, Query, description = "From the previous page"),
         ("values" = Option<bool>, Query, description = "Also return the values of strings"),
+        ("details" = Option<bool>, Query, description = "Also return the type, size and time to live of each key, where the user may read them"),
         ("db" = Option<u8>, Query, maximum = 15, description = "The database; 0 by default"),
         HeaderOptions,
         QueryOptions,
@@ -82,27 +91,34 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
         return Err(query::invalid("limit", &expected));
     }
     let has_values = query::parsed(uri, "values", "true or false")?.unwrap_or(false);
+    let has_details = query::parsed(uri, "details", "true or false")?.unwrap_or(false);
     let mut cursor: u64 = query::parsed(uri, "cursor", "the cursor of the previous page")?.unwrap_or(0);
-    let pattern = pattern_of_prefix(&query::bytes(uri, "prefix")?.unwrap_or_default());
+    let prefix = query::bytes(uri, "prefix")?.unwrap_or_default();
+    let pattern = pattern_of_prefix(&prefix);
     let reader = Reader { caller, options, database: query::database(uri)? };
-    let (mut found, mut count) = (Vec::new(), limit);
+    let (mut found, mut count, mut level) = (Vec::new(), limit, Level::Linearizable);
     for _ in 0..MAX_CALLS {
-        let (next, keys) = reader.scan(cursor, &pattern, count).await?;
+        let (next, keys, achieved) = reader.scan(cursor, &pattern, count).await?;
         // Expect the same density in the next call.
         let missing = limit.saturating_sub(found.len() + keys.len());
         count = (count * missing / keys.len().max(1)).min(4 * count).min(10 * MAX_LISTED_KEYS);
         found.extend(keys);
-        cursor = next;
+        (cursor, level) = (next, achieved);
         if cursor == 0 || missing == 0 {
             break;
         }
     }
+    let details = match has_details {
+        true => key_details::read(caller, &reader.options, reader.database, level, &found).await,
+        false => vec![KeyDetails::default(); found.len()],
+    };
     let mut keys = Vec::new();
-    for key in found {
+    for (key, details) in found.into_iter().zip(details) {
         let value = if has_values { reader.value(&key).await? } else { None };
-        keys.push(Entry { key: Text::new(&key, MAX_KEY_BYTES), value });
+        keys.push(Entry { key: Text::new(&key, MAX_KEY_BYTES), value, details });
     }
-    Ok(Json(Page { keys, cursor: (cursor != 0).then(|| cursor.to_string()) }).into_response())
+    let restricted = (!caller.account.user.rights.may_read_prefix(reader.database, &prefix)).then_some(true);
+    Ok(Json(Page { keys, cursor: (cursor != 0).then(|| cursor.to_string()), restricted }).into_response())
 }
 
 struct Reader<'a> {
@@ -112,19 +128,24 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Runs a Redis command with the caller's permissions.
-    async fn run(&self, argv: &[Bytes]) -> Result<Reply, Problem> {
+    /// Runs a Redis command with the caller's permissions. Also returns the level that it achieved.
+    async fn run(&self, argv: &[Bytes]) -> Result<(Reply, Level), Problem> {
         let row = resolve(argv).map_err(unexpected)?;
         self.caller.check(row, argv, self.database)?;
         let command = parse_in(self.database, argv).map_err(unexpected)?;
-        let (mut reply, _) = submit(self.caller, row.name, command, &self.options).await?;
+        let (mut reply, meta) = submit(self.caller, row.name, command, &self.options).await?;
         self.caller.account.user.rights.hide_keys(row, self.database, &mut reply);
-        Ok(reply)
+        Ok((reply, meta.achieved.level))
     }
 
-    async fn scan(&self, cursor: u64, pattern: &Bytes, count: usize) -> Result<(u64, Vec<Bytes>), Problem> {
+    async fn scan(
+        &self,
+        cursor: u64,
+        pattern: &Bytes,
+        count: usize,
+    ) -> Result<(u64, Vec<Bytes>, Level), Problem> {
         let (cursor, count) = (cursor.to_string().into(), count.max(1).to_string().into());
-        let reply = self
+        let (reply, level) = self
             .run(&["SCAN".into(), cursor, "MATCH".into(), pattern.clone(), "COUNT".into(), count])
             .await?;
         if let Reply::Array(parts) = &reply
@@ -132,13 +153,13 @@ impl Reader<'_> {
             && let Ok(next) = String::from_utf8_lossy(next).parse()
         {
             let key = |key: &Reply| if let Reply::Bulk(key) = key { Some(key.clone()) } else { None };
-            return Ok((next, keys.iter().filter_map(key).collect()));
+            return Ok((next, keys.iter().filter_map(key).collect(), level));
         }
         Err(unexpected(reply))
     }
 
     async fn value(&self, key: &Bytes) -> Result<Option<Text>, Problem> {
-        Ok(match self.run(&["GET".into(), key.clone()]).await? {
+        Ok(match self.run(&["GET".into(), key.clone()]).await?.0 {
             Reply::Bulk(value) => Some(Text::new(&value, MAX_SHOWN_VALUE_BYTES)),
             _ => None,
         })

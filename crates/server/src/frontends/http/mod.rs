@@ -10,8 +10,9 @@
 //! * `options`, `query`: request headers and query parameters. `preconditions`: If-Match and
 //!   If-None-Match. `response_headers`: the metadata of a response.
 //! * Handlers: `kvs`, `listing`, `conflicts`, `conflict_file`, `members`, `settings`, `faults`,
-//!   `playground`, `doctor`, `inspection`, `dashboard`, and `admin` for probes, status and metrics.
-//!   `watch` responds with an `event_stream`.
+//!   `playground`, `doctor`, `inspection`, `whoami`, `dashboard`, `logout`, and `admin` for
+//!   probes, status and metrics. `watch` responds with an `event_stream`, and `listing` can add
+//!   `key_details`.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
@@ -26,10 +27,12 @@ mod event_stream;
 mod faults;
 mod handoff;
 mod inspection;
+mod key_details;
 mod kvs;
 mod links;
 mod listener;
 mod listing;
+mod logout;
 mod members;
 mod openapi;
 mod opening;
@@ -44,6 +47,7 @@ mod query;
 mod response_headers;
 mod settings;
 mod watch;
+mod whoami;
 
 pub(crate) use handoff::{Calls, Completion, Handoff, channel};
 pub(crate) use listener::HttpThread;
@@ -122,6 +126,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .route("/admin/settings", get(settings::settings).post(settings::change_settings))
         .route("/admin/faults", get(faults::list).post(faults::make).delete(faults::heal))
         .route("/admin/playground", post(playground::run))
+        .route("/admin/nodes", get(inspection::nodes))
         .route("/admin/activity", get(inspection::activity))
         .route("/admin/slowlog", get(inspection::slow_log))
         .route("/admin/replicas/{*key}", get(inspection::replicas))
@@ -133,6 +138,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .route("/conflicts/{*key}", get(conflicts::get))
         .route("/conflicts/", get(conflicts::get))
         .route("/watch", get(watch::watch))
+        .route("/whoami", get(whoami::whoami))
         .merge(admin)
         .route("/", get(dashboard::file))
         .route("/dashboard/{file}", get(dashboard::file))
@@ -142,6 +148,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .route("/healthz", get(admin::healthz))
         .route("/readyz", get(admin::readyz))
         .route("/openapi.json", get(openapi::document))
+        .route("/dashboard/logout", get(logout::log_out))
         .merge(guarded)
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)

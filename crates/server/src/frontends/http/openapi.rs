@@ -2,7 +2,7 @@
 
 use super::{
     admin, conflict_file, conflicts, doctor, faults, inspection, kvs, links, listing, members, playground,
-    problem, response_headers, settings, watch,
+    problem, response_headers, settings, watch, whoami,
 };
 use axum::Json;
 use utoipa::OpenApi;
@@ -15,7 +15,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Quartet", description = "A distributed key-value store. Each request can choose its consistency level: linearizable (the default), sequential, causal or eventual."),
-    paths(kvs::get, kvs::put, kvs::delete, listing::list, watch::watch, conflicts::get, conflict_file::list, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, playground::run, inspection::activity, inspection::slow_log, inspection::replicas, members::members, members::order_member, settings::settings, settings::change_settings, document),
+    paths(kvs::get, kvs::put, kvs::delete, listing::list, watch::watch, conflicts::get, conflict_file::list, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, playground::run, whoami::whoami, inspection::nodes, inspection::activity, inspection::slow_log, inspection::replicas, members::members, members::order_member, settings::settings, settings::change_settings, document),
     components(schemas(problem::Problem, conflicts::Conflict, conflicts::SupersededBy)),
     security((), ("password" = [])),
     modifiers(&Password, &ResponseHeaders)

@@ -31,6 +31,7 @@ mod state;
 pub(crate) use admission::early_clients::EarlyClients;
 pub(crate) use admission::listeners::{Listener, Port};
 pub(crate) use admission::negotiation::Negotiator;
+pub(crate) use commands::cluster_settings::cluster_name;
 pub(crate) use commands::faults::FaultRequest;
 pub(crate) use commands::members;
 pub(crate) use commands::scripts::ScriptCache;

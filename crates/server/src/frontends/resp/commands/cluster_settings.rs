@@ -1,4 +1,5 @@
-//! CONFIG for the settings that apply to the whole cluster: keyspace notifications and eviction.
+//! CONFIG for the settings that apply to the whole cluster: its name, keyspace notifications and
+//! eviction.
 //!
 //! They are stored in the cluster metadata, and those of one command change in one step. The client
 //! gets its reply once every reachable node has them.
@@ -15,6 +16,7 @@ use proto::commands::Meta;
 use proto::eviction;
 use proto::ids::{ConnectionId, RequestId};
 use proto::key_events::{self, KeyEvents};
+use proto::limits::MAX_CLUSTER_NAME_BYTES;
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
@@ -26,8 +28,12 @@ const SETTING_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the change is proposed again, in case the metadata leader has changed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// A label for people. Nodes identify their cluster by its ID.
+const CLUSTER_NAME: &str = "cluster-name";
+
 /// The settings, with their defaults. The metadata stores only other values.
-const SETTINGS: [(&str, &str); 5] = [
+const SETTINGS: [(&str, &str); 6] = [
+    (CLUSTER_NAME, ""),
     (eviction::MAXMEMORY, "0"),
     (eviction::DATABASES, ""),
     (eviction::POLICY, eviction::NO_EVICTION),
@@ -68,13 +74,27 @@ pub(crate) fn current(core: &Core) -> [(&'static str, String); SETTINGS.len()] {
 /// The eviction settings of the cluster, regardless of this node's own memory limit.
 pub(crate) fn of_eviction(core: &Core) -> BTreeMap<&'static str, &str> {
     let value = |name, default| Some(stored(core, name)).filter(|value| !value.is_empty()).unwrap_or(default);
-    let settings = SETTINGS.into_iter().filter(|(name, _)| *name != key_events::SETTING);
+    let settings = SETTINGS.into_iter().filter(|(name, _)| name.starts_with(eviction::MAXMEMORY));
     settings.map(|(name, default)| (name, value(name, default))).collect()
 }
 
 /// The name of the eviction policy.
 pub(crate) fn eviction_policy(core: &Core) -> &str {
     Some(stored(core, eviction::POLICY)).filter(|name| !name.is_empty()).unwrap_or(eviction::NO_EVICTION)
+}
+
+/// The cluster's name, if it has one.
+pub(crate) fn cluster_name(core: &Core) -> Option<&str> {
+    Some(stored(core, CLUSTER_NAME)).filter(|name| !name.is_empty())
+}
+
+fn parse_cluster_name(value: &[u8]) -> Result<String, String> {
+    let is_valid = |name: &&str| name.len() <= MAX_CLUSTER_NAME_BYTES && !name.contains(char::is_control);
+    std::str::from_utf8(value).ok().filter(is_valid).map(|name| name.trim().to_owned()).ok_or_else(|| {
+        format!(
+            "argument must be at most {MAX_CLUSTER_NAME_BYTES} bytes of UTF-8, without control characters"
+        )
+    })
 }
 
 fn setting_named(name: &[u8]) -> Option<&'static str> {
@@ -94,10 +114,12 @@ fn parse(pairs: &[Bytes]) -> Result<Vec<(String, String)>, Reply> {
     let mut settings: Vec<(String, String)> = Vec::new();
     for [name, value] in pairs {
         let Some(name) = setting_named(name) else { continue };
-        let value = if name == key_events::SETTING {
-            KeyEvents::parse(value).map(|events| events.to_string()).ok_or_else(|| INVALID_FLAGS.to_owned())
-        } else {
-            eviction::stored_form(name, value)
+        let value = match name {
+            CLUSTER_NAME => parse_cluster_name(value),
+            key_events::SETTING => KeyEvents::parse(value)
+                .map(|events| events.to_string())
+                .ok_or_else(|| INVALID_FLAGS.to_owned()),
+            _ => eviction::stored_form(name, value),
         };
         let value = value.map_err(|why| {
             Reply::error(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"))

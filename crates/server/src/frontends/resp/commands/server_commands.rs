@@ -7,6 +7,7 @@ use crate::faults::StatusWithFaults;
 use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
 use crate::os::clock;
+use crate::process_status::ProcessStatus;
 use crate::security::locked;
 use bytes::Bytes;
 use observe::level_metrics::{FAILURES, LevelMetrics};
@@ -80,6 +81,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
                 status: &status,
                 faults,
                 conflict_file,
+                process: ProcessStatus::of(&context.shared.metrics),
                 security: context.shared.security.status(),
             })
         }

@@ -1,0 +1,29 @@
+//! The state of the node's process, as `QUARTET STATUS` shows it. The metrics have the same figures.
+
+use crate::os::{clock, memory};
+use observe::metrics::Metrics;
+use serde::Serialize;
+
+/// Times are ages, so that a reader needs no synchronized clock.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct ProcessStatus {
+    uptime_s: u64,
+    /// Unknown on other systems than Linux.
+    resident_bytes: Option<u64>,
+    /// Open Redis and HTTP connections.
+    clients: u64,
+    /// The age of the latest backup that completed while this process ran.
+    backup_age_s: Option<u64>,
+}
+
+impl ProcessStatus {
+    pub(crate) fn of(metrics: &Metrics) -> ProcessStatus {
+        let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
+        ProcessStatus {
+            uptime_s: age_s(metrics.node.started_at_s()),
+            resident_bytes: Some(memory::resident().now_bytes).filter(|bytes| *bytes > 0),
+            clients: metrics.connected_clients.get().try_into().unwrap_or(0),
+            backup_age_s: metrics.node.backed_up_at_s().map(age_s),
+        }
+    }
+}
