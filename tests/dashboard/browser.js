@@ -55,6 +55,18 @@ async function see(page, selector, text) {
   });
 }
 
+/** Waits until the table in `selector` has a row whose cells, joined by `|`, match `pattern`. */
+async function seeRow(page, selector, pattern) {
+  const read = () => page.locator(`${selector} tbody tr`)
+    .evaluateAll((rows) => rows.map((row) => [...row.cells].map((cell) => cell.textContent).join('|')));
+  const deadline = Date.now() + TIMEOUT_MS;
+  for (let rows; !(rows = await read()).some((row) => pattern.test(row)); await page.waitForTimeout(100)) {
+    assert(Date.now() < deadline, `no row matches ${pattern}:\n${rows.join('\n')}`);
+  }
+}
+
+const open = (page, link) => page.getByRole('link', { name: link, exact: true }).click();
+
 const press = (scope, name) => scope.getByRole('button', { name, exact: true }).click();
 
 /**
@@ -76,4 +88,4 @@ async function audit(page, name) {
   assert.deepStrictEqual(found, [], `axe-core on ${name}: ${found.join('\n')}`);
 }
 
-module.exports = { audit, openPage, press, see, withBrowser };
+module.exports = { audit, open, openPage, press, see, seeRow, withBrowser };

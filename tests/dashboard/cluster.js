@@ -1,5 +1,6 @@
 // A `quartet dev` cluster for one test, on free ports, with its data in a temporary directory.
 'use strict';
+const assert = require('node:assert');
 const { spawn } = require('node:child_process');
 const { once } = require('node:events');
 const fs = require('node:fs');
@@ -31,12 +32,15 @@ class Cluster {
   #clients = [];
   #commands = new Map();
 
-  /** Runs `use` with a new cluster, and then stops it. `password` is that of the default user. */
-  static async with({ options = [], password }, use) {
+  /**
+   * Runs `use` with a new cluster, and then stops it. `password` is that of the default user.
+   * `binary` starts the nodes, but does not restart them.
+   */
+  static async with({ options = [], password, binary = BINARY }, use) {
     const cluster = new Cluster();
     cluster.password = password;
     try {
-      await cluster.#start(options);
+      await cluster.#start(options, binary);
       return await use(cluster);
     } finally {
       cluster.#clients.forEach((client) => client.disconnect());
@@ -45,22 +49,24 @@ class Cluster {
     }
   }
 
-  #spawn(args, stdio = 'ignore') {
+  #spawn(args, stdio = 'ignore', binary = BINARY) {
     const env = { ...process.env, ...(this.password && { QUARTET_REQUIREPASS: this.password }) };
-    const child = spawn(BINARY, args, { stdio, env });
+    const child = spawn(binary, args, { stdio, env });
     this.#children.push(child);
     return child;
   }
 
-  async #start(options) {
+  async #start(options, binary) {
     let log = '';
     for (let attempt = 0; attempt < START_ATTEMPTS; attempt++) {
       const data = path.join(this.#directory, String(attempt));
       const args = ['dev', '--json', '--data', data, '--port', String(randomPort()), ...options];
-      const child = this.#spawn(args, ['ignore', 'pipe', 'pipe']);
+      const child = this.#spawn(args, ['ignore', 'pipe', 'pipe'], binary);
       child.stderr.on('data', (chunk) => (log += chunk));
       for await (const line of readline.createInterface({ input: child.stdout })) {
         this.nodes = JSON.parse(line).nodes;
+        this.data = data;
+        this.scheme = options.includes('--tls') ? 'https' : 'http';
         return;
       }
     }
@@ -68,7 +74,7 @@ class Cluster {
   }
 
   url(id) {
-    return `http://${this.nodes[id - 1].http}/`;
+    return `${this.scheme}://${this.nodes[id - 1].http}/`;
   }
 
   /** A Redis client at a node's standalone port, which has all databases. */
@@ -83,6 +89,11 @@ class Cluster {
   /** Runs `quartet bench` until the cluster stops. */
   bench(...options) {
     this.#spawn(['bench', '--at', this.nodes[0].resp, '--for', '600s', ...options]);
+  }
+
+  async backUp() {
+    const child = this.#spawn(['backup', path.join(this.#directory, 'backups'), '--at', this.nodes[0].resp]);
+    assert.deepStrictEqual(await once(child, 'exit'), [0, null]);
   }
 
   kill(id) {

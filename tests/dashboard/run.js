@@ -3,12 +3,12 @@
 const assert = require('node:assert');
 const fs = require('node:fs');
 const path = require('node:path');
-const { audit, openPage, press, see, withBrowser } = require('./browser.js');
+const { audit, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
 const { main, test } = require('./report.js');
 
 const SOURCE = path.join(__dirname, '../../crates/server/dashboard');
-const MAX_BYTES = 100_000;
+const MAX_BYTES = 120_000;
 const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
 
 async function clusterView(page, redis) {
@@ -21,6 +21,8 @@ async function clusterView(page, redis) {
   await test('the Cluster view shows health, links, shards, activity and the slow log', async () => {
     await see(page, '#findings h2', 'All health checks pass');
     await see(page, '#links li', '3 links up');
+    await see(page, '#user', 'default');
+    await seeRow(page, '#nodes', /^Node 3.*\|up\|[\d.]+\|[\d.]+ MiB\|/);
     await page.locator('.grid .leader').nth(7).waitFor();
     await see(page, '#slowlog td', MARKUP);
     const load = setInterval(() => redis.call('GET@causal', 'user:1').catch(() => {}), 50);
@@ -37,6 +39,7 @@ async function keysView(page) {
     await page.getByLabel('Prefix').fill('odd:');
     await page.keyboard.press('Enter');
     await see(page, '#key-list [role=status]', /^2 keys$/);
+    await seeRow(page, '#key-list', /\|hash\|\d+ B\|never$/);
     await page.locator('#key-list a', { hasText: 'odd:\\xff\\x00%+&' }).click();
     await see(page, '#key .value', 'a\\u{202e}b\\n');
     await page.getByRole('link', { name: `odd:${MARKUP}` }).click();

@@ -15,10 +15,12 @@ const RATES = { linearizable: 320, sequential: 220, causal: 140, eventual: 60 };
 const FILL_MS = 57_000;
 
 Cluster.with({}, (cluster) => withBrowser(async (browser) => {
+  await cluster.redis(1).config('SET', 'cluster-name', 'demo');
+  await cluster.backUp();
   for (const [level, rate] of Object.entries(RATES)) {
     cluster.bench('--consistency', level, '--rate', String(rate), '--connections', '6', '--keys', '500');
   }
-  const page = await openPage(browser, cluster.url(1), { viewport: { width: 1280, height: 1100 } });
+  const page = await openPage(browser, cluster.url(1), { viewport: { width: 1280, height: 1300 } });
   for (const level of Object.keys(RATES)) await see(page, '.chart dl div', new RegExp(`${level}[1-9].*/s`));
   // This drops the samples of the benchmarks' start.
   await page.reload();

@@ -1,66 +1,15 @@
 // The dashboard's long tests: logins, dead nodes, a watch, a proxy, themes, a narrow window and a large cluster.
 //
-// Arguments select suites by name.
+// Arguments select suites by name. `mixedVersions` needs the previous release in QUARTET_PREVIOUS_BIN.
 'use strict';
 const assert = require('node:assert');
 const { once } = require('node:events');
 const http = require('node:http');
-const { audit, openPage, press, see, withBrowser } = require('./browser.js');
+const { audit, open, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
+const { logins } = require('./logins.js');
+const { certificates, fiveNodes, mixedVersions } = require('./operations.js');
 const { main, test } = require('./report.js');
-
-const open = (page, view) => page.getByRole('link', { name: view, exact: true }).click();
-
-async function logins(cluster, browser) {
-  const redis = cluster.redis(1);
-  await redis.mset('shop:1', 'tea', 'secret', 'hidden');
-  await redis.acl('SETUSER', 'shop', 'on', '>sesame', '~shop:*', '+@read');
-  await redis.acl('SETUSER', 'monitor', 'on', '>sesame', '+quartet|status');
-  const as = (username, password) => openPage(browser, cluster.url(1), { httpCredentials: { username, password } });
-
-  await test('the page needs a login', async () => {
-    assert.strictEqual((await fetch(cluster.url(1))).status, 401);
-    const page = await as('default', cluster.password);
-    await see(page, '#findings h2', 'All health checks pass');
-    await page.close();
-  });
-
-  await test('a user without administrative rights sees only its keys', async () => {
-    const page = await as('shop', 'sesame');
-    for (const panel of ['findings', 'links', 'nodes', 'activity', 'shards', 'slowlog']) {
-      await see(page, `#${panel}`, 'No permission');
-    }
-    await audit(page, 'forbidden');
-    await open(page, 'Keys');
-    await see(page, '#key-list [role=status]', /^1 key$/);
-    await open(page, 'shop:1');
-    await see(page, '#key .value', 'tea');
-    await page.getByLabel('Prefix').fill('secret');
-    await press(page, 'Open as exact key');
-    await see(page, '#key', 'No permission');
-    await page.close();
-  });
-
-  const page = await as('monitor', 'sesame');
-  await test('each panel has its own permission', async () => {
-    await see(page, '#links li', '3 links up');
-    await see(page, '#findings', 'No permission');
-    await open(page, 'Playground');
-    await see(page, '#play-replicas', 'No permission');
-    await press(page, 'Isolate node 2');
-    await see(page, '#fault-error', 'No permission');
-    await open(page, 'Cluster');
-  });
-
-  await test('a disabled user is asked to log in, and the page recovers', async () => {
-    await redis.acl('SETUSER', 'monitor', 'off');
-    await see(page, '#connection', 'Login required');
-    await audit(page, 'unauthorized');
-    await redis.acl('SETUSER', 'monitor', 'on');
-    await page.locator('#connection .banner').waitFor({ state: 'detached' });
-    await see(page, '#links li', '3 links up');
-  });
-}
 
 async function deadNodes(cluster, browser) {
   await cluster.redis(1).set('k', 'v');
@@ -86,6 +35,7 @@ async function deadNodes(cluster, browser) {
     await see(survivor, '#key .replica', 'unconfirmed');
     await press(survivor, 'Search');
     await see(survivor, '#key-list [role=status]', /^1 key$/);
+    await seeRow(survivor, '#key-list', /^k\|string\|\d+ B\|never$/);
     await audit(survivor, 'dead-replicas');
     await open(survivor, 'Cluster');
     await see(survivor, '#findings li', 'shard_quorum_lost');
@@ -190,19 +140,39 @@ async function keysAndClients(cluster, browser) {
   await redis.set('third', 'in database 3');
   const page = await openPage(browser, `${cluster.url(2)}#/keys?prefix=many%3A`);
 
-  await test('paging finds every key once', async () => {
+  await test('a partial list is not sorted, and is marked as incomplete', async () => {
+    await see(page, '#key-list', 'The list is incomplete and in no order');
+    const shown = await page.locator('#key-list a').allTextContents();
+    const { keys } = await (await fetch(`${cluster.url(2)}kvs/?prefix=many:&limit=50`)).json();
+    assert.deepStrictEqual(shown.slice(0, keys.length), keys.map(({ key }) => key.text));
+    await audit(page, 'partial-list');
+  });
+
+  await test('paging finds every key once, and the complete list is sorted', async () => {
     const total = page.locator('#key-list [role=status]');
     while ((await total.textContent()).endsWith('so far')) {
       await press(page, 'Load more');
       await page.getByRole('button', { name: 'Searching…' }).waitFor({ state: 'detached' });
     }
     assert.strictEqual(await total.textContent(), '300 keys');
-    assert.strictEqual(new Set(await page.locator('#key-list a').allTextContents()).size, 300);
+    const sorted = Array.from({ length: 300 }, (_, index) => `many:${index}`);
+    assert.deepStrictEqual(await page.locator('#key-list a').allTextContents(), sorted);
+    assert.doesNotMatch(await page.locator('#key-list').textContent(), /incomplete|may not read|–/);
+  });
+
+  await test('the list has the type, size and expiry of each key', async () => {
+    await redis.select(0);
+    await redis.set('type:brief', 'v', 'EX', 10);
+    await page.getByLabel('Prefix').fill('type:');
+    await press(page, 'Search');
+    await seeRow(page, '#key-list', /^type:long\|string\|9[\d.]+ KiB\|in 5\d min$/);
+    for (const type of ['list', 'set', 'zset', 'stream']) {
+      await seeRow(page, '#key-list', new RegExp(`^type:${type}\\|${type}\\|[\\d.]+ \\w+\\|never$`));
+    }
+    await seeRow(page, '#key-list', /^type:brief\|.*\|expired$/);
   });
 
   await test('every type and database can be shown', async () => {
-    await page.getByLabel('Prefix').fill('type:');
-    await press(page, 'Search');
     const shown = {
       set: 'green',
       zset: 'ada1.5',
@@ -322,9 +292,13 @@ async function manyNodes(cluster, browser) {
   });
 }
 
+const PREVIOUS = process.env.QUARTET_PREVIOUS_BIN;
 const SUITES = [
   [logins, { password: 'open sesame' }],
   [deadNodes, {}],
+  [fiveNodes, { options: ['--nodes', '5'] }],
+  [certificates, { options: ['--tls', '--shards', '4'] }],
+  ...(PREVIOUS ? [[mixedVersions, { options: ['--shards', '4'], binary: PREVIOUS }]] : []),
   [eventSource, { options: ['--shards', '4'] }],
   [behindProxy, {}],
   [keysAndClients, {}],

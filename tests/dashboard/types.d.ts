@@ -15,14 +15,34 @@ interface NodeError {
   error: string;
 }
 
+interface Identity {
+  user: string;
+  login: 'password' | 'certificate' | 'none';
+  cluster: string;
+  cluster_name: string | null;
+  node: number;
+  reports: string[];
+  databases: number[];
+}
+
+interface Resources {
+  node: number;
+  version: string;
+  data_bytes: number;
+  memory_limit_bytes: number | null;
+  disk: string | null;
+  disk_free_bytes: number | null;
+  certificates: { option: string; expires_at: number; expires_in_s: number }[] | null;
+  process: { uptime_s: number; resident_bytes: number | null; clients: number; backup_age_s: number | null } | null;
+}
+
 interface Status {
+  cluster: string;
   node: number;
   version: string;
   nodes: Member[];
   shards: Shard[];
   keys: number;
-  data_bytes: number;
-  memory_limit_bytes: number | null;
   moves_paused: boolean;
   faults: {
     allowed: boolean;
@@ -35,6 +55,8 @@ interface Member {
   id: number;
   resp: string;
   http: string;
+  peer: string;
+  newest_protocol: number | null;
   state: string;
   heard_ms_ago: number | null;
   hears: [node: number, msAgo: number][];
@@ -62,6 +84,7 @@ interface Shard {
 interface Finding {
   kind: string;
   severity: string;
+  nodes: number[];
   message: string;
   action: string;
 }
@@ -90,9 +113,17 @@ interface SlowLog {
   entries: { time_s: number; duration_us: number; command: string[]; client: string }[];
 }
 
+interface ListedKey {
+  key: ApiText;
+  type?: string;
+  memory_bytes?: number;
+  ttl_ms?: number;
+}
+
 interface KeyPage {
-  keys: { key: ApiText }[];
+  keys: ListedKey[];
   cursor: string | null;
+  restricted?: boolean;
 }
 
 interface KeyReplicas {
@@ -142,7 +173,7 @@ interface Outcome {
 
 type Child = Node | string | number | false | null | undefined | Child[];
 type Attributes = Record<string, string | number | false | null | undefined | ((event: any) => unknown)>;
-type ConnectionState = 'online' | 'offline' | 'unauthorized';
+type ConnectionState = 'online' | 'offline' | 'unauthorized' | 'closed';
 type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain';
 
 /** `status` is that of HTTP, 0 without a response, or -1 for an error in the page itself. */
@@ -157,9 +188,25 @@ interface View {
   id: string;
   /** Stopped when another view opens. */
   polls: { stop(): void }[];
-  /** Called on every change of the URL's fragment, with the part after `?`. */
+  /** Called when the URL's fragment or the user's permissions change, with the part after `?`. */
   open(query: string): void;
   status?: StatusListener;
+}
+
+/** The parameters of the Keys view, percent-encoded. */
+interface KeyQuery {
+  prefix: string;
+  db: string;
+  key?: string;
+}
+
+type FoundKey = ListedKey & { readAt: number };
+
+interface FoundKeys {
+  keys: FoundKey[];
+  /** What follows the keys: '' at the start, null at the end. */
+  cursor: string | null;
+  isRestricted: boolean;
 }
 
 interface DiagramControls {

@@ -11,9 +11,17 @@ export const connection = Object.assign(new EventTarget(), {
 });
 let responses = 0;
 
+export const isClosed = () => connection.state === 'closed';
+
+/** From now on, requests never end. That stops all polls, which would open the login prompt. */
+export const closeConnection = () => report('closed');
+
+/** Without the password that the page's own URL can have, which `fetch` would reject. */
+export const pageUrl = () => location.origin + location.pathname;
+
 /** @param {ConnectionState} state */
 function report(state) {
-  if (state === connection.state) return;
+  if (state === connection.state || isClosed()) return;
   connection.state = state;
   connection.dispatchEvent(new Event('change'));
 }
@@ -33,10 +41,10 @@ export const asFailure = (error) =>
  * @returns {Promise<any>}
  */
 export async function request(path, method = 'GET', body) {
+  if (isClosed()) return new Promise(() => {});
   const before = responses;
   const silence = setTimeout(() => responses === before && report('offline'), SILENCE_MS);
-  // `fetch` rejects a URL with a password, which the page's own URL can have.
-  const response = await fetch(new URL(path, location.origin + location.pathname), {
+  const response = await fetch(new URL(path, pageUrl()), {
     method,
     headers: body && { 'Content-Type': 'application/json' },
     body: body && JSON.stringify(body),
@@ -44,6 +52,7 @@ export async function request(path, method = 'GET', body) {
   }).catch(() => null);
   const json = await response?.json().catch(() => null);
   clearTimeout(silence);
+  if (isClosed()) return new Promise(() => {});
   // Without JSON, a success was cut off, and a server error comes from a proxy.
   if (!response || (!json && (response.ok || response.status >= 500))) {
     report('offline');

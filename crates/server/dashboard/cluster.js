@@ -1,51 +1,104 @@
-// The Cluster view: its panels and how often each is updated.
+// The Cluster view: its panels, which of them the user may see, and how often each is updated.
 
 import { showActivity } from './activity.js';
-import { request } from './api.js';
+import { byOutcome, request } from './api.js';
 import { diagram } from './diagram.js';
+import { byId, h, render } from './dom.js';
+import { figures } from './figures.js';
 import { findings } from './findings.js';
+import { mayRead, mayViewCluster } from './identity.js';
 import { nodeTable } from './nodes.js';
 import { Poll } from './poll.js';
 import { shardPolls, shardsPanel, showShards } from './shards.js';
 import { slowLog } from './slowlog.js';
-import { members, slowdown } from './status.js';
-import { Panel } from './widgets.js';
+import { members, slowdown, status } from './status.js';
+import { Panel, state } from './widgets.js';
 
 const [health, links, nodes, activity, slow] =
   ['findings', 'links', 'nodes', 'activity', 'slowlog'].map((id) => new Panel(id));
 const slowly = () => 10_000 * slowdown();
 const activityMs = () => 2000 * Math.max(1, members().length / 6);
 
-const healthPoll =
-  new Poll(() => request('admin/doctor'), (data) => health.show(findings(data.findings)), health, slowly);
+/** Findings need the status for their hosts, and it can arrive later. @type {(() => void) | null} */
+let showHealth = null;
+/** @type {Resources[]} */
+let resources = [];
 let nodeStates = '';
+let hasStatus = false;
 
-const polls = [
-  healthPoll,
-  new Poll(() => request('admin/slowlog'), (data) => slow.show(slowLog(data.nodes)), slow, slowly),
-  new Poll(
-    () => request('admin/activity'),
-    (data) => showActivity(activity, data, activityMs()),
-    activity,
-    activityMs,
-  ),
-  ...shardPolls,
+const healthPoll = new Poll(() => request('admin/doctor'), (data) => {
+  const at = Date.now();
+  showHealth = () => health.show(findings(data.findings, at));
+  showHealth();
+}, {
+  fail(failure) {
+    showHealth = null;
+    health.fail(failure);
+  },
+}, slowly);
+
+/** @param {Resources[]} latest */
+function showNodes(latest) {
+  resources = latest;
+  if (!status || !hasStatus) return;
+  // The figures of a node that has since failed are outdated.
+  const current = resources.filter(({ node }) =>
+    members().some(({ id, state }) => id === node && ['up', 'stopping'].includes(state)));
+  nodes.show(figures(status, current), nodeTable(status, current));
+}
+
+const resourcesPoll = new Poll(
+  () => request('admin/nodes'),
+  (/** @type {{ nodes: (Resources | NodeError)[] }} */ data) => showNodes(byOutcome(data.nodes)[0]),
+  { fail: (failure) => failure.status === 0 || showNodes([]) },
+  slowly,
+);
+
+const activityPoll = new Poll(
+  () => request('admin/activity'),
+  (data) => showActivity(activity, data, activityMs()),
+  activity,
+  activityMs,
+);
+const slowLogPoll = new Poll(() => request('admin/slowlog'), (data) => slow.show(slowLog(data.nodes)), slow, slowly);
+
+const PARTS = [
+  { name: 'health checks', report: 'doctor', panels: [health], polls: [healthPoll] },
+  { name: 'nodes and shards', report: 'status', panels: [nodes, shardsPanel], polls: [resourcesPoll, ...shardPolls] },
+  { name: 'activity', report: 'activity', panels: [activity], polls: [activityPoll] },
+  { name: 'the slow log', report: 'slowlog', panels: [slow], polls: [slowLogPoll] },
 ];
+
+function open() {
+  for (const { report, panels, polls } of PARTS) {
+    for (const { element } of panels) element.closest('#cluster > *')?.toggleAttribute('hidden', !mayRead(report));
+    polls.forEach((poll) => (mayRead(report) ? poll.start() : poll.stop()));
+  }
+  const withheld = PARTS.filter(({ report }) => !mayRead(report)).map(({ name }) => name);
+  byId('withheld').hidden = withheld.length === 0;
+  render(byId('withheld'), mayViewCluster()
+    ? h('p.note', `This user has no permission for ${new Intl.ListFormat('en').format(withheld)}.`)
+    : h('div.card', state('This user may not monitor the cluster', h('a', { href: '#/keys' }, 'Browse keys'))));
+}
 
 /** @type {View} */
 export const cluster = {
   id: 'cluster',
-  polls,
-  open: () => polls.forEach((poll) => poll.start()),
+  polls: PARTS.flatMap(({ polls }) => polls),
+  open,
   status: {
-    show(status) {
-      const states = status.nodes.map((node) => node.state).join();
-      if (nodeStates && states !== nodeStates) healthPoll.refresh();
-      nodeStates = states;
-      links.show(diagram(status));
-      nodes.show(nodeTable(status));
+    show(latest) {
+      const states = latest.nodes.map((node) => node.state).join();
+      if (nodeStates && states !== nodeStates) [healthPoll, resourcesPoll].forEach((poll) => poll.refresh());
+      [nodeStates, hasStatus] = [states, true];
+      showHealth?.();
+      links.show(diagram(latest));
+      showNodes(resources);
       showShards();
     },
-    fail: (failure) => [links, nodes, shardsPanel].forEach((panel) => panel.fail(failure)),
+    fail(failure) {
+      hasStatus = false;
+      [links, nodes, shardsPanel].forEach((panel) => panel.fail(failure));
+    },
   },
 };

@@ -49,7 +49,8 @@ export function diagram(status, controls) {
   const radius = Math.max(6, Math.min(25, 170 / nodes.length));
   const places = nodes.map((node, index) => {
     const angle = (2 * Math.PI * (index + (nodes.length % 2 ? 0 : -0.5))) / nodes.length;
-    const [reach, middle] = nodes.length === 3 ? [104, 152] : [controls ? 88 : 100, HEIGHT / 2];
+    // A triangle and a pentagon leave room for the caption of their top node.
+    const [reach, middle] = { 3: [104, 152], 5: [86, 133] }[nodes.length] ?? [controls ? 88 : 100, HEIGHT / 2];
     const scale = nodes.length > 1 ? 1 : 0;
     const [x, y] = [Math.sin(angle) * 130 * scale, -Math.cos(angle) * reach * scale];
     return { node, x: WIDTH / 2 + x, y: middle + y };

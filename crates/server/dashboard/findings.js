@@ -2,23 +2,33 @@
 
 import { h } from './dom.js';
 import { time } from './format.js';
+import { addressOf, status } from './status.js';
 import { badge, scroller, sentence } from './widgets.js';
 
 /** @type {Record<string, Tone>} */
 const TONES = { critical: 'bad', warning: 'warn', info: 'info' };
 const ORDER = Object.keys(TONES);
 
-/** @param {Finding[]} found */
-export function findings(found) {
+/** The hosts of the nodes that a finding is about or mentions. @param {Finding} finding */
+function hosts({ nodes, message, action }) {
+  const lists = `${message}; ${action}`.match(/\bnodes? \d+((, | and )\d+(?!\.?\d))*/g) ?? [];
+  const ids = new Set([...nodes, ...(lists.join().match(/\d+/g) ?? []).map(Number)]);
+  const named = status?.nodes.filter(({ id }) => ids.has(id)) ?? [];
+  return named.length > 0 &&
+    h('p.hosts', named.map((node) => h('span', `Node ${node.id}: `, h('code', addressOf(node)))));
+}
+
+/** @param {Finding[]} found @param {number} at the time of the check */
+export function findings(found, at) {
   const sorted = found.toSorted((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
   const tone = sorted.length ? (TONES[sorted[0].severity] ?? 'info') : 'good';
   const title = { good: 'All health checks pass', bad: 'The cluster has a critical problem',
     warn: 'The cluster needs attention', info: 'The cluster is healthy', plain: '' }[tone];
   return h(`div.health.${tone}`,
-    h('header', h('h2', title), h('p', `Checked at ${time(Date.now())}`)),
-    sorted.length > 0 && scroller('Findings', h('ul', sorted.map(({ severity, kind, message, action }) =>
+    h('header', h('h2', title), h('p', `Checked at ${time(at)}`)),
+    sorted.length > 0 && scroller('Findings', h('ul', sorted.map((finding) =>
       h('li',
-        badge(TONES[severity] ?? 'info', severity),
-        h('div', h('strong', sentence(message)), h('p', sentence(action))),
-        h('code.kind', kind))))));
+        badge(TONES[finding.severity] ?? 'info', finding.severity),
+        h('div', h('strong', sentence(finding.message)), h('p', sentence(finding.action)), hosts(finding)),
+        h('code.kind', finding.kind))))));
 }

@@ -27,6 +27,12 @@ export function duration(seconds) {
   return `${digits.format(seconds / size)} ${unit}`;
 }
 
+/** A span of time, rounded down: `90 min`, `47 h`, `2 d`. @param {number} seconds */
+export function age(seconds) {
+  const [size, unit] = UNITS.find(([size]) => size > 1 && seconds >= 2 * size) ?? [1, 's'];
+  return `${integer(Math.floor(seconds / size))} ${unit}`;
+}
+
 /** The local time, with the date unless it is today. @param {number} ms */
 export function time(ms) {
   const date = new Date(ms);

@@ -1,24 +1,43 @@
-// The node's name in the header, and the banner that reports a lost connection or login.
+// The header with the cluster, user and node, and the banner that reports a lost connection or login.
 
-import { connection } from './api.js';
+import { connection, isClosed } from './api.js';
 import { byId, h, render } from './dom.js';
 import { time } from './format.js';
-import { listeners, members, status, statusPoll } from './status.js';
+import { identity, identityListeners, identityPoll, mayRead, mayViewCluster } from './identity.js';
+import { logOut } from './logout.js';
+import { listeners, members, status } from './status.js';
+import { text } from './text.js';
 import { badge, button } from './widgets.js';
 
-function showIdentity() {
-  const name = status ? `Node ${status.node}` : 'Connected';
+const LOGINS = { password: 'Logged in with a password', certificate: 'Logged in with a client certificate',
+  none: 'This user needs no password' };
+
+export function showHeader() {
+  const [id, name, node] = [(identity ?? status)?.cluster, identity?.cluster_name, (identity ?? status)?.node];
+  const shortId = id?.slice(0, 8);
+  // A restored backup has the name of the original, so the ID is always shown.
+  render(byId('cluster-name'), id && [
+    h('strong', { title: name ?? 'Name it with CONFIG SET cluster-name' }, name ? text(name) : 'Cluster'),
+    ' ', h('code', { title: `Cluster ID ${id}` }, shortId),
+  ]);
+  const view = document.querySelector('.view:not([hidden]) > h1')?.textContent;
+  document.title = [name ?? shortId, view, 'Quartet'].filter(Boolean).join(' · ');
   render(byId('identity'),
     status && h('span.version', `v${status.version}`),
-    connection.state === 'online' ? badge('good', name) : badge('bad', 'Disconnected'));
-  byId('playground-link').hidden = byId('across-label').hidden = !status?.faults.allowed;
+    connection.state === 'online' ? badge('good', node ? `Node ${node}` : 'Connected') : badge('bad', 'Disconnected'));
+  render(byId('user'), identity && [
+    h('span', { title: LOGINS[identity.login] }, h('small', 'User '), text(identity.user)),
+    identity.login === 'password' && button('Log out', logOut),
+  ]);
+  byId('cluster-link').hidden = !mayViewCluster();
+  byId('playground-link').hidden = byId('across-label').hidden = !(mayRead('status') && status?.faults.allowed);
 }
 
 function banner() {
   if (connection.state === 'unauthorized') {
     return h('div.banner.bad',
       h('p', h('strong', 'Login required. '), 'The user or password is missing or no longer valid.'),
-      button('Log in', () => statusPoll.refresh()));
+      button('Log in', () => identityPoll.refresh()));
   }
   const others = members().filter((node) => node.id !== status?.node && node.state === 'up').slice(0, 5);
   return h('div.banner.bad',
@@ -28,12 +47,14 @@ function banner() {
 }
 
 export function startHeader() {
-  listeners.add({ show: showIdentity, fail: showIdentity });
+  listeners.add({ show: showHeader, fail: showHeader });
+  identityListeners.add(showHeader);
   connection.addEventListener('change', () => {
-    render(byId('connection'), connection.state !== 'online' && banner());
     document.body.dataset.connection = connection.state;
-    showIdentity();
-    // The status may be on a long interval. The delay prevents a busy loop if only one route fails.
-    if (connection.state === 'offline') setTimeout(() => statusPoll.wake(), 2000);
+    if (isClosed()) return;
+    render(byId('connection'), connection.state !== 'online' && banner());
+    showHeader();
+    // The poll may be on its long interval. The delay prevents a busy loop if only one route fails.
+    if (connection.state === 'offline') setTimeout(() => identityPoll.wake(), 2000);
   });
 }

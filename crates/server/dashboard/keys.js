@@ -2,9 +2,10 @@
 //
 // The URL holds the prefix, database and key, percent-encoded as bytes, so it can be shared.
 
-import { request } from './api.js';
+import { asFailure, request } from './api.js';
 import { byId, field, h, render } from './dom.js';
-import { count } from './format.js';
+import { identity } from './identity.js';
+import { keyList } from './key-list.js';
 import { Poll } from './poll.js';
 import { replicaComparison } from './replicas.js';
 import { decodeKey, encodeKey, text } from './text.js';
@@ -19,11 +20,11 @@ const LADDER = encodeURIComponent('linearizable;250ms,eventual');
 
 const [list, detail] = [new Panel('key-list'), new Panel('key')];
 const [prefixField, databaseField, across] = [field('prefix'), field('database'), field('across')];
-/** @type {{ prefix: string, db: string, key?: string }} */
+/** @type {KeyQuery} */
 let query = { prefix: '', db: '' };
-/** The keys found so far, and the cursor that follows them: '' at the start, null at the end.
- * @type {{ keys: ApiText[], cursor: string | null }} */
-let found = { keys: [], cursor: '' };
+/** @returns {FoundKeys} */
+const nothing = () => ({ keys: [], cursor: '', isRestricted: false });
+let found = nothing();
 let wanted = PAGE_KEYS;
 let isSearching = false;
 
@@ -31,17 +32,22 @@ let isSearching = false;
 const address = (changes) => `#/keys?${Object.entries({ ...query, ...changes })
   .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${value}`)).join('&')}`;
 
+/** Behind a load balancer, a node of an earlier version may reject `details`.
+ * @param {string} path @returns {Promise<KeyPage>} */
+const requestPage = (path) => request(`${path}&details=true`)
+  .catch((error) => (asFailure(error).status === 400 ? request(path) : Promise.reject(error)));
+
 async function nextPage() {
   const [{ prefix, db }, start] = [query, found];
-  let { keys, cursor } = start;
+  let { keys, cursor, isRestricted } = start;
   for (let sent = 0; cursor !== null && keys.length < wanted && sent < MAX_REQUESTS && found === start; sent++) {
     const from = cursor && `&cursor=${encodeURIComponent(cursor)}`;
-    /** @type {KeyPage} */
-    const page = await request(`kvs/?prefix=${prefix}&db=${db}&limit=${PAGE_KEYS}&consistency=${LADDER}${from}`);
-    keys = [...keys, ...page.keys.map(({ key }) => key).sort((a, b) => a.text.localeCompare(b.text))];
+    const page = await requestPage(`kvs/?prefix=${prefix}&db=${db}&limit=${PAGE_KEYS}&consistency=${LADDER}${from}`);
+    keys = [...keys, ...page.keys.map((entry) => ({ ...entry, readAt: Date.now() }))];
     cursor = page.cursor;
+    isRestricted ||= page.restricted === true;
   }
-  return { keys, cursor };
+  return { keys, cursor, isRestricted };
 }
 
 /** It repeats only until it succeeds. */
@@ -54,29 +60,23 @@ const listPoll = new Poll(nextPage, (result) => {
 
 /** @param {boolean} isNew */
 function search(isNew) {
-  if (isNew) found = { keys: [], cursor: '' };
+  if (isNew) found = nothing();
   wanted = found.keys.length + PAGE_KEYS;
   isSearching = true;
   if (isNew) list.loading();
   else showList();
-  listPoll.start();
+  if (identity?.databases.length !== 0) return listPoll.start();
+  listPoll.stop();
+  list.show(state('This user may not list keys', 'Enter the name of a key, and open it as an exact key.'));
 }
 
 function showList() {
-  const { keys, cursor } = found;
-  if (keys.length === 0 && cursor === null) {
-    const why = query.prefix ? 'No key in this database has this prefix.' : 'This database is empty.';
-    return list.show(state('No keys', why));
-  }
-  list.show(
-    h('ul.key-list', keys.map((key) => h('li', key.truncated
-      ? text(key)
-      : h('a', { href: address({ key: encodeKey(key) }), 'aria-current': String(encodeKey(key) === query.key) },
-        text(key))))),
-    h('div.row.note',
-      h('span.grow', { role: 'status' }, count(keys.length, 'key'), cursor !== null && ' so far'),
-      cursor !== null && button(isSearching ? 'Searching…' : 'Load more', () => isSearching || search(false))));
+  const more = button(isSearching ? 'Searching…' : 'Load more', () => isSearching || search(false));
+  list.show(keyList(found, query, (key) => address({ key }), more));
 }
+
+/** Counts the expiries down. It sends no request. */
+const clockPoll = new Poll(async () => {}, () => isSearching || showList(), list, () => 5000);
 
 const keyPoll = new Poll(
   () => request(`admin/replicas/?key=${query.key}&db=${query.db}${across.checked ? '&across_faults=true' : ''}`),
@@ -93,15 +93,16 @@ function open(parameters) {
   const before = query;
   query = {
     prefix: normal(given.prefix ?? ''),
-    db: String(Number.parseInt(given.db) || 0),
+    db: String(Number.parseInt(given.db ?? identity?.databases[0]) || 0),
     key: given.key && normal(given.key),
   };
   if (query.prefix !== before.prefix || query.db !== before.db || !parameters) {
     prefixField.value = decodeKey(query.prefix).text;
     databaseField.value = query.db;
     search(true);
-  } else if (isSearching) listPoll.start();
+  } else if (isSearching) search(found.cursor === '');
   else showList();
+  clockPoll.start();
 
   render(byId('key-name'), query.key === undefined ? 'Replicas' : text(decodeKey(query.key)));
   if (query.key === undefined) {
@@ -133,4 +134,4 @@ byId('exact').addEventListener('click', () => {
 });
 
 /** @type {View} */
-export const keys = { id: 'keys', polls: [listPoll, keyPoll], open };
+export const keys = { id: 'keys', polls: [listPoll, clockPoll, keyPoll], open };

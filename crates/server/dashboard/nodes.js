@@ -1,8 +1,8 @@
-// The cluster's key figures and its table of nodes.
+// The table of nodes. A dash stands for a figure that a node has not reported.
 
 import { h } from './dom.js';
 import { bytes, duration, integer } from './format.js';
-import { members } from './status.js';
+import { addressOf, members } from './status.js';
 import { badge, table } from './widgets.js';
 
 /** @param {Member} node */
@@ -16,30 +16,37 @@ function condition({ state, heard_ms_ago: silence, leaving, via, clock_ahead_ms:
   ];
 }
 
-/** @param {string} name @param {string} value @param {string} [rest] */
-const figure = (name, value, rest) => h('div', h('dt', name), h('dd', value, rest && h('small', rest)));
-
-/** @param {Status} status */
-export function nodeTable(status) {
-  const nodes = members();
-  const { shards, memory_limit_bytes: limit } = status;
-  const led = shards.filter((shard) => shard.leader !== null).length;
-  const hasZones = nodes.some((node) => node.zone);
-  const most = Math.max(1, ...nodes.map((node) => node.leads));
+/** @param {Resources | undefined} own @returns {Child[]} the cells for memory, data, disk and clients */
+function usage(own) {
+  if (!own) return ['–', '–', '–', '–'];
+  const { process, data_bytes: data, memory_limit_bytes: limit, disk, disk_free_bytes: free } = own;
   return [
-    h('dl.figures',
-      figure('Nodes up', integer(nodes.filter((node) => node.state === 'up').length), ` of ${nodes.length}`),
-      figure('Shards with a leader', integer(led), ` of ${integer(shards.length)}`),
-      figure('Keys on this node', integer(status.keys)),
-      figure('Data on this node', bytes(status.data_bytes), limit ? ` of ${bytes(limit)}` : '')),
-    table('Nodes', ['Node', 'State', 'Address', ...(hasZones ? ['Zone'] : []), 'Replicas', 'Leads'],
-      nodes.map((node) => [
-        [h('strong', `Node ${node.id}`), node.id === status.node && h('small', ' this node')],
-        condition(node),
-        h('code', node.resp),
-        ...(hasZones ? [node.zone ?? '–'] : []),
-        integer(shards.filter((shard) => shard.replicas.includes(node.id)).length),
-        [h('progress', { max: most, value: node.leads, 'aria-hidden': 'true' }), integer(node.leads)],
-      ])),
+    process?.resident_bytes ? bytes(process.resident_bytes) : '–',
+    [bytes(data), limit ? h('small.below', `of ${bytes(limit)}`) : null],
+    [free === null ? '–' : bytes(free),
+      disk && disk !== 'ok' && h('div', badge(disk === 'out' ? 'bad' : 'warn', disk === 'out' ? 'full' : disk))],
+    process ? integer(process.clients) : '–',
   ];
+}
+
+/** @param {Status} status @param {Resources[]} resources */
+export function nodeTable(status, resources) {
+  const nodes = members();
+  // Two builds can have the same version number.
+  const isMixed = new Set(nodes.flatMap((node) => node.newest_protocol ?? [])).size > 1;
+  return table('Nodes', ['Node', 'State', 'Version', 'Memory', 'Data', 'Disk free', 'Clients', 'Replicas', 'Leads'],
+    nodes.map((node) => {
+      const own = resources.find((found) => found.node === node.id);
+      return [
+        [h('strong', `Node ${node.id} `),
+          h('small', [node.id === status.node && 'this node', node.zone && `zone ${node.zone}`].filter(Boolean).join(', ')),
+          // A long host name wraps at its dots.
+          h('code.below', addressOf(node).split(/(?<=\.)/).map((part) => h('span', part)))],
+        condition(node),
+        own ? [own.version, isMixed && h('small.below', `protocol ${node.newest_protocol ?? '–'}`)] : '–',
+        ...usage(own),
+        integer(status.shards.filter((shard) => shard.replicas.includes(node.id)).length),
+        integer(node.leads),
+      ];
+    }));
 }

@@ -1,6 +1,6 @@
 // The node's status, which the header and the open view share.
 
-import { connection, request } from './api.js';
+import { request } from './api.js';
 import { Poll } from './poll.js';
 
 /** @type {Status | null} */
@@ -15,9 +15,14 @@ export const slowdown = () => Math.max(1, (status?.shards.length ?? 0) / 400, me
 export const members = () =>
   status?.nodes.filter((node) => node.leaving !== 'removed' || node.replicas > 0) ?? [];
 
+/** A node's address for clients, and its own host if a gateway hides that. @param {Member} node */
+export function addressOf({ resp, peer }) {
+  const [advertised, own] = [resp, peer].map((address) => address.replace(/:\d+$/, ''));
+  return advertised === own ? resp : `${own} via ${resp}`;
+}
+
 /** The header is always a listener. Alone, it needs few updates. */
-const intervalMs = () =>
-  connection.state === 'offline' ? 2000 : (listeners.size > 1 ? 2000 : 10_000) * slowdown();
+const intervalMs = () => (listeners.size > 1 ? 2000 : 10_000) * slowdown();
 
 export const statusPoll = new Poll(
   () => request('admin/status'),
@@ -28,4 +33,3 @@ export const statusPoll = new Poll(
   { fail: (failure) => listeners.forEach((listener) => listener.fail(failure)) },
   intervalMs,
 );
-statusPoll.loginRetryMs = 30_000;
