@@ -265,6 +265,7 @@ async function large(cluster, browser) {
     await page.getByLabel('Inspect shard').fill('700');
     await see(page, '#shard td', 'leader');
     await see(page, '.pages [aria-pressed=true]', '640–703');
+    await seeRow(page, '#nodes', /^Node 10.*MiB/);
     await audit(page, 'large');
   });
 

@@ -26,7 +26,14 @@ let resources = [];
 let nodeStates = '';
 let hasStatus = false;
 
-const healthPoll = new Poll(() => request('admin/doctor'), (data) => {
+/** @type {Promise<any>} */
+let lastSurvey = Promise.resolve();
+
+/** These requests collect every node's status. They take turns, so that neither delays the other
+ * past its deadline. @param {string} path */
+const survey = (path) => (lastSurvey = lastSurvey.catch(() => {}).then(() => request(path)));
+
+const healthPoll = new Poll(() => survey('admin/doctor'), (data) => {
   const at = Date.now();
   showHealth = () => health.show(findings(data.findings, at));
   showHealth();
@@ -48,7 +55,7 @@ function showNodes(latest) {
 }
 
 const resourcesPoll = new Poll(
-  () => request('admin/nodes'),
+  () => survey('admin/nodes'),
   (/** @type {{ nodes: (Resources | NodeError)[] }} */ data) => showNodes(byOutcome(data.nodes)[0]),
   { fail: (failure) => failure.status === 0 || showNodes([]) },
   slowly,
