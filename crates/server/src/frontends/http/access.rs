@@ -4,7 +4,7 @@
 //! Invariant: a guarded handler gets its [`Caller`] only from [`authorize`], and a route that
 //! `command_of` does not know is denied to every user with restrictions.
 
-use super::handoff::Login;
+use super::handoff::UsersAtLogin;
 use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
 use super::{AppState, dashboard, inspection, listing, logout, query};
@@ -87,8 +87,10 @@ pub(super) async fn authorize(
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let users = &app.security.users;
-    app.handoff.login =
-        Login { is_provisional: users.phase() == UsersPhase::Starting, generation: users.generation() };
+    app.handoff.login = UsersAtLogin {
+        is_provisional: users.phase() == UsersPhase::Starting,
+        generation: users.generation(),
+    };
     let command = command_of(request.method(), request.uri());
     let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
     let credentials = credentials(request.headers()).filter(|(user, _)| user != logout::NOBODY);

@@ -94,15 +94,15 @@ const CLOCK_IS_WRONG: &str = "this machine's clock differs from the majority's; 
 /// The HTTP thread's end.
 #[derive(Clone)]
 pub(crate) struct Handoff {
-    calls: SyncSender<(Call, Login)>,
+    calls: SyncSender<(Call, UsersAtLogin)>,
     waker: Arc<Waker>,
     metrics: Arc<Metrics>,
-    pub(super) login: Login,
+    pub(super) login: UsersAtLogin,
 }
 
 /// The state of the node's users when a caller logged in.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Login {
+pub(super) struct UsersAtLogin {
     /// The node had not loaded the cluster's users. If there are any, the caller's calls fail.
     pub is_provisional: bool,
     /// If a revocation has arrived late since this generation, its strong writes fail.
@@ -111,7 +111,7 @@ pub(super) struct Login {
 
 /// The core's end.
 pub(crate) struct Calls {
-    calls: Receiver<(Call, Login)>,
+    calls: Receiver<(Call, UsersAtLogin)>,
     security: Arc<Security>,
     in_flight: HashMap<ConnectionId, InFlight>,
     /// Calls that need the replicas of all workers.
@@ -154,7 +154,7 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>, security: Arc<Se
         has_been_ready: false,
         is_stopping: false,
     };
-    (Handoff { calls: sender, waker, metrics, login: Login::default() }, calls)
+    (Handoff { calls: sender, waker, metrics, login: UsersAtLogin::default() }, calls)
 }
 
 fn failed(kind: ErrorKind, why: &str) -> Completion {
