@@ -2,7 +2,8 @@
 
 use crate::arguments::Start;
 use crate::connect::secret::{
-    self, ADMIN_PASSWORD, CLUSTER_SECRET, OLD_CLUSTER_SECRET, REQUIREPASS, from_file_or_environment,
+    self, ADMIN_PASSWORD, CLUSTER_SECRET, METRICS_PASSWORD, OLD_CLUSTER_SECRET, REQUIREPASS,
+    from_file_or_environment,
 };
 use crate::dev;
 use crate::terminal::exit::{Exit, Failure};
@@ -97,6 +98,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.secret = secret(&arguments.cluster_secret_file, CLUSTER_SECRET)?;
     config.old_secret = secret(&arguments.old_cluster_secret_file, OLD_CLUSTER_SECRET)?;
     config.admin_password = secret(&arguments.admin_password_file, ADMIN_PASSWORD)?;
+    config.metrics_password = secret(&arguments.metrics_password_file, METRICS_PASSWORD)?;
     let files = |certificate: &Option<PathBuf>, key: &Option<PathBuf>, ca: &Option<PathBuf>| {
         Some(TlsFiles { certificate: certificate.clone()?, key: key.clone()?, ca: ca.clone() })
     };

@@ -62,6 +62,8 @@ pub struct Config {
     pub old_secret: Option<Vec<u8>>,
     /// The password of the user `admin`, which exists only on this node and cannot be changed.
     pub admin_password: Option<Vec<u8>>,
+    /// The password of the HTTP login `metrics`, which can only read this node's metrics.
+    pub metrics_password: Option<Vec<u8>>,
     /// The certificate of the client ports, and the CA of client certificates.
     pub tls: Option<TlsFiles>,
     /// Whether those ports then also serve clients without TLS.
@@ -150,6 +152,7 @@ impl Config {
             secret: None,
             old_secret: None,
             admin_password: None,
+            metrics_password: None,
             tls: None,
             tls_mode: TlsMode::default(),
             client_auth: ClientAuth::default(),
@@ -335,6 +338,7 @@ impl Config {
         for (what, bytes) in [
             ("password", &self.password),
             ("admin password", &self.admin_password),
+            ("metrics password", &self.metrics_password),
             ("cluster secret", &self.secret),
             ("old cluster secret", &self.old_secret),
         ] {

@@ -10,7 +10,11 @@ use std::sync::{Arc, LazyLock};
 
 /// The CAs that a client trusts, and its own certificate. Clones are cheap.
 #[derive(Clone, Debug)]
-pub struct ClientTls(Arc<ClientConfig>);
+pub struct ClientTls {
+    config: Arc<ClientConfig>,
+    /// Replaces the host of each address. It is shared, so that this type stays small.
+    server_name: Option<Arc<ServerName<'static>>>,
+}
 
 static SYSTEM_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
     let mut roots = RootCertStore::empty();
@@ -36,18 +40,28 @@ impl ClientTls {
             .with_safe_default_protocol_versions()
             .expect("the provider supports the default versions")
             .with_root_certificates(roots);
-        Ok(ClientTls(Arc::new(match certificate {
+        let config = Arc::new(match certificate {
             Some((certificate, key)) => {
                 let identity = identity(&PemFile::read(certificate)?, &PemFile::read(key)?)?;
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
             }
             None => builder.with_no_client_auth(),
-        })))
+        });
+        Ok(ClientTls { config, server_name: None })
     }
 
     /// Trusts the system's CAs, and has no certificate.
     pub fn system() -> ClientTls {
         ClientTls::from_files(None, None).expect("it reads no named file")
+    }
+
+    /// Sends this name to every server (SNI), and requires it in the certificate instead of the
+    /// host of the address.
+    ///
+    /// # Errors
+    /// The name is neither a DNS name nor an IP address.
+    pub fn with_server_name(self, name: &str) -> io::Result<ClientTls> {
+        Ok(ClientTls { server_name: Some(Arc::new(server_name(name)?)), ..self })
     }
 
     /// The configuration, and the name that the server at `HOST:PORT` must have.
@@ -56,8 +70,11 @@ impl ClientTls {
     /// The host is neither a DNS name nor an IP address.
     pub fn for_address(&self, address: &str) -> io::Result<(Arc<ClientConfig>, ServerName<'static>)> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-        let name = ServerName::try_from(host.split('%').next().unwrap_or(host).to_owned());
-        Ok((self.0.clone(), name.map_err(|_| io::Error::other("the host name is not valid for TLS"))?))
+        let name = match &self.server_name {
+            Some(name) => ServerName::clone(name),
+            None => server_name(host.split('%').next().unwrap_or(host))?,
+        };
+        Ok((self.config.clone(), name))
     }
 
     /// Begins a connection to the server at `HOST:PORT`.
@@ -68,6 +85,10 @@ impl ClientTls {
         let (config, name) = self.for_address(address)?;
         ClientConnection::new(config, name).map_err(io::Error::other)
     }
+}
+
+fn server_name(host: &str) -> io::Result<ServerName<'static>> {
+    ServerName::try_from(host.to_owned()).map_err(|_| io::Error::other("the host name is not valid for TLS"))
 }
 
 /// The cause and the remedy, if this is an error of TLS itself. A retry does not help then.

@@ -130,6 +130,10 @@ pub(crate) struct Start {
     /// changed by commands [default: the password in $QUARTET_ADMIN_PASSWORD]
     #[arg(long, value_name = "FILE")]
     pub(crate) admin_password_file: Option<PathBuf>,
+    /// File with the password of the HTTP login `metrics`, which can only read /metrics and does
+    /// not depend on the cluster's users [default: the password in $QUARTET_METRICS_PASSWORD]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) metrics_password_file: Option<PathBuf>,
     /// PEM certificate that enables TLS on the RESP and HTTP ports; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_cert: Option<PathBuf>,

@@ -38,6 +38,10 @@ pub(crate) struct Login {
     /// $QUARTET_CACERT]
     #[arg(long, value_name = "FILE", help_heading = LOGIN)]
     pub(crate) cacert: Option<PathBuf>,
+    /// Use TLS, and expect this name in the certificate of every node instead of its host [default:
+    /// $QUARTET_SNI]
+    #[arg(long, value_name = "HOST", help_heading = LOGIN)]
+    pub(crate) sni: Option<String>,
     /// Use TLS with this client certificate [default: $QUARTET_CERT]
     #[arg(long, value_name = "FILE", help_heading = LOGIN)]
     pub(crate) cert: Option<PathBuf>,

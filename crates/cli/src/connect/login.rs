@@ -65,6 +65,11 @@ pub(crate) fn connector(access: &Access) -> Result<Connector, Failure> {
         secret::from_file_or_environment(login.requirepass_file.as_deref(), secret::REQUIREPASS)?;
     let ca = file(&login.cacert, "QUARTET_CACERT")?;
     connector.tls = client_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
+    if let Some(name) = login.sni.clone().or(variable("QUARTET_SNI")?.filter(|_| !is_plain)) {
+        let tls = connector.tls.take().unwrap_or_else(ClientTls::system).with_server_name(&name);
+        let why = "invalid --sni or QUARTET_SNI; use a host name, without a scheme or port";
+        connector.tls = Some(tls.map_err(|_| Failure::bad_input(why))?);
+    }
     connector.adopt_urls(&urls)?;
     connector.user = connector.user.or(variable("QUARTET_USER")?);
     Ok(connector)

@@ -170,6 +170,9 @@ fn explain(error: &Error) -> String {
             error.message
         );
     }
+    if error.message.contains("must name every host") {
+        return format!("{}; or pass one of its names with --sni", error.message);
+    }
     if error.message.contains("TLS handshake failed") {
         return error.message.clone();
     }

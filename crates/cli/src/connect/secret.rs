@@ -17,6 +17,8 @@ pub(crate) const CLUSTER_SECRET: &str = "QUARTET_CLUSTER_SECRET";
 pub(crate) const OLD_CLUSTER_SECRET: &str = "QUARTET_OLD_CLUSTER_SECRET";
 /// The environment variable with the password of the user `admin`.
 pub(crate) const ADMIN_PASSWORD: &str = "QUARTET_ADMIN_PASSWORD";
+/// The environment variable with the password of the login `metrics`.
+pub(crate) const METRICS_PASSWORD: &str = "QUARTET_METRICS_PASSWORD";
 
 /// Returns the first line of the file if one is given, otherwise the variable's value. An empty
 /// variable counts as unset.

@@ -130,6 +130,7 @@ impl Runtime {
                 conflicts: conflicts.clone(),
                 security: security.clone(),
                 handshakes,
+                metrics_password: config.metrics_password.clone(),
                 ladder: config.http_level,
                 watchdog: watchdog.clone(),
             };

@@ -2,7 +2,8 @@
 //! each route as the Redis command that it stands for.
 //!
 //! Invariant: a guarded handler gets its [`Caller`] only from [`authorize`], and a route that
-//! `command_of` does not know is denied to every user with restrictions.
+//! `command_of` does not know is denied to every user with restrictions. The login `metrics` is not
+//! a user and never gets a `Caller`.
 
 use super::handoff::UsersAtLogin;
 use super::kvs::{key_after, unexpected};
@@ -20,7 +21,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use bytes::Bytes;
-use proto::acl::{DEFAULT_USER, Denial, WatchRights};
+use proto::acl::{DEFAULT_USER, Denial, User, WatchRights};
 use proto::commands::{Row, resolve};
 use proto::database::{Database, plain};
 use proto::watch::WatchTarget;
@@ -32,6 +33,9 @@ use utoipa::ToSchema;
 
 /// How often a request checks whether the starting node has the cluster's users.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The login of `--metrics-password-file`.
+const METRICS_LOGIN: &str = "metrics";
 
 /// One connection.
 #[derive(Debug)]
@@ -83,6 +87,9 @@ pub(super) async fn authorize(
     mut request: Request,
     next: Next,
 ) -> Response {
+    if is_metrics_login(&app, &client, &request) {
+        return next.run(request).await;
+    }
     while app.security.users.phase() == UsersPhase::Awaited {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -130,6 +137,24 @@ pub(super) async fn authorize(
         audited.end(response.status().is_success());
     }
     response
+}
+
+/// Holds the password of the login `metrics`. Its rights are never used.
+pub(super) fn metrics_login(password: &[u8]) -> Arc<User> {
+    Arc::new(User::unrestricted(METRICS_LOGIN, Some(password)))
+}
+
+/// Whether this is a scrape with the login `metrics`. Any other request is an ordinary login, so a
+/// wrong password is recorded and delays further attempts.
+fn is_metrics_login(app: &AppState, client: &Client, request: &Request) -> bool {
+    let Some(login) = app.metrics_login.as_ref().filter(|_| request.uri().path() == "/metrics") else {
+        return false;
+    };
+    credentials(request.headers()).is_some_and(|(name, password)| {
+        name == METRICS_LOGIN.as_bytes()
+            && app.security.users.login_delay(&name, &password, client.remote, Duration::ZERO).is_zero()
+            && login.accepts(&password)
+    })
 }
 
 async fn log_in(

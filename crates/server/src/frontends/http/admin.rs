@@ -79,8 +79,8 @@ pub(super) async fn status(Extension(caller): Extension<Caller>) -> Response {
     (status = 401, description = "The user or password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The user may not do this; code `forbidden`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn metrics(Extension(caller): Extension<Caller>) -> Response {
-    match caller.app.handoff.metrics().await {
+pub(super) async fn metrics(State(app): State<AppState>) -> Response {
+    match app.handoff.metrics().await {
         Some(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
             ([(header::CONTENT_TYPE, kind)], text).into_response()

@@ -64,6 +64,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use event_stream::EventStreams;
 use problem::Problem;
+use proto::acl::User;
 use proto::level::Ladder;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -76,6 +77,8 @@ const BODY_BUDGET_KIB: usize = 64 * 1024;
 pub(crate) struct Settings {
     /// The users and the audit log.
     pub security: Arc<Security>,
+    /// The password of the login `metrics`.
+    pub metrics_password: Option<Vec<u8>>,
     /// The handshake thread, if the port uses TLS.
     pub handshakes: Option<Arc<Handshakes>>,
     /// The ladder for requests that choose no level.
@@ -91,6 +94,7 @@ pub(crate) struct Settings {
 struct AppState {
     handoff: Handoff,
     security: Arc<Security>,
+    metrics_login: Option<Arc<User>>,
     ladder: Ladder,
     watchdog: Arc<Watchdog>,
     /// Whether the frontend listens on a loopback address.
@@ -104,12 +108,13 @@ struct AppState {
 }
 
 fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<EventStreams>) -> Router {
-    let Settings { security, ladder, watchdog, conflicts, .. } = settings;
+    let Settings { security, metrics_password, ladder, watchdog, conflicts, .. } = settings;
     let conflict_readers = Arc::new(Semaphore::new(1));
     let bodies = Arc::new(Semaphore::new(BODY_BUDGET_KIB));
     let app = AppState {
         handoff,
         security,
+        metrics_login: metrics_password.as_deref().map(access::metrics_login),
         ladder,
         watchdog,
         is_local,

@@ -46,6 +46,7 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
         security,
         conflicts,
         handshakes: None,
+        metrics_password: None,
         ladder: Ladder::default(),
         watchdog: Arc::default(),
     };
