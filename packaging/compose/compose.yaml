@@ -30,9 +30,10 @@ x-node: &node
     - --wait-if-left
     - --cluster-secret-file=/run/secrets/cluster-secret
     - --requirepass-file=/run/secrets/password
+    - --metrics-password-file=/run/secrets/metrics-password
     - --tls-cert=/run/secrets/node.crt
     - --tls-key=/run/secrets/node.key
-  secrets: [cluster-secret, password, ca.crt, node.crt, node.key]
+  secrets: [cluster-secret, password, metrics-password, ca.crt, node.crt, node.key]
   healthcheck:
     test: [CMD, quartet, wait, --requirepass-file=/run/secrets/password, --deadline=5s]
     interval: 10s
@@ -76,7 +77,7 @@ services:
   prometheus:
     <<: *hardened
     image: docker.io/prom/prometheus:v3.5.0
-    secrets: [password, ca.crt]
+    secrets: [metrics-password, ca.crt]
     ports: ["127.0.0.1:9090:9090"]
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
@@ -101,6 +102,7 @@ services:
 secrets:
   cluster-secret: {file: secrets/cluster-secret}
   password: {file: secrets/password}
+  metrics-password: {file: secrets/metrics-password}
   grafana-password: {file: secrets/grafana-password}
   ca.crt: {file: secrets/ca.crt}
   node.crt: {file: secrets/node.crt}

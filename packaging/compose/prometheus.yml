@@ -11,7 +11,7 @@ scrape_configs:
     tls_config:
       ca_file: /run/secrets/ca.crt
     basic_auth:
-      username: default
-      password_file: /run/secrets/password
+      username: metrics
+      password_file: /run/secrets/metrics-password
     static_configs:
       - targets: ["quartet-1:7101", "quartet-2:7101", "quartet-3:7101"]

@@ -8,7 +8,7 @@ mkdir -p secrets
 chmod 700 secrets
 cd secrets
 
-for name in cluster-secret password grafana-password; do
+for name in cluster-secret password metrics-password grafana-password; do
   [ -s "$name" ] || openssl rand -hex 32 >"$name"
 done
 for name in ca.key node.key; do
@@ -40,5 +40,5 @@ rm openssl.cnf
 
 # Compose mounts each file with its owner and mode, and the containers run as other users. On the
 # host, the directory's mode protects the files.
-chmod 644 cluster-secret password grafana-password ca.crt node.crt node.key
+chmod 644 cluster-secret password metrics-password grafana-password ca.crt node.crt node.key
 echo "the secrets are in $PWD"

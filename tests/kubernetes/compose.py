@@ -2,12 +2,13 @@
 
 import json
 import os
+import re
 import shutil
 from contextlib import ExitStack
 from pathlib import Path
 
 from container import Container, Network, Process
-from load import Load, Target, check_login_is_required
+from load import Connection, Load, Target, check_login_is_required, http_status
 from support import NODE_PORTS, ROOT, TOOLS, attempt, expect, output, wait_until
 
 # The user of packaging/Containerfile.
@@ -69,3 +70,14 @@ def test_compose(directory: Path) -> None:
         check_login_is_required(target)
         with Load(target) as load:
             load.check("bootstrap")
+
+        with Connection(target, standalone[0]) as connection:
+            connection.call("AUTH", target.password)
+            connection.call("ACL", "SETUSER", "default", "off")
+        configuration = (packaging / "compose/prometheus.yml").read_text()
+        [(user, file)] = re.findall(r"username: (.*)\n *password_file: /run/secrets/(.*)", configuration)
+        mounted = {secret["source"] for secret in project["services"]["prometheus"]["secrets"]}
+        expect(mounted == {file, "ca.crt"}, f"Prometheus has the secrets {mounted}")
+        for address in addresses.values():
+            status = http_status(target, (address, NODE_PORTS["http"]), "/metrics", user, second[file].strip())
+            expect(status == 200, f"a scrape without the default user returned {status}")

@@ -1,5 +1,6 @@
 """Clients that write a new key with each request, and remember which writes were acknowledged."""
 
+import base64
 import itertools
 import random
 import socket
@@ -83,6 +84,14 @@ def check_keys(target: Target, keys: Sequence[str]) -> None:
                 values = connection.call("MGET", *batch)
                 lost = [key for key, value in zip(batch, values, strict=True) if key != value]
                 expect(not lost, f"{address} lacks acknowledged writes: {lost[:10]}")
+
+
+def http_status(target: Target, address: Address, path: str, user: str, password: str) -> int:
+    login = base64.b64encode(f"{user}:{password}".encode()).decode()
+    with Connection(target, address) as connection:
+        request = f"GET {path} HTTP/1.1\r\nHost: {target.host}\r\nAuthorization: Basic {login}\r\n\r\n"
+        connection.socket.sendall(request.encode())
+        return int(connection.line().split()[1])
 
 
 def check_login_is_required(target: Target) -> None:
