@@ -7,9 +7,9 @@ kind: PodDisruptionBudget
 metadata:
   name: quartet
   labels:
+    app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/instance: "quartet"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: 0.1.0
 spec:
   maxUnavailable: 1
   selector:
@@ -18,15 +18,30 @@ spec:
       app.kubernetes.io/instance: "quartet"
       app.kubernetes.io/component: node
 ---
+# Source: quartet/templates/statefulset.yaml
+# Whether nodes with empty volumes may bootstrap a cluster. After a restore they may not, so a failed
+# restore cannot end in an empty cluster. A restore adds the key `restored` as stringData, which
+# later manifests do not remove. That is the only reason why this is a Secret.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: quartet-bootstrap
+  labels:
+    app.kubernetes.io/instance: quartet
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/version: 0.1.0
+data:
+  QUARTET_BOOTSTRAP_EXPECT: Mw==
+---
 # Source: quartet/templates/backup.yaml
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: quartet-backups
   labels:
+    app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/instance: "quartet"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: 0.1.0
   annotations:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
@@ -43,10 +58,10 @@ kind: Service
 metadata:
   name: quartet-nodes
   labels:
-    app.kubernetes.io/name: quartet
-    app.kubernetes.io/instance: "quartet"
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/component: nodes
+    app.kubernetes.io/instance: quartet
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/version: 0.1.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -58,15 +73,19 @@ spec:
     - name: http
       port: 7101
       targetPort: http
+      appProtocol: https
     - name: peer
       port: 7201
       targetPort: peer
+      appProtocol: tcp
     - name: resp
       port: 7001
       targetPort: resp
+      appProtocol: tcp
     - name: standalone
       port: 7379
       targetPort: standalone
+      appProtocol: tcp
 ---
 # Source: quartet/templates/services.yaml
 # For clients. It has only ready pods, and no peer port.
@@ -75,9 +94,9 @@ kind: Service
 metadata:
   name: quartet
   labels:
+    app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/instance: "quartet"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: 0.1.0
 spec:
   type: ClusterIP
   selector:
@@ -88,12 +107,15 @@ spec:
     - name: http
       port: 7101
       targetPort: http
+      appProtocol: https
     - name: resp
       port: 7001
       targetPort: resp
+      appProtocol: tcp
     - name: standalone
       port: 7379
       targetPort: standalone
+      appProtocol: tcp
 ---
 # Source: quartet/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -101,16 +123,14 @@ kind: StatefulSet
 metadata:
   name: quartet
   labels:
+    app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/instance: "quartet"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: 0.1.0
 spec:
   replicas: 3
   serviceName: quartet-nodes
   # No pod is ready before a quorum runs, so pods cannot start one by one.
   podManagementPolicy: Parallel
-  updateStrategy:
-    type: RollingUpdate
   selector:
     matchLabels:
       app.kubernetes.io/name: quartet
@@ -119,10 +139,11 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: quartet
-        app.kubernetes.io/instance: "quartet"
         app.kubernetes.io/component: node
+        app.kubernetes.io/instance: quartet
+        app.kubernetes.io/name: quartet
     spec:
+      serviceAccountName: default
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -171,7 +192,6 @@ spec:
             - "--listen=0.0.0.0"
             - --advertise=$(POD_NAME).quartet-nodes.$(POD_NAMESPACE).svc.cluster.local
             - --join=quartet-0.quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7201,quartet-1.quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7201,quartet-2.quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7201
-            - --bootstrap-expect=3
             - --resp-port=7001
             - --standalone-port=7379
             - --http-port=7101
@@ -186,7 +206,17 @@ spec:
             - --admin-password-file=/etc/quartet/auth/admin-password
             - --tls-cert=/etc/quartet/tls/tls.crt
             - --tls-key=/etc/quartet/tls/tls.key
+          envFrom:
+            - secretRef:
+                name: quartet-bootstrap
           env:
+            # After a restore, this empty value unsets the one above.
+            - name: QUARTET_BOOTSTRAP_EXPECT
+              valueFrom:
+                secretKeyRef:
+                  name: quartet-bootstrap
+                  key: restored
+                  optional: true
             - name: POD_NAME
               valueFrom:
                 fieldRef:
@@ -212,6 +242,12 @@ spec:
                 secretKeyRef:
                   name: quartet-auth
                   key: password
+            - name: QUARTET_METRICS_PASSWORD
+              valueFrom:
+                secretKeyRef:
+                  name: quartet-auth
+                  key: metrics-password
+                  optional: true
             - name: QUARTET_AT
               value: $(POD_NAME).quartet-nodes.$(POD_NAMESPACE).svc.cluster.local:7001
             - name: QUARTET_CACERT
@@ -230,24 +266,24 @@ spec:
             httpGet:
               path: /healthz
               port: http
+            failureThreshold: 900
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 900
           livenessProbe:
             httpGet:
               path: /healthz
               port: http
+            failureThreshold: 3
             periodSeconds: 10
             timeoutSeconds: 5
-            failureThreshold: 3
           # Without scope=node, one shard without a leader would remove every pod from the Service.
           readinessProbe:
             httpGet:
               path: /readyz?scope=node
               port: http
+            failureThreshold: 3
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 3
           resources:
             limits:
               memory: 2Gi
@@ -292,9 +328,9 @@ kind: CronJob
 metadata:
   name: quartet-backup
   labels:
+    app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/instance: "quartet"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: 0.1.0
 spec:
   schedule: "17 3 * * *"
   suspend: false
@@ -306,10 +342,11 @@ spec:
       template:
         metadata:
           labels:
-            app.kubernetes.io/name: quartet
-            app.kubernetes.io/instance: "quartet"
             app.kubernetes.io/component: backup
+            app.kubernetes.io/instance: quartet
+            app.kubernetes.io/name: quartet
         spec:
+          serviceAccountName: default
           automountServiceAccountToken: false
           enableServiceLinks: false
           securityContext:
@@ -327,17 +364,18 @@ spec:
                 - backup
                 - "/backups"
                 - --keep=7
-                - --at=quartet.$(POD_NAMESPACE).svc.cluster.local:7001
                 - --deadline=60s
-                # No change of the cluster's users can lock this one out.
                 - --user=admin
                 - --requirepass-file=/etc/quartet/auth/admin-password
-                - --cacert=/etc/quartet/tls/ca.crt
               env:
                 - name: POD_NAMESPACE
                   valueFrom:
                     fieldRef:
                       fieldPath: metadata.namespace
+                - name: QUARTET_AT
+                  value: quartet.$(POD_NAMESPACE).svc.cluster.local:7001
+                - name: QUARTET_CACERT
+                  value: /etc/quartet/tls/ca.crt
               image: "localhost/quartet:0.1.0"
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
@@ -367,6 +405,7 @@ spec:
             - name: auth
               secret:
                 secretName: quartet-auth
+                optional: true
                 defaultMode: 0440
                 items:
                   - key: admin-password
@@ -374,6 +413,7 @@ spec:
             - name: tls
               secret:
                 secretName: quartet-tls
+                optional: true
                 defaultMode: 0440
                 items:
                   - key: ca.crt

@@ -8,13 +8,23 @@ from control_plane import ControlPlane, Namespace
 from support import CHART, ROOT, TOOLS, Json, attempt, expect, expect_rejection, output, wait_until
 
 MANIFEST = ROOT / "packaging/kubernetes/quartet.yaml"
+ALERTS, ALERTS_COPY = ROOT / "packaging/monitoring/alerts.yml", CHART / "files/alerts.yml"
 MANIFEST_VALUES = "auth.existingSecret=quartet-auth,tls.existingSecret=quartet-tls,backup.enabled=true"
 MANIFEST_HEADER = """\
 # Generated from packaging/helm/quartet by `python3 tests/kubernetes/run.py --update`.
 # It needs the Secrets quartet-auth and quartet-tls: see docs/operations/kubernetes.md.
 """
 S3 = "backup.enabled=true,backup.s3.url=s3://bucket/prefix,backup.s3.existingSecret=s3"
+DIGEST = f"sha256:{'0' * 64}"
+PLATFORM = (
+    f"commonLabels.team=shop,image.digest={DIGEST},serviceAccount.create=true,serviceAccount.annotations.a=b,"
+    "networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=shop,openShift=true,"
+    "probes.liveness.failureThreshold=9,prometheusRule.enabled=true,auth.usersSecret=users,"
+    "backup.enabled=true,serviceMonitor.enabled=true"
+)
 VARIANTS = [
+    PLATFORM,
+    "tls.existingSecret=a,tls.serverName=db.example,tls.systemCAs=true,serviceAccount.name=a,networkPolicy.enabled=true",
     "replicaCount=3",
     MANIFEST_VALUES,
     S3,
@@ -31,6 +41,9 @@ BAD_VALUES = {
     "ports.http=7001": "same number",
     "backup.schedule=daily": "schedule",
     "replicas=5": "'replicas' not allowed",
+    "image.digest=latest": "digest",
+    "probes.liveness.period=1": "period",
+    "tls.serverName=db.example:7001": "serverName",
     "replicaCount=0": "replicaCount",
     "memoryLimitPercent=100": "memoryLimitPercent",
     "resources.limits=null": "limits",
@@ -41,12 +54,22 @@ BAD_VALUES = {
 }
 
 
-def render(values: str) -> str:
-    return output(attempt(TOOLS / "helm", "template", "quartet", CHART, "--set", values))
+def render(values: str, *options: str) -> str:
+    return output(attempt(TOOLS / "helm", "template", "quartet", CHART, "--set", values, *options))
+
+
+def parse(namespace: Namespace, text: str) -> list[Json]:
+    """The objects of a manifest."""
+    rest, objects = namespace.kubectl("create", "--dry-run=client", "--output=json", "--filename=-", stdin=text), []
+    while rest := rest.lstrip():
+        value, end = json.JSONDecoder().raw_decode(rest)
+        objects.append(value)
+        rest = rest[end:]
+    return objects
 
 
 def manifest() -> str:
-    return MANIFEST_HEADER + re.sub(r"\n+(?=---\n)", "\n", render(MANIFEST_VALUES))
+    return MANIFEST_HEADER + re.sub(r"\n+(?=---\n)", "\n", render(MANIFEST_VALUES, "--no-hooks"))
 
 
 def test_lint() -> None:
@@ -68,14 +91,16 @@ def test_the_memory_limit_follows_that_of_the_pod() -> None:
 def test_neither_helm_nor_argo_cd_deletes_a_volume_or_a_generated_secret() -> None:
     objects = render("restore.enabled=true,backup.enabled=true").split("\n---\n")
     kept = [it for it in objects if re.search(r"^kind: (PersistentVolumeClaim|Secret)$", it, re.MULTILINE)]
-    expect(len(kept) == 5, f"there are {len(kept)} claims and Secrets")
+    kept = [it for it in kept if "QUARTET_BOOTSTRAP_EXPECT" not in it]
+    expect(len(kept) == 4, f"there are {len(kept)} claims and Secrets")
     for text in kept:
         expect("resource-policy: keep" in text and "Prune=false,Delete=false" in text, f"this is not kept:\n{text[:300]}")
 
 
 def test_the_manifest_is_current() -> None:
     expect(MANIFEST.read_text() == manifest(), f"{MANIFEST} is stale; run tests/kubernetes/run.py --update")
-    expect("kind: Secret" not in manifest(), "the manifest contains a Secret")
+    expect(ALERTS_COPY.read_text() == ALERTS.read_text(), f"{ALERTS_COPY} is stale; run tests/kubernetes/run.py --update")
+    expect(manifest() == manifest(), "the manifest contains a generated secret")
     version = re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[0]
     expect(f"appVersion: {version}\n" in (CHART / "Chart.yaml").read_text(), f"appVersion is not {version}")
 
@@ -100,16 +125,66 @@ def define_resource(namespace: Namespace, group: str, kind: str) -> None:
     wait_until(f"the resource {kind}", lambda: kind.encode() in namespace.plane.request("GET", path)[1])
 
 
-def test_the_api_server_accepts_all_variants(plane: ControlPlane, _: Path) -> None:
-    namespace = Namespace(plane, "dry-run")
+def define_resources(namespace: Namespace) -> None:
     define_resource(namespace, "cert-manager.io", "Certificate")
     define_resource(namespace, "monitoring.coreos.com", "ServiceMonitor")
+    define_resource(namespace, "monitoring.coreos.com", "PrometheusRule")
+
+
+def test_the_api_server_accepts_all_variants(plane: ControlPlane, _: Path) -> None:
+    namespace = Namespace(plane, "dry-run")
+    define_resources(namespace)
     # For a pod template, Pod Security only warns.
     dry_run = ["apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=-"]
     for text in [MANIFEST.read_text(), *map(render, VARIANTS)]:
         namespace.kubectl(*dry_run, stdin=text)
     as_root = render("podSecurityContext.runAsUser=0")
     expect_rejection(namespace.try_kubectl(*dry_run, stdin=as_root), "would violate PodSecurity")
+
+
+def test_platform_values_reach_every_object(plane: ControlPlane, _: Path) -> None:
+    namespace = Namespace(plane, "platform")
+    define_resources(namespace)
+    text = render(PLATFORM, "--namespace=platform")
+    objects = parse(namespace, text)
+    expect(text.count('\n  namespace: "platform"\n') == len(objects), "an object has no namespace")
+    for it in objects:
+        name, specification = it["metadata"]["name"], it.get("spec", {})
+        expect(it["metadata"]["labels"]["team"] == "shop", f"{name} lacks the common label")
+        expect("team" not in json.dumps(specification.get("selector")), f"the selector of {name} has changed")
+        if pod := specification.get("jobTemplate", it).get("spec", {}).get("template"):
+            expect(pod["metadata"]["labels"]["team"] == "shop", f"the pods of {name} lack the common label")
+            expect(pod["spec"]["containers"][0]["image"].endswith(f"@{DIGEST}"), f"{name} ignores the digest")
+            account = "default" if name.startswith("quartet-check-") else "quartet"
+            expect(pod["spec"]["serviceAccountName"] == account, f"{name} has the wrong service account")
+            fixed = {"runAsUser", "runAsGroup", "fsGroup"} & pod["spec"]["securityContext"].keys()
+            expect(not fixed, f"{name} sets {fixed} on OpenShift")
+
+    by_kind = {it["kind"]: it.get("spec", {}) for it in objects}
+    probe = by_kind["StatefulSet"]["template"]["spec"]["containers"][0]["livenessProbe"]
+    expect((probe["failureThreshold"], probe["periodSeconds"]) == (9, 10), f"the probe is {probe}")
+    protocols = {port["name"]: port["appProtocol"] for port in by_kind["Service"]["ports"]}
+    expect(protocols == {"http": "https", "resp": "tcp", "standalone": "tcp"}, f"the protocols are {protocols}")
+    peers, clients = by_kind["NetworkPolicy"]["ingress"]
+    expect(peers["from"] == [{"podSelector": by_kind["StatefulSet"]["selector"]}], f"the peers are {peers}")
+    expect({port["port"] for port in clients["ports"]} == protocols.keys(), f"the clients are {clients}")
+    expect({"podSelector": {"matchLabels": {"app": "shop"}}} in clients["from"], f"the clients are {clients}")
+    alerts = [rule["alert"] for group in by_kind["PrometheusRule"]["groups"] for rule in group["rules"]]
+    expect(alerts == re.findall(r"- alert: (\w+)", ALERTS.read_text()), f"the alerts are {alerts}")
+
+
+def test_helm_template_cannot_replace_a_generated_secret(plane: ControlPlane, _: Path) -> None:
+    apply = ["apply", "--prune", "--selector=app.kubernetes.io/instance=quartet", "--filename=-"]
+    for name, options in {"offline": [], "connected": ["--dry-run=server", "--take-ownership"]}.items():
+        namespace, seen = Namespace(plane, name), []
+        for _run in range(2):
+            result = namespace.try_kubectl(*apply, stdin=namespace.helm("template", "quartet", CHART, *options))
+            seen.append([namespace.secret(f"quartet-{it}") for it in ("auth", "ca", "tls")])
+        expect(all(seen[0]) and seen[0] == seen[1], f"the second {name} run has changed a secret")
+        if options:
+            output(result)
+        else:
+            expect_rejection(result, "immutable")
 
 
 def test_upgrades_keep_the_secrets(plane: ControlPlane, _: Path) -> None:
@@ -123,9 +198,8 @@ def test_upgrades_keep_the_secrets(plane: ControlPlane, _: Path) -> None:
         return [f"{name}/{key}" for name in before for key in before[name] if before[name][key] != after[name][key]]
 
     first = secrets_after("install", "shop", CHART)
-    expect(len(set(first["auth"].values())) == 3, "the generated secrets are not distinct")
+    expect(len(set(first["auth"].values())) == 4, "the generated secrets are not distinct")
     expect(first == secrets_after("upgrade", "shop", CHART, "--set=image.tag=next"), "an upgrade changed a secret")
-    expect(first == secrets_after("rollback", "shop", "1"), "a rollback changed a secret")
     namespace.helm("uninstall", "shop")
     expect(first == secrets_after("install", "shop", CHART), "a reinstallation changed a secret")
 

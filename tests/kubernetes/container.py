@@ -1,8 +1,9 @@
 """Runs the binary as a container would, without a container engine. This needs root and bubblewrap.
 
 The process is PID 1 of its own namespace, has no root rights, and sees a read-only root with only
-the system's libraries and its volumes. It shares the host's network, so `--listen=0.0.0.0` is
-replaced with a loopback address of its own. Host names resolve only through `Network`.
+the system's libraries, a few of the image's tools, and its volumes. It shares the host's network,
+so `--listen=0.0.0.0` is replaced with a loopback address of its own. Host names resolve only
+through `Network`.
 """
 
 import contextlib
@@ -16,6 +17,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from support import BINARY, Result, attempt
+
+# The programs of the base image that the chart's scripts use.
+IMAGE_TOOLS = ["/bin/sh", "/usr/bin/cut", "/usr/bin/getent", "/usr/bin/grep", "/usr/bin/sort"]
 
 
 class Network:
@@ -53,16 +57,18 @@ class Container:
     environment: dict[str, str] = field(default_factory=dict)
     # The source and whether it is read-only, by mount point.
     mounts: dict[str, tuple[Path, bool]] = field(default_factory=dict)
+    binary: Path = BINARY
+    entry_point: Sequence[str] = ("/usr/bin/quartet",)
 
     def command(self, arguments: Sequence[str], *options: str) -> list[str]:
         words = ["bwrap", *options, "--die-with-parent", "--unshare-pid", "--as-pid-1", "--clearenv"]
-        words += ["--proc", "/proc", "--dev", "/dev", "--chdir", "/"]
+        words += ["--proc", "/proc", "--dev", "/dev", "--chdir", "/", "--setenv", "PATH", "/usr/bin"]
         parents = {str(parent) for path in self.mounts for parent in Path(path).parents}
-        for parent in sorted(parents | {"/etc", "/run", "/usr", "/usr/bin"}):
+        for parent in sorted(parents | {"/bin", "/etc", "/run", "/usr", "/usr/bin"}):
             words += ["--dir", parent]
-        for path in ("/lib", "/lib64", "/usr/lib", "/usr/bin/setpriv"):
+        for path in ("/lib", "/lib64", "/usr/lib", "/usr/bin/setpriv", *IMAGE_TOOLS):
             words += ["--ro-bind-try", path, path]
-        words += ["--ro-bind", str(BINARY), "/usr/bin/quartet"]
+        words += ["--ro-bind", str(self.binary), "/usr/bin/quartet"]
         words += ["--ro-bind", str(self.network.directory), "/run/network"]
         for name in ("hosts", "nsswitch.conf"):
             words += ["--symlink", f"/run/network/{name}", f"/etc/{name}"]
@@ -71,7 +77,7 @@ class Container:
         for name, value in self.environment.items():
             words += ["--setenv", name, value]
         words += ["--remount-ro", "/", "/usr/bin/setpriv", f"--reuid={self.user}", f"--regid={self.group}"]
-        words += ["--clear-groups", "--no-new-privs", "--pdeathsig=KILL", "/usr/bin/quartet"]
+        words += ["--clear-groups", "--no-new-privs", "--pdeathsig=KILL", *self.entry_point]
         return words + [word.replace("--listen=0.0.0.0", f"--listen={self.address}") for word in arguments]
 
     def execute(self, *arguments: str) -> Result:

@@ -151,6 +151,9 @@ class Namespace:
     def helm(self, *words: object) -> str:
         return output(self.try_helm(*words))
 
+    def patch_secret(self, name: str, values: dict[str, str]) -> None:
+        self.kubectl("patch", "secret", name, "--patch", json.dumps({"stringData": values}))
+
     def create_secrets(self, directory: Path) -> None:
         """Creates quartet-auth and quartet-tls, as docs/operations/kubernetes.md does."""
         suffix = f"{self.name}.svc.cluster.local"
@@ -159,6 +162,6 @@ class Namespace:
         files = {"tls.crt": "node.crt", "tls.key": "node.key", "ca.crt": "ca.crt"}
         sources = [f"--from-file={key}={directory / file}" for key, file in files.items()]
         self.kubectl("create", "secret", "generic", "quartet-tls", *sources)
-        keys = ["cluster-secret", "password", "admin-password"]
+        keys = ["cluster-secret", "password", "admin-password", "metrics-password"]
         literals = [f"--from-literal={key}={secrets.token_hex()}" for key in keys]
         self.kubectl("create", "secret", "generic", "quartet-auth", *literals)

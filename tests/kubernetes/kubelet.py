@@ -7,9 +7,11 @@ thresholds of probes are ignored, so a slow pod is never killed.
 """
 
 import http.client
+import http.server
 import os
 import re
 import signal
+import ssl
 import threading
 import traceback
 from dataclasses import dataclass
@@ -17,7 +19,7 @@ from pathlib import Path
 
 from container import Container, Network, Process
 from control_plane import Namespace
-from support import Json, expect
+from support import BINARY, Json, expect
 
 
 @dataclass
@@ -49,6 +51,25 @@ class Pod:
             connection.close()
 
 
+class LogServer(http.server.ThreadingHTTPServer):
+    """Serves the logs of pods to the API server."""
+
+    def __init__(self, logs: Path, certificates: Path) -> None:
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                # The path is /containerLogs/NAMESPACE/POD/CONTAINER.
+                text = (logs / f"{self.path.split('/')[3]}.log").read_bytes()
+                self.send_response_only(200)
+                self.send_header("Content-Length", str(len(text)))
+                self.end_headers()
+                self.wfile.write(text)
+
+        super().__init__(("127.0.0.1", 0), Handler)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificates / "node.crt", certificates / "node.key")
+        self.socket = context.wrap_socket(self.socket, server_side=True)
+
+
 class Kubelet(threading.Thread):
     def __init__(self, namespace: Namespace, directory: Path) -> None:
         super().__init__(daemon=True)
@@ -60,15 +81,25 @@ class Kubelet(threading.Thread):
         # The address and ports of each pod that a Service sends clients to, by the Service's name.
         self.endpoints: dict[str, list[tuple[str, dict[str, int]]]] = {}
         self.failures: list[str] = []
+        # Jobs whose names start with one of these may fail.
+        self.may_fail = ["quartet-check-"]
+        # The binary of each image tag that does not have BINARY.
+        self.images: dict[str, Path] = {}
+        # A file with the CAs that the image trusts.
+        self.system_cas: Path | None = None
+        self.logs = LogServer(directory, namespace.plane.directory)
         self.stopping = threading.Event()
 
     def __enter__(self) -> "Kubelet":
+        threading.Thread(target=self.logs.serve_forever, daemon=True).start()
         self.start()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.stopping.set()
         self.join()
+        self.logs.shutdown()
+        self.logs.server_close()
 
     def run(self) -> None:
         try:
@@ -106,6 +137,9 @@ class Kubelet(threading.Thread):
             claims = [self.claim(it) for it in manifest["spec"]["volumes"] if "persistentVolumeClaim" in it]
             if all(claim and "deletionTimestamp" not in claim for claim in claims):
                 target = {"kind": "Node", "name": f"machine-of-{metadata['name']}"}
+                endpoints = {"kubeletEndpoint": {"Port": self.logs.server_port}}
+                status = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}], "daemonEndpoints": endpoints}
+                request("POST", "/api/v1/nodes", {"metadata": {"name": target["name"]}, "status": status})
                 request("POST", f"{path}/binding", {"metadata": {"name": metadata["name"]}, "target": target})
         elif pod is None:
             self.pods[metadata["uid"]] = self.create(manifest)
@@ -130,7 +164,8 @@ class Kubelet(threading.Thread):
         """Probes or restarts the process, and returns the pod's phase."""
         code = pod.process.exit_code()
         if code and not pod.is_lost:
-            self.failures.append(f"{pod.name} exited with {code}")
+            if not pod.name.startswith(tuple(self.may_fail)):
+                self.failures.append(f"{pod.name} exited with {code}")
             pod.is_lost = True
         if pod.manifest["spec"]["restartPolicy"] == "Never":
             return "Running" if code is None else "Failed" if code else "Succeeded"
@@ -151,10 +186,14 @@ class Kubelet(threading.Thread):
     def create(self, manifest: Json) -> Pod:
         name, specification = manifest["metadata"]["name"], manifest["spec"]
         [definition] = specification["containers"]
-        expect(not {"command", "lifecycle"} & definition.keys(), f"{name} has a command or a hook")
+        expect("lifecycle" not in definition, f"{name} has a hook")
         security = specification["securityContext"]
         expect(security["fsGroup"] == security["runAsGroup"], "supplementary groups are not supported")
         container = Container(self.network, self.network.new_address(), security["runAsUser"], security["fsGroup"])
+        container.binary = self.images.get(definition["image"].rpartition(":")[2], BINARY)
+        container.entry_point = definition.get("command", container.entry_point)
+        if self.system_cas:
+            container.mounts["/etc/ssl/certs/ca-certificates.crt"] = (self.system_cas, True)
         variables = container.environment
 
         def expand(text: str) -> str:
@@ -177,7 +216,7 @@ class Kubelet(threading.Thread):
         for mount in definition["volumeMounts"]:
             directory = self.prepare(volumes[mount["name"]], manifest["metadata"]["uid"], container.group)
             container.mounts[mount["mountPath"]] = (directory, mount.get("readOnly", False))
-        arguments = list(map(expand, definition["args"]))
+        arguments = list(map(expand, definition.get("args", [])))
         process = Process(container, arguments, self.directory / f"{name}.log")
         return Pod(name, manifest, container, arguments, process)
 
@@ -200,8 +239,9 @@ class Kubelet(threading.Thread):
         elif source := volume.get("secret"):
             data = self.namespace.secret(source["secretName"])
             for item in source.get("items") or [{"key": key, "path": key} for key in data]:
-                (directory / item["path"]).write_bytes(data[item["key"]])
-                (directory / item["path"]).chmod(source["defaultMode"])
+                if item["key"] in data or not source.get("optional"):
+                    (directory / item["path"]).write_bytes(data[item["key"]])
+                    (directory / item["path"]).chmod(source["defaultMode"])
         else:
             expect("emptyDir" in volume, f"this kind of volume is not supported: {volume}")
         return directory

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from control_plane import ControlPlane, Namespace
 from kubelet import Kubelet
-from load import Load, Target, check_keys, check_login_is_required
+from load import Connection, Load, Target, check_keys, check_login_is_required
 from support import CHART, NODE_PORTS, S3_PORT, Json, Result, expect, output, stop, wait_until
 
 # One worker and few shards, so that five nodes fit on a small machine.
@@ -32,8 +32,11 @@ class Release:
     def install(self, values: str) -> None:
         self.namespace.helm("install", "quartet", CHART, "--set", VALUES, "--set", values)
 
+    def try_upgrade(self, values: str) -> Result:
+        return self.namespace.try_helm("upgrade", "quartet", CHART, "--reset-then-reuse-values", "--set", values)
+
     def upgrade(self, values: str) -> None:
-        self.namespace.helm("upgrade", "quartet", CHART, "--reset-then-reuse-values", "--set", values)
+        output(self.try_upgrade(values))
         self.wait_for_rollout()
 
     def wait_for(self, resource: str, what: str, is_true: Callable[[Json], object]) -> None:
@@ -62,7 +65,7 @@ class Release:
         expect(not before & self.node_uids(), "a pod was not restarted")
 
     def node_uids(self) -> set[str]:
-        return {uid for uid, pod in self.kubelet.pods.copy().items() if pod.arguments[0] == "start"}
+        return {uid for uid, pod in self.kubelet.pods.copy().items() if pod.arguments[:1] == ["start"]}
 
     def try_quartet(self, *arguments: str) -> Result:
         """`kubectl exec quartet-0 -- quartet …`, with time for a busy machine."""
@@ -86,6 +89,17 @@ class Release:
     def back_up(self, job: str) -> None:
         self.kubectl("create", "job", job, "--from=cronjob/quartet-backup")
         self.wait_for_job(job)
+
+    def write_keys(self) -> list[str]:
+        keys, target = [f"written:{number}" for number in range(100)], self.target()
+        with Connection(target, target.addresses()[0]) as connection:
+            connection.call("AUTH", target.password)
+            for key in keys:
+                connection.call("SET", key, key)
+        return keys
+
+    def delete_volumes(self) -> None:
+        self.kubectl("delete", "pvc", "--selector=app.kubernetes.io/instance=quartet,app.kubernetes.io/component=node")
 
     def restore(self, values: str) -> None:
         self.install(f"{values},restore.enabled=true")
@@ -189,9 +203,28 @@ def test_no_procedure_loses_a_write(plane: ControlPlane, directory: Path) -> Non
         check_keys(load.target, load.acknowledged)
 
         release.namespace.helm("uninstall", "quartet")
-        release.kubectl("delete", "pvc", "--selector=app.kubernetes.io/instance=quartet,app.kubernetes.io/component=node")
+        release.delete_volumes()
         release.restore("backup.enabled=true")
         check_keys(load.target, backed_up)
+
+
+def test_volumes_can_be_enlarged(plane: ControlPlane, directory: Path) -> None:
+    with new_release(plane, directory, "enlarge") as release:
+        storage = {"metadata": {"name": "growing"}, "provisioner": "example.com/none", "allowVolumeExpansion": True}
+        plane.request("POST", "/apis/storage.k8s.io/v1/storageclasses", storage)
+        release.install("replicaCount=1,persistence.storageClass=growing")
+        release.wait_for_rollout()
+        keys, before = release.write_keys(), release.node_uids()
+        # In place of a storage driver.
+        bound = {"status": {"phase": "Bound"}}
+        plane.request("PATCH", f"{release.namespace.path}/persistentvolumeclaims/data-quartet-0/status", bound)
+
+        release.kubectl("patch", "pvc", "data-quartet-0", "--patch", '{"spec":{"resources":{"requests":{"storage":"20Gi"}}}}')
+        release.kubectl("delete", "statefulset", "quartet", "--cascade=orphan")
+        release.upgrade("persistence.size=20Gi")
+        expect(release.node_uids() == before, "a pod was restarted")
+        expect('"storage": "20Gi"' in release.kubectl("get", "statefulset/quartet", "--output=json"), "the size is old")
+        check_keys(release.target(), keys)
 
 
 @contextmanager

@@ -3,6 +3,7 @@
 
 It needs root, bubblewrap, and the programs that `.ci/run --soak` installs in
 target/gate/kubernetes/bin (or KUBERNETES_TOOLS). It uses ports between 28001 and 28903 on loopback.
+QUARTET_RELEASED_BIN names the previous release's binary, which is otherwise built.
 """
 
 import argparse
@@ -13,9 +14,12 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
+import access
 import chart
 import compose
 import lifecycle
+import released
+import safeguards
 from control_plane import ControlPlane
 from support import BINARY
 
@@ -42,7 +46,20 @@ TESTS: list[tuple[str, Test]] = [
     without_files(chart.test_the_manifest_is_current),
     ("test_compose", compose.test_compose),
     with_control_plane(chart.test_the_api_server_accepts_all_variants),
+    with_control_plane(chart.test_platform_values_reach_every_object),
+    with_control_plane(chart.test_helm_template_cannot_replace_a_generated_secret),
     with_control_plane(chart.test_upgrades_keep_the_secrets),
+    with_control_plane(safeguards.test_a_restore_survives_pruning),
+    with_control_plane(safeguards.test_a_failed_restore_starts_no_empty_cluster),
+    with_control_plane(safeguards.test_a_rollback_cannot_return_to_a_restore),
+    with_control_plane(safeguards.test_scaling_down_without_leave_is_rejected),
+    with_control_plane(safeguards.test_the_check_allows_the_repair_of_a_stopped_cluster),
+    with_control_plane(safeguards.test_a_rollback_keeps_rotated_secrets),
+    with_control_plane(access.test_scrapes_do_not_depend_on_the_users),
+    with_control_plane(access.test_backups_work_with_a_public_certificate),
+    with_control_plane(released.test_a_released_installation_upgrades),
+    with_control_plane(released.test_a_released_manifest_upgrades),
+    with_control_plane(lifecycle.test_volumes_can_be_enlarged),
     with_control_plane(lifecycle.test_no_procedure_loses_a_write),
     with_control_plane(lifecycle.test_an_s3_backup_restores_elsewhere),
 ]
@@ -65,9 +82,10 @@ def passes(name: str, test: Test) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("only", nargs="?", default="", help="run only tests whose names contain this")
-    parser.add_argument("--update", action="store_true", help="regenerate packaging/kubernetes and exit")
+    parser.add_argument("--update", action="store_true", help="regenerate packaging/kubernetes and the chart's alerts")
     options = parser.parse_args()
     if options.update:
+        chart.ALERTS_COPY.write_text(chart.ALERTS.read_text())
         chart.MANIFEST.write_text(chart.manifest())
         return 0
     if not BINARY.is_file():

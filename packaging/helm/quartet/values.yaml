@@ -1,6 +1,7 @@
 # docs/operations/kubernetes.md describes the procedures that use these values.
 
-# The number of pods. Before you lower it, run `quartet leave` for each pod that will be removed.
+# The number of pods. A lower number is rejected until you have run `quartet leave` for each pod that
+# it removes.
 replicaCount: 3
 
 # There is no published image. Build packaging/Containerfile, and push it to your registry.
@@ -8,12 +9,16 @@ image:
   repository: localhost/quartet
   # Defaults to the chart's appVersion.
   tag: ""
+  # sha256:… If set, it selects the image, and the tag is only informative.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
 # Replaces the names of all objects, which are otherwise derived from the release's name.
 fullnameOverride: ""
 clusterDomain: cluster.local
+# Labels for all objects and pods.
+commonLabels: {}
 
 # These apply only at bootstrap. `quartet settings --replicas` changes the second one later.
 shards: 32
@@ -31,7 +36,7 @@ resources:
     # Kubernetes also uses this as the request, unless one is given.
     memory: 2Gi
 
-# Kubernetes does not allow changing these after the installation.
+# An ordinary upgrade cannot change these. The documentation has the steps to enlarge the volumes.
 persistence:
   size: 10Gi
   # Empty selects the default class.
@@ -49,10 +54,27 @@ service:
   type: ClusterIP
   annotations: {}
 
+# Limits incoming connections. Only the nodes can reach the peer port.
+networkPolicy:
+  enabled: false
+  # The `from` entries that can reach the other ports, including Prometheus. Empty selects all pods
+  # of this namespace.
+  clients: []
+
+# No pod uses the Kubernetes API, so the account needs no role.
+serviceAccount:
+  create: false
+  # Empty selects the namespace's default account, or the name of the other objects with `create`.
+  name: ""
+  annotations: {}
+
 auth:
-  # A Secret with the keys cluster-secret, password and admin-password. If empty, the chart
-  # generates one, which upgrades and `helm uninstall` keep.
+  # A Secret with the keys cluster-secret, password, admin-password and optionally metrics-password.
+  # If empty, the chart generates one, which upgrades, rollbacks and `helm uninstall` keep.
   existingSecret: ""
+  # A Secret whose key users.acl is applied after each installation and upgrade. This deletes the
+  # users that the file omits, except `default`.
+  usersSecret: ""
 
 tls:
   # TLS for clients. The cluster secret encrypts the links between nodes in any case.
@@ -60,6 +82,12 @@ tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt. If empty, cert-manager or the chart issues
   # the certificate.
   existingSecret: ""
+  # The name that commands, jobs and Prometheus expect in the certificate. Set it if the certificate
+  # lacks the names of the pods and the Service.
+  serverName: ""
+  # Trusts the system's CAs instead of ca.crt. Helm does so by itself if existingSecret has no such
+  # key, but `helm template` cannot detect that.
+  systemCAs: false
   certManager:
     # For example {name: my-ca, kind: ClusterIssuer}. The issuer must provide ca.crt.
     issuerRef: {}
@@ -72,6 +100,13 @@ tls:
 # How long a stopping pod keeps serving, so that Services can remove it first.
 stopDelaySeconds: 5
 terminationGracePeriodSeconds: 60
+
+# Overrides initialDelaySeconds, periodSeconds, timeoutSeconds or failureThreshold. The defaults of
+# the last three are 2, 2 and 900 for startup; 10, 5 and 3 for liveness; 2, 2 and 3 for readiness.
+probes:
+  startup: {}
+  liveness: {}
+  readiness: {}
 
 # The pod field that becomes --zone, of at most 64 bytes. Replicas are spread across its values.
 # Where pods carry their machine's topology labels, use
@@ -94,6 +129,8 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Omits runAsUser, runAsGroup and fsGroup below, which OpenShift assigns.
+openShift: false
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -125,7 +162,7 @@ backup:
     # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally
     # AWS_REGION and AWS_ENDPOINT_URL.
     existingSecret: ""
-  # Also used by the restore job.
+  # Also used by the other jobs.
   resources:
     requests:
       cpu: 100m
@@ -145,5 +182,13 @@ serviceMonitor:
   interval: 15s
   labels: {}
   # A Secret with the keys username and password, for a user with +quartet|status. If empty,
-  # Prometheus logs in as `default`.
+  # Prometheus logs in as `user`.
   existingSecret: ""
+  # `metrics`, which can only read the metrics, or `default`. Empty selects `metrics` if Helm finds or
+  # generates the key metrics-password. `helm template` cannot find it.
+  user: ""
+
+# The alerts of packaging/monitoring. They cover all clusters, so one release per Prometheus is enough.
+prometheusRule:
+  enabled: false
+  labels: {}

@@ -119,6 +119,7 @@ fn release_binary() -> Vec<Step> {
                 Tool::Root,
                 Tool::Directory("kubernetes"),
                 Tool::Program("bwrap"),
+                Tool::Program("git"),
                 Tool::Program("openssl"),
                 Tool::NodeModule("s3rver"),
             ],

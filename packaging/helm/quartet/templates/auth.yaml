@@ -1,18 +1,13 @@
 {{- if not .Values.auth.existingSecret }}
-{{- /* Existing values win. `lookup` finds none under `helm template`. */}}
 {{- $name := include "quartet.authSecret" . }}
-{{- $existing := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
-  annotations:
-    {{- include "quartet.keep" . | nindent 4 }}
-type: Opaque
-data:
-  {{- range list "cluster-secret" "password" "admin-password" }}
-  {{ . }}: {{ get $existing . | default (randAlphaNum 48 | b64enc) | quote }}
-  {{- end }}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict | deepCopy }}
+{{- $keys := list "cluster-secret" "password" "admin-password" }}
+{{- /* This key switches the ServiceMonitor's login, which an existing cluster's image may lack. */}}
+{{- if not $data }}
+{{- $keys = append $keys "metrics-password" }}
+{{- end }}
+{{- range $keys }}
+{{- $_ := set $data . (get $data . | default (randAlphaNum 48 | b64enc)) }}
+{{- end }}
+{{- include "quartet.generatedSecret" (dict "root" $ "name" $name "type" "Opaque" "data" $data) }}
 {{- end }}

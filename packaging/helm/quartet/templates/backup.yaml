@@ -4,9 +4,7 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ $name }}-backups
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ (printf "%s-backups" $name)) | nindent 2 }}
   annotations:
     {{- include "quartet.keep" . | nindent 4 }}
 spec:
@@ -16,9 +14,7 @@ spec:
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ $name }}-backup
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ (printf "%s-backup" $name)) | nindent 2 }}
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
   suspend: {{ .Values.restore.enabled }}
@@ -30,10 +26,9 @@ spec:
       template:
         metadata:
           labels:
-            {{- include "quartet.instanceLabels" . | nindent 12 }}
-            app.kubernetes.io/component: backup
+            {{- include "quartet.podLabels" (list $ "backup") | nindent 12 }}
         spec:
-          {{- include "quartet.pod" . | nindent 10 }}
+          {{- include "quartet.pod" (list $ (include "quartet.serviceAccount" .)) | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: backup
@@ -41,44 +36,13 @@ spec:
                 - backup
                 - {{ include "quartet.backupLocation" . | quote }}
                 - --keep={{ .Values.backup.keep }}
-                - --at={{ $name }}.$(POD_NAMESPACE).svc.{{ .Values.clusterDomain }}:{{ .Values.ports.resp }}
                 - --deadline=60s
-                # No change of the cluster's users can lock this one out.
-                - --user=admin
-                - --requirepass-file=/etc/quartet/auth/admin-password
-                {{- if .Values.tls.enabled }}
-                - --cacert=/etc/quartet/tls/ca.crt
-                {{- end }}
+                {{- include "quartet.adminOptions" . | splitList " " | toYaml | nindent 16 }}
               env:
-                - name: POD_NAMESPACE
-                  valueFrom:
-                    fieldRef:
-                      fieldPath: metadata.namespace
+                {{- include "quartet.adminVariables" (list $ (printf "%s.$(POD_NAMESPACE).svc.%s" $name .Values.clusterDomain)) | nindent 16 }}
               {{- include "quartet.backupContainer" . | nindent 14 }}
-                - name: auth
-                  mountPath: /etc/quartet/auth
-                  readOnly: true
-                {{- if .Values.tls.enabled }}
-                - name: tls
-                  mountPath: /etc/quartet/tls
-                  readOnly: true
-                {{- end }}
+                {{- include "quartet.adminMounts" . | nindent 16 }}
           volumes:
             {{- include "quartet.backupVolume" . | nindent 12 }}
-            - name: auth
-              secret:
-                secretName: {{ include "quartet.authSecret" . }}
-                defaultMode: 0440
-                items:
-                  - key: admin-password
-                    path: admin-password
-            {{- if .Values.tls.enabled }}
-            - name: tls
-              secret:
-                secretName: {{ include "quartet.tlsSecret" . }}
-                defaultMode: 0440
-                items:
-                  - key: ca.crt
-                    path: ca.crt
-            {{- end }}
+            {{- include "quartet.adminVolumes" . | nindent 12 }}
 {{- end }}

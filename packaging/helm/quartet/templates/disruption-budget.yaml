@@ -1,9 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "quartet.name" . }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ (include "quartet.name" .)) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -1,36 +1,27 @@
-{{- if .Values.restore.enabled }}
-{{- /* These are not hooks, because Helm deletes an existing object before it creates a hook. */}}
+{{- $name := include "quartet.name" . }}
+{{- if not .Values.restore.enabled }}
+{{- $job := lookup "batch/v1" "Job" .Release.Namespace (printf "%s-restore" $name) }}
+{{- $isWaiting := eq "OnDelete" (lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "updateStrategy" "type" "") }}
+{{- if and $job $isWaiting (not (dig "status" "succeeded" 0 $job)) }}
+{{- fail (printf "the restore has not succeeded; wait for job/%s-restore, or read its log, uninstall the release and restore again" $name) }}
+{{- end }}
+{{- else }}
 {{- if not .Release.IsInstall }}
 {{- fail "restore.enabled would stop all nodes, so it is only for `helm install`; set it to false" }}
 {{- end }}
-{{- $name := include "quartet.name" . }}
-# The StatefulSet gives this claim to its first pod.
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: data-{{ $name }}-0
-  labels:
-    {{- include "quartet.nodeLabels" . | nindent 4 }}
-  annotations:
-    {{- include "quartet.keep" . | nindent 4 }}
-spec:
-  {{- include "quartet.claimSpec" .Values.persistence | nindent 2 }}
----
+# The StatefulSet creates the first pod's claim. It is in no manifest, so nothing prunes it.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-restore
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ (printf "%s-restore" $name)) | nindent 2 }}
 spec:
   backoffLimit: 2
   template:
     metadata:
       labels:
-        {{- include "quartet.instanceLabels" . | nindent 8 }}
-        app.kubernetes.io/component: restore
+        {{- include "quartet.podLabels" (list $ "restore") | nindent 8 }}
     spec:
-      {{- include "quartet.pod" . | nindent 6 }}
+      {{- include "quartet.pod" (list $ (include "quartet.serviceAccount" .)) | nindent 6 }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}

@@ -1,27 +1,21 @@
 {{- if .Values.serviceMonitor.enabled }}
 {{- $name := include "quartet.name" . }}
 {{- $login := .Values.serviceMonitor.existingSecret }}
+{{- $user := include "quartet.metricsUser" . }}
 {{- if not $login }}
 # A ServiceMonitor can read a user name only from a Secret.
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $name }}-metrics
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ (printf "%s-metrics" $name)) | nindent 2 }}
 data:
-  username: {{ b64enc "default" }}
+  username: {{ b64enc $user }}
 ---
 {{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
-    {{- with .Values.serviceMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  {{- include "quartet.metadata" (list $ $name .Values.serviceMonitor.labels) | nindent 2 }}
 spec:
   jobLabel: app.kubernetes.io/name
   # The headless Service, which also lists pods that are not ready.
@@ -39,15 +33,17 @@ spec:
           key: username
         password:
           name: {{ $login | default (include "quartet.authSecret" .) }}
-          key: password
+          key: {{ and (not $login) (eq $user "metrics") | ternary "metrics-password" "password" }}
       {{- if .Values.tls.enabled }}
       scheme: https
       tlsConfig:
-        serverName: {{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+        serverName: {{ .Values.tls.serverName | default (printf "%s.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain) }}
+        {{- if include "quartet.hasCA" . }}
         ca:
           secret:
             name: {{ include "quartet.tlsSecret" . }}
             key: ca.crt
+        {{- end }}
       {{- end }}
       relabelings:
         # The alerts and the dashboard use this label to separate clusters.

@@ -1,11 +1,10 @@
+{{- /* A service mesh would otherwise infer plain HTTP from the port's name. */}}
+{{- $protocols := dict "http" (.Values.tls.enabled | ternary "https" "http") -}}
 # Gives each pod its host name. Nodes must find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "quartet.name" . }}-nodes
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
-    app.kubernetes.io/component: nodes
+  {{- include "quartet.metadata" (list $ (printf "%s-nodes" (include "quartet.name" .)) (dict "app.kubernetes.io/component" "nodes")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -16,15 +15,14 @@ spec:
     - name: {{ $port }}
       port: {{ $number }}
       targetPort: {{ $port }}
+      appProtocol: {{ get $protocols $port | default "tcp" }}
     {{- end }}
 ---
 # For clients. It has only ready pods, and no peer port.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "quartet.name" . }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ (include "quartet.name" .)) | nindent 2 }}
   {{- with .Values.service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -38,4 +36,5 @@ spec:
     - name: {{ $port }}
       port: {{ $number }}
       targetPort: {{ $port }}
+      appProtocol: {{ get $protocols $port | default "tcp" }}
     {{- end }}

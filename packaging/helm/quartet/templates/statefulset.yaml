@@ -17,35 +17,57 @@ empty volumes. The list does not grow beyond three, so scaling does not restart 
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
 {{- fail "the name must start with a letter and contain no dot, because it names a Service" }}
 {{- end }}
+{{- $firstRemoved := printf "%s-%d" $name (int .Values.replicaCount) }}
+{{- if and .Release.IsInstall (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s" $firstRemoved)) }}
+{{- fail (printf "the claim data-%s belongs to a larger cluster; raise replicaCount to that cluster's size, or delete the claim if its node has left" $firstRemoved) }}
+{{- end }}
+# Whether nodes with empty volumes may bootstrap a cluster. After a restore they may not, so a failed
+# restore cannot end in an empty cluster. A restore adds the key `restored` as stringData, which
+# later manifests do not remove. That is the only reason why this is a Secret.
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "quartet.metadata" (list $ (printf "%s-bootstrap" $name)) | nindent 2 }}
+data:
+  QUARTET_BOOTSTRAP_EXPECT: {{ len $initialMembers | toString | b64enc }}
+{{- if .Values.restore.enabled }}
+stringData:
+  restored: ""
+{{- end }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ $name) | nindent 2 }}
 spec:
-  replicas: {{ .Values.restore.enabled | ternary 0 .Values.replicaCount }}
+  replicas: {{ .Values.replicaCount }}
   serviceName: {{ $name }}-nodes
   # No pod is ready before a quorum runs, so pods cannot start one by one.
   podManagementPolicy: Parallel
+  {{- $account := include "quartet.serviceAccount" . }}
+  {{- /*
+  During a restore, the pods name a service account that does not exist. The controller then creates
+  the first claim, but no pod. Applied to a running cluster, this stops no pod because of OnDelete.
+  The API server also rejects it there, because it has added the defaults of RollingUpdate.
+  */}}
+  {{- if .Values.restore.enabled }}
+  {{- $account = printf "%s-waits-for-restore" $name }}
   updateStrategy:
-    type: RollingUpdate
+    type: OnDelete
+  {{- end }}
   selector:
     matchLabels:
       {{- include "quartet.nodeLabels" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "quartet.nodeLabels" . | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "quartet.podLabels" (list $ "node" .Values.podLabels) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "quartet.pod" . | nindent 6 }}
+      {{- include "quartet.pod" (list $ $account) | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
@@ -74,7 +96,6 @@ spec:
             - {{ printf "--listen=%s" .Values.listen | quote }}
             - --advertise=$(POD_NAME).{{ $domain }}
             - --join={{ join "," $initialMembers }}
-            - --bootstrap-expect={{ len $initialMembers }}
             - --resp-port={{ .Values.ports.resp }}
             - --standalone-port={{ .Values.ports.standalone }}
             - --http-port={{ .Values.ports.http }}
@@ -94,7 +115,17 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
+          envFrom:
+            - secretRef:
+                name: {{ $name }}-bootstrap
           env:
+            # After a restore, this empty value unsets the one above.
+            - name: QUARTET_BOOTSTRAP_EXPECT
+              valueFrom:
+                secretKeyRef:
+                  name: {{ $name }}-bootstrap
+                  key: restored
+                  optional: true
             - name: POD_NAME
               valueFrom:
                 fieldRef:
@@ -122,12 +153,13 @@ spec:
                 secretKeyRef:
                   name: {{ include "quartet.authSecret" . }}
                   key: password
-            - name: QUARTET_AT
-              value: $(POD_NAME).{{ $domain }}:{{ .Values.ports.resp }}
-            {{- if .Values.tls.enabled }}
-            - name: QUARTET_CACERT
-              value: /etc/quartet/tls/ca.crt
-            {{- end }}
+            - name: QUARTET_METRICS_PASSWORD
+              valueFrom:
+                secretKeyRef:
+                  name: {{ include "quartet.authSecret" . }}
+                  key: metrics-password
+                  optional: true
+            {{- include "quartet.clientVariables" (list $ (printf "$(POD_NAME).%s" $domain)) | nindent 12 }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -141,24 +173,18 @@ spec:
             httpGet:
               path: /healthz
               port: http
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 900
+            {{- mergeOverwrite (dict "periodSeconds" 2 "timeoutSeconds" 2 "failureThreshold" 900) ((.Values.probes).startup | default dict) | toYaml | nindent 12 }}
           livenessProbe:
             httpGet:
               path: /healthz
               port: http
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 3
+            {{- mergeOverwrite (dict "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 3) ((.Values.probes).liveness | default dict) | toYaml | nindent 12 }}
           # Without scope=node, one shard without a leader would remove every pod from the Service.
           readinessProbe:
             httpGet:
               path: /readyz?scope=node
               port: http
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 3
+            {{- mergeOverwrite (dict "periodSeconds" 2 "timeoutSeconds" 2 "failureThreshold" 3) ((.Values.probes).readiness | default dict) | toYaml | nindent 12 }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:

@@ -9,9 +9,7 @@
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: {{ include "quartet.name" . }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
+  {{- include "quartet.metadata" (list $ (include "quartet.name" .)) | nindent 2 }}
 spec:
   secretName: {{ $secret }}
   dnsNames:
@@ -41,32 +39,9 @@ Secret is missing, or the names, validity or CA have changed, so clients keep th
 {{- else }}
 {{- $certificate = genSignedCert "Quartet node" $addresses $names (int .Values.tls.days) $ca }}
 {{- end }}
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ $caSecret }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
-  annotations:
-    {{- include "quartet.keep" . | nindent 4 }}
-type: kubernetes.io/tls
-data:
-  tls.crt: {{ b64enc $ca.Cert }}
-  tls.key: {{ b64enc $ca.Key }}
----
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ $secret }}
-  labels:
-    {{- include "quartet.labels" . | nindent 4 }}
-  annotations:
-    {{- include "quartet.keep" . | nindent 4 }}
-    checksum/inputs: {{ quote $inputs }}
-type: kubernetes.io/tls
-data:
-  ca.crt: {{ b64enc $ca.Cert }}
-  tls.crt: {{ b64enc $certificate.Cert }}
-  tls.key: {{ b64enc $certificate.Key }}
+{{- $caData := dict "tls.crt" (b64enc $ca.Cert) "tls.key" (b64enc $ca.Key) }}
+{{- $data := dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $certificate.Cert) "tls.key" (b64enc $certificate.Key) }}
+{{- include "quartet.generatedSecret" (dict "root" $ "type" "kubernetes.io/tls" "name" $caSecret "data" $caData) }}
+{{- include "quartet.generatedSecret" (dict "root" $ "type" "kubernetes.io/tls" "name" $secret "data" $data "annotations" (dict "checksum/inputs" $inputs)) }}
 {{- end }}
 {{- end }}

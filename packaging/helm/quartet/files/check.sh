@@ -1,0 +1,39 @@
+#!/bin/sh
+# Fails if a member runs in the pod $NAME-$COUNT or a later one, and prints what to do. It changes
+# nothing. The arguments are the login. Any image that the chart supports must be able to run it.
+set -eu
+: "${NAME:?}" "${DOMAIN:?}" "${COUNT:?}" "${POD_NAMESPACE:?}"
+
+reject() {
+  if [ "$COUNT" = 0 ]; then
+    echo "rejected: restore.enabled would stop a running cluster; set it to false, or roll back to a later revision"
+  else
+    printf '%s\n' "$@"
+  fi
+  exit 1
+}
+
+# Without any pod, this is the first installation, or the cluster is stopped.
+getent hosts "$DOMAIN" >/dev/null || exit 0
+
+if ! status=$(quartet status --json --deadline=10s "$@"); then
+  # A change that removes no running pod may be the one that repairs the cluster.
+  getent hosts "$NAME-$COUNT.$DOMAIN" >/dev/null || exit 0
+  reject "rejected: cannot check whether $NAME-$COUNT has left, because no node replies." \
+    "Repair the cluster first, and keep its replicaCount while you do."
+fi
+
+numbers=$(printf '%s' "$status" | grep -oE "\"(resp|http|peer)\":\"$NAME-[0-9]+\.$NAME-nodes\." |
+  grep -oE -- "-[0-9]+\.$NAME-nodes" | cut -d. -f1 | cut -c2- | sort -nru)
+size='' steps='' kubectl="kubectl -n $POD_NAMESPACE exec $NAME-0 --"
+for number in $numbers; do
+  if [ "$number" -ge "$COUNT" ]; then
+    size=${size:-$((number + 1))}
+    steps="$steps
+  $kubectl quartet leave $NAME-$number $*"
+  fi
+done
+[ -z "$size" ] || reject \
+  "rejected: replicaCount=$COUNT would stop members of the cluster, and shards could lose their quorum." \
+  "To keep them, set replicaCount=$size. To remove them, run this first:$steps" \
+  "Add --force for a member whose volume is lost."

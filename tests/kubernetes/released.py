@@ -1,0 +1,94 @@
+"""Upgrades of installations that the previous release's chart and binary have made."""
+
+import os
+import secrets
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+from access import scrape
+from chart import define_resources
+from control_plane import ControlPlane
+from lifecycle import VALUES, Release, new_release
+from load import Load, check_keys
+from safeguards import generated_secrets, rotate_and_roll_back
+from support import CHART, ROOT, TOOLS, attempt, expect, expect_rejection, output
+from templating import Templated
+
+PREVIOUS_RELEASE = "e636056"
+
+
+def released_binary() -> Path:
+    if path := os.environ.get("QUARTET_RELEASED_BIN"):
+        return Path(path).resolve()
+    build = f"from nodes import build_release; print(build_release({PREVIOUS_RELEASE!r}))"
+    environment = os.environ | {"PYTHONPATH": f"{ROOT}/tests/upgrade:{ROOT}/tests/clients"}
+    return Path(subprocess.check_output([sys.executable, "-c", build], env=environment, text=True).strip())
+
+
+def released_chart(release: Release) -> Path:
+    """Also makes the image tag `released` available."""
+    release.kubelet.images["released"] = released_binary()
+    directory = release.kubelet.directory
+    archive = subprocess.check_output(["git", "archive", PREVIOUS_RELEASE, "packaging/helm"], cwd=ROOT)
+    subprocess.run(["tar", "-x"], input=archive, cwd=directory, check=True)
+    return directory / "packaging/helm/quartet"
+
+
+def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) -> None:
+    with new_release(plane, directory, "released") as release:
+        define_resources(release.namespace)
+        helm = release.namespace.helm
+        values = f"{VALUES},image.tag=released,backup.enabled=true,serviceMonitor.enabled=true"
+        helm("install", "quartet", released_chart(release), "--set", values)
+        release.wait_for_rollout()
+        first = generated_secrets(release)
+        with Load(release.target()) as load:
+            # With this option, the new values have no defaults.
+            helm("upgrade", "quartet", CHART, "--reuse-values")
+            release.wait_for_rollout()
+            load.check("the new chart with the released image")
+            expect(scrape(release) == {200}, "a scrape of the released image fails")
+            release.back_up("manual")
+            expect_rejection(release.try_upgrade("replicaCount=2"), "quartet leave quartet-2")
+            helm("rollback", "quartet", "1")
+            release.wait_for_rollout()
+            load.check("a rollback to the released chart")
+
+            notes = output(release.try_upgrade("image.tag=next"))
+            release.wait_for_rollout()
+            release.wait_until_healthy(3)
+            load.check("the new image")
+            expect(generated_secrets(release) == first, "a secret has changed")
+            expect(scrape(release) == {200} and "logs in as `default`" in notes, "the scrapes have changed")
+
+            release.namespace.patch_secret("quartet-auth", {"metrics-password": secrets.token_hex()})
+            release.restart()
+            release.upgrade("image.tag=next")
+            expect((scrape(release), scrape(release, "/kvs/key")) == ({200}, {401}), "the login is not `metrics`")
+            load.check("the new login of Prometheus")
+
+        [deletion] = [line for line in notes.splitlines() if "delete secret" in line]
+        release.kubectl(*shlex.split(deletion)[1:])
+        expect_rejection(release.namespace.try_helm("rollback", "quartet", "1"), "no 1 version")
+        rotate_and_roll_back(release, 6)
+
+
+def test_a_released_manifest_upgrades(plane: ControlPlane, directory: Path) -> None:
+    with new_release(plane, directory, "manifest") as release:
+        templated = Templated(release, "backup.enabled=true,image.tag=released")
+        text = output(attempt(TOOLS / "helm", "template", "quartet", released_chart(release), "--set", templated.values))
+        release.kubectl("apply", "--filename=-", stdin=text)
+        release.wait_for_rollout()
+        keys = release.write_keys()
+        templated.apply("image.tag=next")
+        release.wait_for_rollout()
+        release.wait_until_healthy(3)
+        release.back_up("manual")
+
+        before = release.node_uids()
+        release.kubelet.may_fail.append("quartet-restore")
+        expect_rejection(templated.try_apply("image.tag=next,restore.enabled=true"), "updateStrategy")
+        expect(release.node_uids() == before, "a pod was stopped")
+        check_keys(release.target(), keys)
