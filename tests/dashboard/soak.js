@@ -1,8 +1,10 @@
 // The dashboard's long tests: logins, dead nodes, a watch, a proxy, themes, a narrow window and a large cluster.
 //
-// Arguments select suites by name. `mixedVersions` needs the previous release in QUARTET_PREVIOUS_BIN.
+// Arguments select suites by name. QUARTET_RELEASED_BIN names the previous release's binary, which is
+// otherwise built.
 'use strict';
 const assert = require('node:assert');
+const { execFileSync } = require('node:child_process');
 const { once } = require('node:events');
 const http = require('node:http');
 const { audit, open, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
@@ -293,13 +295,20 @@ async function manyNodes(cluster, browser) {
   });
 }
 
-const PREVIOUS = process.env.QUARTET_PREVIOUS_BIN;
+const RELEASED = {
+  options: ['--shards', '4'],
+  get binary() {
+    const build = 'import run; print(run.build_release(run.PREVIOUS_RELEASE))';
+    const options = { cwd: `${__dirname}/../upgrade` };
+    return process.env.QUARTET_RELEASED_BIN ?? execFileSync('python3', ['-c', build], options).toString().trim();
+  },
+};
 const SUITES = [
   [logins, { password: 'open sesame' }],
   [deadNodes, {}],
   [fiveNodes, { options: ['--nodes', '5'] }],
   [certificates, { options: ['--tls', '--shards', '4'] }],
-  ...(PREVIOUS ? [[mixedVersions, { options: ['--shards', '4'], binary: PREVIOUS }]] : []),
+  [mixedVersions, RELEASED],
   [eventSource, { options: ['--shards', '4'] }],
   [behindProxy, {}],
   [keysAndClients, {}],

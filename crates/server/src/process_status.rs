@@ -1,4 +1,5 @@
-//! The state of the node's process, as `QUARTET STATUS` shows it. The metrics have the same figures.
+//! The state of the node's process, as `QUARTET STATUS` shows it. The metrics have the same
+//! figures.
 
 use crate::os::{clock, memory};
 use observe::metrics::Metrics;

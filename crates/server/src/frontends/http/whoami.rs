@@ -26,8 +26,8 @@ pub(super) struct WhoAmI {
     cluster_name: Option<String>,
     /// The ID of this node.
     node: u64,
-    /// Which of `/admin/activity`, `doctor`, `members`, `nodes`, `slowlog` and `status` the user may
-    /// GET, as paths.
+    /// Which of `/admin/activity`, `doctor`, `members`, `nodes`, `slowlog` and `status` the user
+    /// may GET, as paths.
     reports: Vec<&'static str>,
     /// The databases whose keys the user may list.
     databases: Vec<u32>,
