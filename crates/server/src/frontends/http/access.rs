@@ -100,7 +100,7 @@ pub(super) async fn authorize(
     };
     let command = command_of(request.method(), request.uri());
     let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
-    let credentials = credentials(request.headers()).filter(|(user, _)| user != logout::NOBODY);
+    let credentials = credentials(request.headers()).filter(|(user, _)| user != logout::LOGGED_OUT);
     let (account, login) = match log_in(&app.security, &client, credentials).await {
         Ok(Some(found)) => found,
         Ok(None) | Err(LoginError::Locked) if app.security.users.is_locked() => {
