@@ -164,7 +164,7 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
     let world = Options { aim: Some(Aim::PartialCuts), ..short_world(60) };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 104);
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 45);
 }
 
 #[test]
@@ -245,7 +245,7 @@ fn reordered_pipelined_reads_are_caught() {
 
 #[test]
 fn a_lease_that_lasts_too_long_is_caught() {
-    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 32);
+    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 5);
 }
 
 #[test]
@@ -340,7 +340,7 @@ fn a_home_part_that_is_applied_after_the_commit_is_caught() {
 
 #[test]
 fn a_commit_without_its_replies_is_caught() {
-    is_caught_in_short_runs(Planted::AnswersNotKept, 42);
+    is_caught_in_short_runs(Planted::AnswersNotKept, 3);
 }
 
 #[test]
