@@ -112,3 +112,15 @@ fn a_revocation_fails_no_write_of_a_connected_node() {
     assert_eq!(are_done(&mut cluster, writes), [true; 4]);
     assert_eq!(cluster.call(0, "GET d"), text("1"));
 }
+
+#[test]
+fn a_connected_node_does_not_wait_for_a_revocation() {
+    let mut cluster = with_user();
+    // Only the first two nodes get the change.
+    cluster.cut = Some(LATE);
+    change_user(&mut cluster, "ann", None);
+    cluster.cut = None;
+    hold_back_metadata(&mut cluster);
+    assert_eq!(cluster.call(LATE, "SET k 1"), Reply::OK);
+    assert!(revision_at(&cluster, LATE) < revision_at(&cluster, 0));
+}

@@ -30,19 +30,21 @@ fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, 
         .map_err(|error| Failure::bad_input(format!("{}: {error}; nothing was changed", path.display())))?;
     let mut words: Vec<&[u8]> = vec![b"QUARTET", b"USERS", &contents];
     words.extend(is_dry_run.then_some(&b"DRYRUN"[..]));
-    let changes = lines(connect::send(access, &words, Retry::Never)?)?;
+    let changes = lines(connect::send(access, &words, Retry::Never)?);
+    // A node that can only send leaves the outcome unknown.
+    if !is_dry_run {
+        warn_of_outdated_nodes(access);
+    }
+    let changes = changes?;
     match (changes.is_empty(), is_dry_run) {
         (true, _) => output::eprint(format_args!("the users already match {}", path.display())),
         (false, true) => output::eprint(format_args!("this is a dry run; nothing was changed")),
         (false, false) => {}
     }
-    if !is_dry_run {
-        warn_of_outdated_nodes(access);
-    }
     Ok(changes)
 }
 
-/// The change has succeeded even if the user may not read the status.
+/// Prints nothing if the user may not read the status.
 fn warn_of_outdated_nodes(access: &Access) {
     let Ok(view) = connect::status(access) else { return };
     for node in view.outdated_users_on {

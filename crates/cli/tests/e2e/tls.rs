@@ -344,7 +344,7 @@ fn doctor_names_a_new_certificate_that_is_early_or_has_the_wrong_chain_or_host()
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn an_expired_ca_logs_no_client_in() {
+fn an_expired_ca_logs_no_client_in_and_a_file_without_a_ca_is_not_reloaded() {
     let (cluster, _node, [_, ann, _]) = with_client_auth("certificate");
     let (dir, other) = (cluster.dir.path().join("tls"), tempfile::tempdir().expect("a directory"));
     let of_ca_until = |year: i32| {
@@ -365,4 +365,11 @@ fn an_expired_ca_logs_no_client_in() {
     let logs_in = |connector| whoami(&cluster.address(0, 0), connector) == Ok(Reply::bulk("ann"));
     until("the CAs are reloaded", || logs_in(&of_valid));
     assert!(logs_in(&ann) && !logs_in(&of_expired));
+
+    std::fs::copy(dir.join("ann.crt"), dir.join("ca.crt")).unwrap();
+    until("a file without a CA is reported", || {
+        let doctor = Connection::open_with(&cluster.address(0, 0), &ann, TIMEOUT)
+            .and_then(|mut it| it.call(&[b"QUARTET", b"DOCTOR"], TIMEOUT));
+        format!("{doctor:?}").contains("it has no CA certificate")
+    });
 }

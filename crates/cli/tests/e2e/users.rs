@@ -308,6 +308,7 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
     let (third, http) = (cluster.node(3).resp.clone(), cluster.node(3).http.clone());
     Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER ann on >sesame ~* +@all");
     let mut writers = [(); 8].map(|()| Socket::log_in(&third, "ann", "sesame"));
+    let [mut administrator, mut operator] = [(); 2].map(|()| Socket::log_in(&third, "ann", "sesame"));
     cluster.pause(3);
     let file = cluster.dir.path().join("users.acl");
     std::fs::write(&file, "user ann off >sesame ~* +@all\n").unwrap();
@@ -321,6 +322,8 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
     assert!(doctor.contains("has not reached node 3"), "{doctor}");
 
     writers.iter_mut().zip(0..).for_each(|(writer, n)| writer.send(&format!("SET key{n} v")));
+    administrator.send("ACL SETUSER ann on");
+    operator.send("CONFIG SET cluster-name mine");
     std::thread::scope(|scope| {
         let put = scope.spawn(|| {
             web::request(&http, "PUT", "/kvs/by-http", &[("Authorization", &web::basic("ann:sesame"))], b"v")
@@ -330,13 +333,15 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
         assert!(put.join().unwrap() >= 400);
     });
     // Disabling a user keeps its connections, but not where they may have logged in too late.
-    for writer in &mut writers {
+    for writer in writers.iter_mut().chain([&mut administrator, &mut operator]) {
         while let Some(reply) = writer.try_reply() {
             assert!(reply.is_error(), "{reply:?}");
         }
     }
     cluster.wait_for_service();
     assert_eq!(Socket::connect(&third).call("DBSIZE"), Reply::Int(0));
+    assert!(!can_log_in(&cluster.node(1).resp, "ann", "sesame"));
+    assert!(!format!("{:?}", Socket::connect(&third).call("CONFIG GET cluster-name")).contains("mine"));
 }
 
 #[test]
@@ -353,6 +358,7 @@ fn a_user_is_blocked_on_a_node_without_a_quorum_until_the_cluster_changes_it() {
     assert_eq!([admin.call("QUARTET BLOCK ann"), admin.call("QUARTET BLOCK ann")], [1, 0].map(Reply::Int));
     assert_eq!(ann.try_reply(), None);
     assert!(!can_log_in(&third, "ann", "sesame") && can_log_in(&first, "ann", "sesame"));
+    assert!(format!("{:?}", admin.call("ACL LIST")).contains("user ann on"));
     assert_eq!(admin.call("QUARTET UNBLOCK ann"), Reply::Int(1));
     assert!(can_log_in(&third, "ann", "sesame"));
 

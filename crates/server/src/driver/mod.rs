@@ -97,6 +97,8 @@ pub(crate) struct Driver {
     stop_delay: Duration,
     /// Whether a peer has accepted this process as a member.
     was_member: bool,
+    /// The revision of the users when clients were last read.
+    users_revision: u64,
     next_bootstrap_tick: Mono,
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
@@ -137,6 +139,7 @@ impl Driver {
             phase: Phase::Serving,
             stop_delay,
             was_member: false,
+            users_revision: 0,
             next_bootstrap_tick: now,
             link_events: Vec::new(),
             held_faults: HeldFaults::new(),
@@ -346,6 +349,10 @@ impl Driver {
         if let Some(free_bytes) = self.lanes.free_bytes() {
             self.worker.core.step(now, Input::DiskSpace { free_bytes });
         }
+        let users = &self.worker.core.metadata().users;
+        if std::mem::replace(&mut self.users_revision, users.revision) != users.revision {
+            security.follow_users(users, self.worker.core.has_missed_revocation());
+        }
         if !is_settling {
             self.worker.read_clients(now, scratch);
         }
@@ -376,6 +383,7 @@ impl Driver {
     fn flush_core(&mut self) -> Result<(), ServerError> {
         let clock = self.runtime.clock;
         let now = clock.now();
+        self.worker.resp.follow_users(&mut self.worker.core, now);
         self.worker.report_busy_cores(now);
         let outputs = self.worker.core.flush(now);
         // Another worker acknowledges a change of users as soon as it receives the new metadata, so

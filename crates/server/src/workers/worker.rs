@@ -106,6 +106,7 @@ impl Worker {
         loop {
             let now = self.clock.now();
             self.report_busy_cores(now);
+            self.resp.follow_users(&mut self.core, now);
             let outputs = self.core.flush(now);
             let now = self.clock.mono();
             outputs.into_iter().for_each(|output| self.deliver(output, now));

@@ -1,75 +1,113 @@
-//! Keeps a node that has missed a change of users from committing writes under the earlier rules.
+//! Keeps a node that has missed a revocation from committing anything under the earlier users.
 //!
-//! Each forwarded write has the revision of the users that its node enforces, and a leader with a
-//! newer one does not take it. The node sends it again once it has the change.
+//! A change of users returns to its client when every node that is not silent has it. What such a
+//! node has admitted under the earlier users is concurrent with the change, and may proceed. Only a
+//! node that was *out of touch* may have admitted a request after that.
 //!
-//! A change returns to its client when every reachable node has it. A write that such a node has
-//! admitted under the earlier rules is therefore concurrent with the change, and may proceed. A
-//! node that was cut off or paused may have admitted writes after that. It first fails all its
-//! pending strong writes, as if their deadlines had passed.
+//! * Other nodes require the latest revocation of it. They do not take its forwarded writes, which
+//!   carry the revision of its users, or its changes of the metadata, until it has that revocation.
+//! * When it gets the revocation, it fails its pending strong writes, as at their deadlines.
 //!
-//! Invariant: a worker raises the revision of its writes only at the start of a flush, because its
-//! frontends enforce a change only from that flush on.
+//! Invariant: a worker raises the revision of its writes only at the start of a flush. Its
+//! frontends enforce the change by then.
 
 use crate::core::Core;
+use crate::small_map::SmallMap;
 use metadata::users::Users;
 use proto::ids::{LogIndex, NodeId};
 use proto::versions::Versions;
 
-/// What a worker knows about changes of users.
+/// A change of users that may have taken a permission away.
+#[derive(Clone, Copy, Debug, Default)]
+struct Revocation {
+    revision: u32,
+    /// The first copy of the metadata on this node that had it.
+    at: LogIndex,
+}
+
+/// What a worker knows about revocations.
 #[derive(Debug, Default)]
 pub(in crate::core) struct Revocations {
-    /// Whether a change may have returned to its client without this node. First worker only.
+    /// The latest one since this node started.
+    latest: Option<Revocation>,
+    /// For each member, the latest one that it may have missed.
+    required: SmallMap<NodeId, Revocation>,
+    /// Whether this node may lack a change that has returned to its client. First worker only.
     is_out_of_touch: bool,
     /// Whether the latest revocation arrived in that state.
     was_latest_missed: bool,
     /// Whether the next flush must fail the pending writes.
     has_unauthorized_writes: bool,
-    /// The first copy of the metadata on this node that had the latest revocation.
-    latest_at: LogIndex,
+}
+
+fn revision_of(users: &Users) -> u32 {
+    u32::try_from(users.revision).unwrap_or(u32::MAX)
 }
 
 impl Core {
-    /// Whether the latest change that may revoke something reached this node late.
+    /// Whether the latest revocation reached this node late.
     pub fn has_missed_revocation(&self) -> bool {
         self.replica_changes.revocations.was_latest_missed
     }
 
-    /// The members that have not announced that change.
+    /// The members that are out of touch and have not announced the latest revocation.
     pub(in crate::core) fn members_with_outdated_users(&self) -> Vec<NodeId> {
-        let latest_at = self.replica_changes.revocations.latest_at;
+        let Some(latest) = self.replica_changes.revocations.latest else { return Vec::new() };
         let is_outdated = |node: &NodeId| {
-            let peer = self.peers.get(*node, self.now.mono);
-            let announced = peer.map(|(_, _, announce)| announce.metadata).unwrap_or_default();
-            !self.answers(*node) && announced < latest_at && !self.metadata.is_replaced(*node)
+            !self.is_in_touch_with(*node)
+                && self.announced_metadata(*node) < latest.at
+                && !self.metadata.is_replaced(*node)
         };
         self.metadata.members.keys().copied().filter(is_outdated).collect()
     }
 
-    /// Returns whether a change may have returned to its client without this node. That needs peers
-    /// to regard it as silent, so it is possible once a majority has not echoed an announcement for
-    /// that long. Call it before each announcement.
+    fn announced_metadata(&self, node: NodeId) -> LogIndex {
+        self.peers.get(node, self.now.mono).map(|(_, _, announce)| announce.metadata).unwrap_or_default()
+    }
+
+    /// Whether a node has echoed a recent announcement. That ends before either side counts the
+    /// other as silent.
+    fn is_in_touch_with(&self, node: NodeId) -> bool {
+        let round_trip = self.outbox.round_trips().of(node);
+        node == self.me || round_trip.is_some_and(|it| self.now.mono - it.echoed < self.config.silence)
+    }
+
+    /// Returns whether this node is out of touch: from the loss of the majority until it knows that
+    /// its metadata is current. Call it before each announcement.
     pub(in crate::core) fn check_contact(&mut self) -> bool {
-        let echoes = |node: &&NodeId| {
-            let round_trip = self.outbox.round_trips().of(**node);
-            **node == self.me || round_trip.is_some_and(|it| self.now.mono - it.echoed < self.config.silence)
-        };
-        let has_majority =
-            2 * self.metadata.members.keys().filter(echoes).count() > self.metadata.active_members();
-        let is_out_of_touch =
-            !has_majority || self.replica_changes.revocations.is_out_of_touch && !self.is_metadata_current();
+        let in_touch = self.metadata.members.keys().filter(|node| self.is_in_touch_with(**node)).count();
+        let is_out_of_touch = 2 * in_touch <= self.metadata.active_members()
+            || self.replica_changes.revocations.is_out_of_touch && !self.is_metadata_current();
         self.replica_changes.revocations.is_out_of_touch = is_out_of_touch;
         is_out_of_touch
     }
 
-    /// Records the users of the metadata that is about to be adopted.
+    /// Requires the latest revocation of the members that are out of touch, or of all.
+    pub(in crate::core) fn require_revocation(&mut self, of_all: bool) {
+        if self.metadata.users.revision == 0 && self.replica_changes.revocations.latest.is_none() {
+            return;
+        }
+        // Any change from before the start may have been a revocation.
+        let current = Revocation { revision: revision_of(&self.metadata.users), at: self.metadata_index };
+        let latest = self.replica_changes.revocations.latest.unwrap_or(current);
+        for node in self.metadata.members.keys().copied() {
+            if of_all || !self.is_in_touch_with(node) {
+                self.replica_changes.revocations.required.insert(node, latest);
+            }
+        }
+        self.replica_changes.revocations.required.retain(|node, _| self.metadata.members.contains_key(node));
+    }
+
+    /// Records the users of the metadata that is about to be adopted. `is_late`: this node is out
+    /// of touch, so it cannot tell which others have been.
     pub(in crate::core) fn users_arrived(&mut self, users: &Users, is_late: bool) {
         let known = &self.metadata.users;
         if users.revision != known.revision && known.may_be_revoked_by(users) {
             let revocations = &mut self.replica_changes.revocations;
             revocations.has_unauthorized_writes |= is_late;
             revocations.was_latest_missed = revocations.has_unauthorized_writes;
-            revocations.latest_at = self.metadata_index;
+            revocations.latest = Some(Revocation { revision: revision_of(users), at: self.metadata_index });
+            self.require_revocation(is_late);
         }
     }
 
@@ -79,16 +117,21 @@ impl Core {
         if std::mem::take(&mut self.replica_changes.revocations.has_unauthorized_writes) {
             self.coordinator.fail_strong_writes(self.now.mono, &self.routing);
         }
-        self.outbox.set_users_revision(self.users_revision());
+        self.outbox.set_users_revision(revision_of(&self.metadata.users));
     }
 
-    fn users_revision(&self) -> u32 {
-        u32::try_from(self.metadata.users.revision).unwrap_or(u32::MAX)
-    }
-
-    /// Whether a forwarded write was authorized by users that have changed since.
+    /// Whether a node's write with this revision of the users predates a revocation that the node
+    /// may have missed.
     #[inline]
-    pub(in crate::core) fn has_newer_users_than(&self, revision: u32) -> bool {
-        revision < self.users_revision() && self.metadata.protocol() >= Versions::USERS_REVISION
+    pub(in crate::core) fn is_write_outdated(&self, node: NodeId, revision: u32) -> bool {
+        revision < revision_of(&self.metadata.users)
+            && self.metadata.protocol() >= Versions::USERS_REVISION
+            && self.replica_changes.revocations.required.get(&node).is_some_and(|it| revision < it.revision)
+    }
+
+    /// The same for its change of the metadata. Changes and announcements arrive in order.
+    pub(in crate::core) fn is_change_outdated(&self, node: NodeId) -> bool {
+        let required = self.replica_changes.revocations.required.get(&node);
+        node != self.me && required.is_some_and(|it| self.announced_metadata(node) < it.at)
     }
 }

@@ -31,6 +31,7 @@ impl Core {
             self.send_link_states(&fresh);
             self.outbox.fell_silent(self.peers.tick(now, self.config.silence, &mut self.events));
         }
+        self.require_revocation(false);
         let mut eligible = self.peers.eligible();
         eligible.retain(|node| self.outbox.reaches(*node));
         if self.stopping.is_none() && self.may_lead() {

@@ -31,7 +31,10 @@ impl Core {
 
     /// Queues a write for proposal, if this node is the serving leader.
     fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
-        let (position, is_outdated) = (forward.position, self.has_newer_users_than(forward.users_revision));
+        let (position, is_outdated) = (
+            forward.position,
+            self.is_write_outdated(forward.position.coordinator.node(), forward.users_revision),
+        );
         let group = self.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
         let view = group.view();
         if !view.leads {

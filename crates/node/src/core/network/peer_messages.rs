@@ -285,6 +285,7 @@ impl Core {
             Message::Pulled { group, id, pulled } => self.coordinator.pulled(group, id, pulled),
             Message::TimeWanted { group, at } => self.time_wanted(group, at),
             Message::Snapshot { group, step } => self.snapshot_step(from, group, step),
+            Message::ProposeMetadata { .. } if self.is_change_outdated(from) => {}
             Message::ProposeMetadata { change } => self.change_arrived(change),
             Message::Admin(message) => self.admin_arrived(from, message),
             Message::MetadataWanted { have } => self.metadata_wanted(from, have),

@@ -317,7 +317,7 @@ impl Caller {
 
     /// Takes the user's current rights, for a long response. Returns whether they have changed.
     pub(super) fn refresh(&mut self) -> Result<bool, Problem> {
-        let deleted = || Problem::new(StatusCode::FORBIDDEN, "forbidden", "this user was deleted");
+        let deleted = || Problem::new(StatusCode::FORBIDDEN, "forbidden", "this user was deleted or revoked");
         let account = self.app.security.users.table().successor(&self.account).ok_or_else(deleted)?;
         let (old, new) = (&self.account.user, &account.user);
         if !new.is_enabled

@@ -258,6 +258,7 @@ impl Calls {
                 continue;
             }
             match call {
+                Call::Order { .. } if users.has_missed_revocation_since(login.generation) => {} // not ready
                 Call::Data { ref request, .. }
                     if users.has_missed_revocation_since(login.generation)
                         && request.may_write_strongly() =>

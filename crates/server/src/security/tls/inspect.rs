@@ -58,6 +58,16 @@ pub(super) fn check_issuer(file: &PemFile, now_s: i64) -> Result<(), FileError> 
     Err(file.error("none of the further certificates has issued the first one; append its intermediate CA"))
 }
 
+/// Checks that a bundle has a CA, or a self-signed certificate, which can vouch for itself.
+pub(super) fn check_has_ca(file: &PemFile) -> Result<(), FileError> {
+    let can_issue =
+        |der: &[u8]| is_issuer(der, der) || parse_x509_certificate(der).is_ok_and(|(_, it)| it.is_ca());
+    match file.certificates()?.iter().any(|der| can_issue(der)) {
+        true => Ok(()),
+        false => Err(file.error("it has no CA certificate; use that of the issuer")),
+    }
+}
+
 /// Checks that the certificates of each CA can be verified.
 pub(super) fn check_ca_keys(file: &PemFile) -> Result<(), FileError> {
     const P_521: &str = "1.3.132.0.35";

@@ -122,7 +122,11 @@ impl<T: FromFiles> Loaded<T> {
             let start = jiff::Timestamp::from_second(self.validities[0].start).unwrap_or_default();
             return Some(certificate.error(format!("the certificate is not valid before {start}")));
         }
-        let of_ca = |ca: &PemFile| ca.check_sections().and_then(|()| inspect::check_ca_keys(ca));
+        let of_ca = |ca: &PemFile| {
+            ca.check_sections()
+                .and_then(|()| inspect::check_ca_keys(ca))
+                .and_then(|()| inspect::check_has_ca(ca))
+        };
         let checked = certificate.check_sections().and_then(|()| inspect::check_issuer(certificate, now_s));
         if let Err(defect) = checked.and_then(|()| ca.iter().try_for_each(of_ca)) {
             return Some(defect);

@@ -315,6 +315,16 @@ impl NodeUsers {
         has_changed
     }
 
+    /// A user as the cluster has it, whether or not this node blocks it.
+    pub(crate) fn unblocked(&self, table: &UserTable, account: &Account) -> User {
+        let name = account.user.name();
+        match table.stored.by_name.get(name) {
+            _ if !table.blocked.contains(name) => account.user.clone(),
+            Some(stored) => User::stored(name, &stored.rules.0),
+            None => self.default.clone(),
+        }
+    }
+
     pub(crate) fn blocked(&self) -> Vec<String> {
         locked(&self.blocked).iter().cloned().collect()
     }

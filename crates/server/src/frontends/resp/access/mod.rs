@@ -238,7 +238,7 @@ impl RespFrontend {
         self.stop_tracking(connection.id);
         pubsub::unsubscribe_all(connection, core, now);
         if connection.is_blocked() {
-            connection.denial = Some(Reply::error("NOPERM this user was deleted"));
+            connection.denial = Some(Reply::error("NOPERM this user was deleted or revoked"));
             core.step(now, Input::StopWaiting { connection: connection.id });
         }
     }

@@ -30,10 +30,10 @@ pub(crate) fn run(
         // The list must remain a valid input of `quartet users apply`.
         (AclCommand::List, _) => {
             let stored = users.accounts().filter(|account| !security.users.is_fixed(account.user.name()));
-            bulks(stored.map(|account| account.user.line()))
+            bulks(stored.map(|account| security.users.unblocked(&users, account).line()))
         }
         (AclCommand::GetUser, [name]) => {
-            users.get(name).map_or(Reply::Nil, |account| describe(&account.user))
+            users.get(name).map_or(Reply::Nil, |account| describe(&security.users.unblocked(&users, account)))
         }
         (AclCommand::Cat, []) => bulks(Categories::all().names().map(|name| &name[1..])),
         (AclCommand::Cat, [name]) => match Categories::named(name) {

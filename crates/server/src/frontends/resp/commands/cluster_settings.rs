@@ -52,6 +52,8 @@ pub(crate) struct PendingSetting {
     settings: Vec<(String, String)>,
     until: Mono,
     proposed_at: Mono,
+    /// The generation of the users that has authorized it.
+    generation: u64,
 }
 
 fn stored<'a>(core: &'a Core, name: &str) -> &'a str {
@@ -163,6 +165,7 @@ impl RespFrontend {
             settings,
             until,
             proposed_at: Mono::default(),
+            generation: self.users_generation,
         });
         self.poll_pending_settings(core, now);
         Dispatch::NoReply
@@ -176,7 +179,9 @@ impl RespFrontend {
         let is_everywhere = core.is_metadata_everywhere();
         for mut waiting in std::mem::take(&mut self.pending_settings) {
             let has_it = are_stored(core, &waiting.settings);
-            if has_it && is_everywhere || now.mono >= waiting.until {
+            let is_doubtful =
+                !has_it && self.shared.security.users.has_missed_revocation_since(waiting.generation);
+            if has_it && is_everywhere || is_doubtful || now.mono >= waiting.until {
                 let reply = if has_it && is_everywhere { Reply::OK } else { Reply::error(TIMED_OUT) };
                 let outcome = Outcome::Done { reply, certificate: Certificate::default() };
                 self.complete(waiting.connection, waiting.request, outcome, Achieved::default(), now.mono);

@@ -40,6 +40,8 @@ pub(crate) struct PendingUserChange {
     until: Mono,
     proposed_at: Option<Mono>,
     is_applied: bool,
+    /// The generation of the users that has authorized it.
+    generation: u64,
 }
 
 fn reply_of(command: AclCommand, proposal: &Proposal) -> Reply {
@@ -92,6 +94,7 @@ impl RespFrontend {
             until,
             proposed_at: None,
             is_applied: false,
+            generation: self.users_generation,
         });
         Dispatch::NoReply
     }
@@ -152,8 +155,11 @@ impl RespFrontend {
     pub(crate) fn poll_user_changes(&mut self, core: &mut Core, now: Now) {
         let mut is_blocked = false;
         for mut change in std::mem::take(&mut self.user_changes) {
-            let mut reply = if is_blocked { None } else { change.advance(core, now) };
-            if reply.is_none() && now.mono >= change.until {
+            // The client may have sent it after its user was revoked.
+            let is_doubtful = !change.is_applied
+                && self.shared.security.users.has_missed_revocation_since(change.generation);
+            let mut reply = if is_blocked || is_doubtful { None } else { change.advance(core, now) };
+            if reply.is_none() && (is_doubtful || now.mono >= change.until) {
                 reply = Some(Reply::error(if change.proposed_at.is_some() { UNKNOWN } else { NO_QUORUM }));
             }
             match reply {
