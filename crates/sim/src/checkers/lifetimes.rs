@@ -24,7 +24,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::lifetime::Supplied;
 use proto::log_entry::{EntryAction, LogEntry};
-use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
+use proto::ops::{HashWrite, KeyWrite, StringWrite, WeakSemantics, Write};
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, Value, encode_item};
@@ -60,7 +60,8 @@ pub(super) struct Resolved {
     /// Its origin's clock.
     pub(super) time_ms: u64,
     pub(super) at: Timestamp,
-    until_ms: Option<u64>,
+    /// The end of its value, as far as its origin has renewed it.
+    renewed_until_ms: Option<u64>,
     /// Its key after its entry.
     pub(super) contents: Option<Contents>,
 }
@@ -146,6 +147,20 @@ fn removes_by_name(write: &Write) -> bool {
 
 fn replaces(write: &Write) -> bool {
     write.replaces_value() || matches!(write, Write::String(StringWrite::GetDel { .. }))
+}
+
+/// The end of a write's lifetime. If another origin has moved it, the write's own expiry counts:
+/// its origin may never learn of that renewal, which is checked with the elements that it found.
+fn renewed_until_ms(operation: &Operation) -> Option<u64> {
+    let lifetime = operation.lifetime()?;
+    let is_moved_by_another = lifetime.renewed_by.is_some_and(|(_, by)| by.origin != operation.dot.origin);
+    match operation.writes().filter(|write| write.changes_only_expiry()).last() {
+        Some(Write::Key(KeyWrite::ExpireAt { at_ms, .. })) if is_moved_by_another => {
+            let own_ms = u64::try_from(*at_ms).unwrap_or_default();
+            Some(lifetime.until_ms.map_or(own_ms, |moved_ms| moved_ms.min(own_ms)))
+        }
+        _ => lifetime.until_ms,
+    }
 }
 
 /// The elements that these writes leave in their key.
@@ -361,8 +376,9 @@ impl Lifetimes {
         let checked = match (&decoded, entry.decision) {
             (Some(LogEntry::Tentative { operation, .. }), Some(Decision { verdict, dot, .. })) => {
                 let until_ms = operation.lifetime().and_then(|lifetime| lifetime.until_ms);
+                let renewed_until_ms = renewed_until_ms(operation);
                 let (time_ms, contents) = (operation.time.wall_ms(), change.after.clone());
-                self.resolved.insert(dot, Resolved { time_ms, at: change.at, until_ms, contents });
+                self.resolved.insert(dot, Resolved { time_ms, at: change.at, renewed_until_ms, contents });
                 key.renewals.extend(operation.writes().any(Write::changes_only_expiry).then_some(dot));
                 key.is_exempt |= operation.details.is_none();
                 key.lacked_copy |=
@@ -456,7 +472,7 @@ impl Lifetimes {
                 .is_some_and(|(at, end_ms)| *at >= resolved.at || end_ms.is_some_and(had_ended))
         };
         let lost: Vec<_> = found.iter().filter(|it| !is_kept(it) && !records.has_element(**it)).collect();
-        if lost.is_empty() || resolved.until_ms.is_some_and(|until_ms| until_ms <= *resolved_by_ms) {
+        if lost.is_empty() || resolved.renewed_until_ms.is_some_and(|until_ms| until_ms <= *resolved_by_ms) {
             return Ok(());
         }
         let explanation = format!("{dot} renewed {name:?} with the elements {lost:?}");
