@@ -235,7 +235,7 @@ fn a_read_without_proof_of_leadership_is_caught() {
 #[test]
 fn a_read_under_a_lease_that_expired_during_a_pause_is_caught() {
     let world = Options { weak_percent: Some(0), max_cores: Some(1), ..Options::default() };
-    is_caught_in(Options { aim: Some(Aim::Leases), ..world }, Planted::LeaseByAnEarlierClock, 1017);
+    is_caught_in(Options { aim: Some(Aim::Leases), ..world }, Planted::LeaseByAnEarlierClock, 32);
 }
 
 #[test]
