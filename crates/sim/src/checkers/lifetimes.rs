@@ -154,7 +154,7 @@ fn replaces(write: &Write) -> bool {
 fn renewed_until_ms(operation: &Operation) -> Option<u64> {
     let lifetime = operation.lifetime()?;
     let is_moved_by_another = lifetime.renewed_by.is_some_and(|(_, by)| by.origin != operation.dot.origin);
-    match operation.writes().filter(|write| write.changes_only_expiry()).last() {
+    match operation.writes().rfind(|write| write.changes_only_expiry()) {
         Some(Write::Key(KeyWrite::ExpireAt { at_ms, .. })) if is_moved_by_another => {
             let own_ms = u64::try_from(*at_ms).unwrap_or_default();
             Some(lifetime.until_ms.map_or(own_ms, |moved_ms| moved_ms.min(own_ms)))
