@@ -19,6 +19,9 @@ use proto::tentative::{Dot, Dots, Operation, Origin};
 /// How often a write must arrive without progress before its predecessors count as lost. Holders
 /// resend it at most every 300 ms.
 const TRIES: u32 = 20;
+/// The same if the leader is the only member. It needs time only to resend its other origins'
+/// writes.
+const TRIES_ALONE: u32 = 3;
 
 /// A leader's record of writes that arrived before their predecessors.
 #[derive(Debug, Default)]
@@ -46,6 +49,8 @@ pub(super) struct Present<'a> {
     pub(super) marks: &'a Dots,
     /// Whether all members can be reached.
     pub(super) is_all_there: bool,
+    /// Whether there is no other member.
+    pub(super) is_alone: bool,
 }
 
 impl Present<'_> {
@@ -97,7 +102,7 @@ impl TooEarly {
         }
         // Another node may hold later writes only.
         early.tries += u32::from(dot == early.dot);
-        if dot != early.dot || early.tries < TRIES {
+        if dot != early.dot || early.tries < if present.is_alone { TRIES_ALONE } else { TRIES } {
             return;
         }
         early.tries = 0;
@@ -158,7 +163,11 @@ mod tests {
         let leader_state = &LeaderState::default();
         (1..=3 * TRIES).find(|_| {
             let mut operation = sent.clone();
-            too_early.record_arrival(&mut operation, true, &Present { leader_state, marks, is_all_there });
+            too_early.record_arrival(
+                &mut operation,
+                true,
+                &Present { leader_state, marks, is_all_there, is_alone: false },
+            );
             operation != *sent
         })
     }
@@ -174,7 +183,7 @@ mod tests {
         too_early.record_arrival(
             &mut next,
             false,
-            &Present { leader_state, marks: &marks, is_all_there: true },
+            &Present { leader_state, marks: &marks, is_all_there: true, is_alone: false },
         );
         assert_eq!((next.held.of(dot(2, 0).origin), next.held.of(dot(3, 0).origin)), (7, 0), "at once");
     }
@@ -203,7 +212,11 @@ mod tests {
 
     fn tries_once(too_early: &mut TooEarly, sent: &Operation, marks: &Dots) -> Operation {
         let (leader_state, mut operation) = (&LeaderState::default(), sent.clone());
-        too_early.record_arrival(&mut operation, true, &Present { leader_state, marks, is_all_there: true });
+        too_early.record_arrival(
+            &mut operation,
+            true,
+            &Present { leader_state, marks, is_all_there: true, is_alone: false },
+        );
         operation
     }
 }

@@ -133,7 +133,12 @@ impl Tentative {
                 too_early.record_arrival(
                     operation.edit(),
                     place == 0,
-                    &Present { leader_state, marks, is_all_there },
+                    &Present {
+                        leader_state,
+                        marks,
+                        is_all_there,
+                        is_alone: ctx.routing.members().len() == 1,
+                    },
                 );
             }
             if leader_state.takes_tentative(&operation, marks) {
