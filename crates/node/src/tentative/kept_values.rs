@@ -107,6 +107,16 @@ pub(super) struct Keeper<'a> {
 }
 
 impl Keeper<'_> {
+    /// Whether a write that a value lacks continues it. This origin's renewal counts even if its
+    /// later writes found no value, because they expected the renewal to lose.
+    fn needs(&self, key: &Bytes, value: &KeptValue) -> bool {
+        let (holdings, now_ms) = (self.holdings, self.now.wall_ms);
+        let is_live = |it: &Operation| holdings.lifetime_of(it).is_some_and(|life| !life.is_over_at(now_ms));
+        let mut own = holdings.of_origin(key, self.own, value.includes().of(self.own), u64::MAX);
+        holdings.continues(key, value.includes(), now_ms)
+            || own.any(|held| held.operation.is_renewal() && is_live(&held.operation))
+    }
+
     /// This origin's oldest renewal of a key, if the value that it renews still lives.
     fn renewal_of(&self, key: &Bytes, up_to: u64) -> Option<&SharedOperation> {
         self.renewal_at(key, up_to, |_| self.now.wall_ms)
@@ -270,7 +280,7 @@ impl KeptValues {
             let is_known = self.by_key.get(key).is_some_and(|kept| kept.value.item() == value.item());
             let expires =
                 value.item().and_then(Item::expires_at_ms).is_some_and(|at| at <= now_ms + MARGIN_MS);
-            if holdings.continues(key, value.includes(), now_ms) {
+            if keeper.needs(key, &value) {
                 self.keep(keeper, machine, key, Kept::new(value, expires));
                 if expires && !is_known {
                     self.persist(keeper, key);
@@ -305,9 +315,7 @@ impl KeptValues {
         let mut new = Vec::new();
         for (key, value) in expired {
             let is_known = self.by_key.get(&key).is_some_and(|kept| kept.value.item() == value.item());
-            if let Some(machine) =
-                machine.filter(|_| holdings.continues(&key, value.includes(), keeper.now.wall_ms))
-            {
+            if let Some(machine) = machine.filter(|_| keeper.needs(&key, &value)) {
                 self.keep(keeper, machine, &key, Kept::new(value, true));
                 new.extend((!is_known).then_some(key));
             }
