@@ -460,10 +460,14 @@ impl Lifetimes {
         let (Some(key), Some(resolved)) = (self.checked_key(name), self.resolved(*dot)) else {
             return Ok(());
         };
-        // An origin can show a value that has expired by an expiry of which it did not know.
+        // An origin can show a value that has expired by an expiry of which it did not know, or
+        // whose renewals have expired before the log had them.
+        let was_in_time = |it: &&Resolved| it.renewed_until_ms.is_none_or(|ms| ms > it.at.wall_ms());
         let is_renewed_before = |end_ms: u64| {
             let own = key.renewals.iter().filter(|it| it.origin == dot.origin);
-            own.filter_map(|it| self.resolved(*it)).any(|it| it.time_ms < end_ms && end_ms <= it.at.wall_ms())
+            own.filter_map(|it| self.resolved(*it))
+                .filter(was_in_time)
+                .any(|it| it.time_ms < end_ms && end_ms <= it.at.wall_ms())
         };
         let had_ended = |end_ms: u64| end_ms <= resolved.time_ms && !is_renewed_before(end_ms);
         let is_kept = |element: &Element| {
