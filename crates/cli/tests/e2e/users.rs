@@ -321,6 +321,12 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
     let doctor = format!("{:?}", Socket::connect(&cluster.node(1).resp).call("QUARTET DOCTOR"));
     assert!(doctor.contains("has not reached node 3"), "{doctor}");
 
+    // The promise holds for the shards whose leaders have the change, so wait for the elections.
+    let mut majority = Socket::connect(&cluster.node(1).resp);
+    for key in (0..8).map(|n| format!("key{n}")).chain(["by-http".to_owned()]) {
+        until("the shard has a leader", || majority.call(&format!("DEL {key}")) == Reply::Int(0));
+    }
+
     writers.iter_mut().zip(0..).for_each(|(writer, n)| writer.send(&format!("SET key{n} v")));
     administrator.send("ACL SETUSER ann on");
     operator.send("CONFIG SET cluster-name mine");

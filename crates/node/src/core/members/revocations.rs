@@ -82,7 +82,8 @@ impl Core {
         is_out_of_touch
     }
 
-    /// Requires the latest revocation of the members that are out of touch, or of all.
+    /// Requires the latest revocation of the members that are out of touch, or of all. Call it
+    /// before new echoes are recorded, because they hide that a member was out of touch.
     pub(in crate::core) fn require_revocation(&mut self, of_all: bool) {
         if self.metadata.users.revision == 0 && self.replica_changes.revocations.latest.is_none() {
             return;
@@ -120,18 +121,22 @@ impl Core {
         self.outbox.set_users_revision(revision_of(&self.metadata.users));
     }
 
+    fn required_of(&self, node: NodeId) -> Option<Revocation> {
+        let Revocations { latest, required, .. } = &self.replica_changes.revocations;
+        latest.filter(|_| !self.is_in_touch_with(node)).or(required.get(&node).copied())
+    }
+
     /// Whether a node's write with this revision of the users predates a revocation that the node
     /// may have missed.
     #[inline]
     pub(in crate::core) fn is_write_outdated(&self, node: NodeId, revision: u32) -> bool {
         revision < revision_of(&self.metadata.users)
             && self.metadata.protocol() >= Versions::USERS_REVISION
-            && self.replica_changes.revocations.required.get(&node).is_some_and(|it| revision < it.revision)
+            && self.required_of(node).is_some_and(|it| revision < it.revision)
     }
 
     /// The same for its change of the metadata. Changes and announcements arrive in order.
     pub(in crate::core) fn is_change_outdated(&self, node: NodeId) -> bool {
-        let required = self.replica_changes.revocations.required.get(&node);
-        node != self.me && required.is_some_and(|it| self.announced_metadata(node) < it.at)
+        node != self.me && self.required_of(node).is_some_and(|it| self.announced_metadata(node) < it.at)
     }
 }

@@ -392,6 +392,7 @@ impl Core {
     }
 
     fn announced(&mut self, from: NodeId, announce: Announce) {
+        self.require_revocation(false);
         if let Some((echoed, round_trip)) = self.time.record_reading(from, &announce, self.now.mono) {
             self.outbox.round_trips_mut().record(from, round_trip, echoed, self.now.mono);
         }

@@ -139,6 +139,7 @@ impl Core {
 
     fn take_view(&mut self, now: Now, NodeView { time, peers, routes, disk_health, log }: NodeView) {
         (self.time, self.peers, self.disk_health) = (time, peers, disk_health);
+        self.require_revocation(false);
         self.outbox.set_routes(routes);
         self.log.set_stats(log);
         self.set_now(now);
