@@ -7,7 +7,7 @@ use crate::support::workload::Load;
 use crate::support::{TIMEOUT, web};
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{ClientTls, Connector, ErrorKind, Options, Reply, SetOptions, nonblocking};
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 use std::process::Command;
@@ -123,12 +123,30 @@ fn certificates_and_cas_are_replaced_under_load() {
     until("the mismatch is reported", || web::metric(http, "quartet_tls_reload_failures_total") >= 1.0);
     assert_eq!(whoami(at, &as_ann(&old, &old)), Ok(Reply::bulk("ann")));
     assert!(stdout(&cluster.quartet(&["doctor"])).contains("node.key"));
-    copy(&new, &dir, &["node.key", "ca.crt"]);
+    copy(&new, &dir, &["node.key"]);
+    std::fs::copy(&both, dir.join("ca.crt")).unwrap();
     for node in cluster.addresses() {
         until("the new files are used", || whoami(&node, &as_ann(&new, &new)) == Ok(Reply::bulk("ann")));
     }
+    let ask = |connection: &mut Connection| connection.call(&[b"ACL", b"WHOAMI"], TIMEOUT);
+    assert_eq!(ask(&mut open), Ok(Reply::bulk("ann")));
+
+    let mut renewed = Connection::open_with(at, &as_ann(&new, &new), TIMEOUT).unwrap();
+    let identity = (old.join("ann.crt"), old.join("ann.key"));
+    let old_tls = ClientTls::from_files(Some(&both), Some((&identity.0, &identity.1))).unwrap();
+    let tcp = TcpStream::connect(http).unwrap();
+    let mut browser = BufReader::new(rustls::StreamOwned::new(old_tls.connection(http).unwrap(), tcp));
+    let mut status_of_whoami = || {
+        browser.get_mut().write_all(b"HEAD /whoami HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n").unwrap();
+        let head = browser.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty());
+        head.collect::<Vec<_>>().remove(0)
+    };
+    assert_eq!(status_of_whoami(), "HTTP/1.1 200 OK");
+    copy(&new, &dir, &["ca.crt"]);
+    until("the connection of the old CA is closed", || ask(&mut open).is_err());
+    assert_eq!(status_of_whoami(), "HTTP/1.1 503 Service Unavailable");
     assert!(whoami(at, &as_ann(&new, &old)).is_err());
-    assert_eq!(open.call(&[b"ACL", b"WHOAMI"], TIMEOUT), Ok(Reply::bulk("ann")));
+    assert_eq!(ask(&mut renewed), Ok(Reply::bulk("ann")));
     load.wait_for_ops(300);
     let history = load.finish();
     assert_eq!(history.errors, []);

@@ -34,7 +34,8 @@ impl Node {
         let at = listener.local_addr().expect("bound");
         let config = Config { secret: secret.map(Into::into), ..Config::new("data".into()) };
         let metrics = Arc::new(Metrics::new());
-        let security = LinkSecurity::new(&config, Certificates::start(&config, &metrics).expect("no files"));
+        let security =
+            LinkSecurity::new(&config, Certificates::start(&config, &metrics, || {}).expect("no files"));
         let links =
             Links::new(listener, security, poll.registry(), FIRST, &waker, &metrics, Faults::new(true))
                 .expect("links");

@@ -26,7 +26,7 @@ use users::NodeUsers;
 /// The security state that all threads of a node share.
 #[derive(Debug)]
 pub(crate) struct Security {
-    pub users: NodeUsers,
+    pub users: Arc<NodeUsers>,
     pub audit: AuditLog,
     pub certificates: Arc<tls::Certificates>,
     /// Whether the client ports accept connections from other machines.
@@ -43,13 +43,11 @@ impl Security {
         is_exposed: bool,
         metrics: &Arc<Metrics>,
     ) -> Result<Arc<Security>, ServerError> {
+        let (password, admin_password) = (config.password.as_deref(), config.admin_password.as_deref());
+        let users = Arc::new(NodeUsers::new(password, admin_password, config.client_auth));
         Ok(Arc::new(Security {
-            users: NodeUsers::new(
-                config.password.as_deref(),
-                config.admin_password.as_deref(),
-                config.client_auth,
-            ),
-            certificates: tls::Certificates::start(config, metrics)?,
+            users: users.clone(),
+            certificates: tls::Certificates::start(config, metrics, move || users.recheck_connections())?,
             audit: AuditLog::start(config.audit_log.as_deref(), config.audit_log_bytes, metrics)?,
             is_exposed,
             protected_peers: Mutex::default(),

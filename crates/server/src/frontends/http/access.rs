@@ -11,6 +11,7 @@ use super::problem::Problem;
 use super::{AppState, dashboard, inspection, listing, logout, query};
 use crate::frontends::cluster_changes::{Accepted, Rejected};
 use crate::security::audit::{Event, Record};
+use crate::security::tls::ClientCertificate;
 use crate::security::users::log::Context;
 use crate::security::users::{Account, LOCKED, LoginError, UsersPhase};
 use crate::security::{Security, locked};
@@ -41,8 +42,7 @@ const METRICS_LOGIN: &str = "metrics";
 #[derive(Debug)]
 pub(super) struct Client {
     pub remote: SocketAddr,
-    /// The user names in its certificate.
-    pub certificate_names: Vec<String>,
+    pub certificate: ClientCertificate,
     /// It has no TLS, although the port requires it.
     pub lacks_tls: bool,
     /// The user of its previous request. Only a change is recorded as a login.
@@ -65,6 +65,7 @@ pub(super) struct Caller {
     pub app: AppState,
     pub account: Arc<Account>,
     pub login: Login,
+    certificate: ClientCertificate,
     remote: SocketAddr,
 }
 
@@ -87,6 +88,9 @@ pub(super) async fn authorize(
     mut request: Request,
     next: Next,
 ) -> Response {
+    if client.certificate.is_revoked() {
+        return ([(header::CONNECTION, "close")], certificate_revoked()).into_response();
+    }
     if is_metrics_login(&app, &client, &request) {
         return next.run(request).await;
     }
@@ -117,7 +121,8 @@ pub(super) async fn authorize(
             return Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_logins", why).into_response();
         }
     };
-    let caller = Caller { app, account, login, remote: client.remote };
+    let caller =
+        Caller { app, account, login, certificate: client.certificate.clone(), remote: client.remote };
     let checked = match (row, &command) {
         (Some(row), Some((words, database))) => caller.check(row, words, *database),
         _ if caller.account.is_unrestricted => Ok(()),
@@ -167,7 +172,7 @@ async fn log_in(
     let is_ignored = |name: &[u8]| users.is_open() && !users.stores_any() && users.get(name).is_none();
     // As with AUTH, the user that the certificate names needs no password.
     let is_certified = |name: &[u8]| {
-        users.named_by(&client.certificate_names).is_some_and(|found| found.user.name().as_bytes() == name)
+        users.named_by(client.certificate.names()).is_some_and(|found| found.user.name().as_bytes() == name)
     };
     let is_needed = |(name, password): &(Vec<u8>, Vec<u8>)| {
         !(is_ignored(name) || password.is_empty() && is_certified(name))
@@ -186,13 +191,13 @@ async fn log_in(
                 "password",
             )
         }
-        None => match users.named_by(&client.certificate_names) {
+        None => match users.named_by(client.certificate.names()) {
             Some(account) => (account, Login::Certificate, "certificate"),
             None => {
                 return Ok(security
-                    .log_in_by_certificate(&client.certificate_names, client.remote)
+                    .log_in_by_certificate(client.certificate.names(), client.remote)
                     .map(|account| (account, Login::Certificate))
-                    .or_else(|| Some((users.anonymous(&client.certificate_names)?, Login::None))));
+                    .or_else(|| Some((users.anonymous(client.certificate.names())?, Login::None))));
             }
         },
     };
@@ -264,6 +269,12 @@ pub(super) fn unauthorized() -> Response {
         .into_response()
 }
 
+/// The client may already have another certificate for its next connection.
+fn certificate_revoked() -> Problem {
+    let why = "the CA of this connection's certificate has been removed; reconnect with another certificate";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", why)
+}
+
 fn forbidden(denial: &Denial, user: &str) -> Problem {
     Problem::new(StatusCode::FORBIDDEN, "forbidden", denial.message(user))
 }
@@ -317,6 +328,9 @@ impl Caller {
 
     /// Takes the user's current rights, for a long response. Returns whether they have changed.
     pub(super) fn refresh(&mut self) -> Result<bool, Problem> {
+        if self.certificate.is_revoked() {
+            return Err(certificate_revoked());
+        }
         let deleted = || Problem::new(StatusCode::FORBIDDEN, "forbidden", "this user was deleted or revoked");
         let account = self.app.security.users.table().successor(&self.account).ok_or_else(deleted)?;
         let (old, new) = (&self.account.user, &account.user);

@@ -5,6 +5,7 @@
 
 use super::access::Client;
 use crate::config::TlsMode;
+use crate::security::tls::ClientCertificate;
 use crate::security::tls::handshakes::{Handshakes, Negotiated, begins_handshake};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -49,12 +50,12 @@ impl Incoming {
             }
             _ => Negotiated::Plain(stream),
         };
-        let (stream, certificate_names, is_plain): (Box<dyn Stream>, _, _) = match negotiated {
-            Negotiated::Plain(stream) => (Box::new(stream), Vec::new(), true),
-            Negotiated::Tls(stream, names) => (stream, names, false),
+        let (stream, certificate, is_plain): (Box<dyn Stream>, _, _) = match negotiated {
+            Negotiated::Plain(stream) => (Box::new(stream), ClientCertificate::default(), true),
+            Negotiated::Tls(stream, certificate) => (stream, certificate, false),
         };
         let lacks_tls = is_plain && is_required;
-        let client = Arc::new(Client { remote, certificate_names, lacks_tls, user: Default::default() });
+        let client = Arc::new(Client { remote, certificate, lacks_tls, user: Default::default() });
         Some(Opened { stream, client, is_plain })
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn for_clients(contents: &Contents) -> Result<Arc<ServerConfig>, File
     Ok(Arc::new(config))
 }
 
-fn client_verifier(
+pub(super) fn client_verifier(
     ca: Option<&PemFile>,
     is_optional: bool,
 ) -> Result<Arc<dyn ClientCertVerifier>, FileError> {

@@ -7,12 +7,13 @@
 //! Invariant: each handshake ends within `MAX_TLS_HANDSHAKE_MS`. The frontends limit their number,
 //! by counting them as connections.
 
-use super::{Certificates, configs, inspect};
+use super::{Certificates, ClientCertificate, configs, inspect};
 use crate::config::TlsMode;
 use crate::links::Throttle;
 use crate::os::clock::Clock;
 use crate::security::locked;
 use proto::limits::MAX_TLS_HANDSHAKE_MS;
+use rustls::ServerConfig;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -31,8 +32,7 @@ const HANDSHAKE_RECORD: u8 = 0x16;
 #[derive(Debug)]
 pub(crate) enum Negotiated {
     Plain(TcpStream),
-    /// With the user names in its verified certificate, if it sent one.
-    Tls(Box<TlsStream<TcpStream>>, Vec<String>),
+    Tls(Box<TlsStream<TcpStream>>, ClientCertificate),
 }
 
 /// Waits for the client's first byte, and returns whether it begins a TLS handshake. `None` if the
@@ -47,7 +47,11 @@ pub(crate) async fn begins_handshake(stream: &TcpStream) -> Option<bool> {
     }
 }
 
-fn with_user_names(stream: TlsStream<TcpStream>, certificates: &Certificates) -> io::Result<Negotiated> {
+fn with_certificate(
+    stream: TlsStream<TcpStream>,
+    config: &Arc<ServerConfig>,
+    certificates: &Certificates,
+) -> io::Result<Negotiated> {
     let chain = stream.get_ref().1.peer_certificates();
     let certificate = chain.and_then(<[_]>::first);
     if certificate.is_some_and(|der| inspect::has_expired(der, super::now_s())) {
@@ -59,8 +63,11 @@ fn with_user_names(stream: TlsStream<TcpStream>, certificates: &Certificates) ->
     {
         return Err(io::Error::other("the CA of its certificate has expired"));
     }
-    let names = certificate.map(|der| inspect::user_names(der)).unwrap_or_default();
-    Ok(Negotiated::Tls(Box::new(stream), names))
+    let certificate = certificates.admit(chain.unwrap_or_default(), config);
+    if certificate.is_revoked() {
+        return Err(io::Error::other("the CA of its certificate has just been removed"));
+    }
+    Ok(Negotiated::Tls(Box::new(stream), certificate))
 }
 
 /// A handle to the thread.
@@ -109,10 +116,11 @@ impl Handshakes {
             self.certificates.metrics.security.tls_handshake_failures.inc();
             return None;
         }
-        let accepting = TlsAcceptor::from(self.certificates.for_clients()?).accept(stream);
+        let config = self.certificates.for_clients()?;
+        let accepting = TlsAcceptor::from(config.clone()).accept(stream);
         let accepted =
             timeout_at(deadline, accepting).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
-        match accepted.and_then(|stream| with_user_names(stream, &self.certificates)) {
+        match accepted.and_then(|stream| with_certificate(stream, &config, &self.certificates)) {
             Ok(negotiated) => Some(negotiated),
             Err(error) => {
                 self.certificates.metrics.security.tls_handshake_failures.inc();

@@ -2,22 +2,27 @@
 //!
 //! A thread reads the files every few seconds and on SIGHUP, and compares their contents. Invalid
 //! files are logged and change nothing, because a renewal writes one file after the other. Open
-//! connections keep the configuration of their handshake.
+//! connections keep the configuration of their handshake, unless their certificate's CA is removed
+//! (`client_certificates`).
 //!
 //! * `configs`: builds the configurations. `inspect`: names and expiry of certificates.
 //! * `handshakes`: the thread for the handshakes of clients.
 
+mod client_certificates;
 mod configs;
 pub(crate) mod handshakes;
 mod inspect;
 
+pub(crate) use client_certificates::ClientCertificate;
 pub(crate) use configs::PeerTls;
 
 use super::locked;
 use crate::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use crate::error::ServerError;
+use client_certificates::{OpenCertificates, revoke_untrusted};
 use observe::metrics::Metrics;
 use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
 use serde::Serialize;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, Weak};
@@ -34,6 +39,7 @@ pub(crate) struct Certificates {
     reload: SyncSender<()>,
     /// The advertised hosts, each with whether a certificate has named it since the start.
     hosts: Mutex<Vec<(String, bool)>>,
+    open: Mutex<OpenCertificates>,
     metrics: Arc<Metrics>,
 }
 
@@ -230,8 +236,13 @@ impl<T: FromFiles> Reloading<T> {
 }
 
 impl Certificates {
-    /// Loads the files and starts the thread that follows them.
-    pub(crate) fn start(config: &Config, metrics: &Arc<Metrics>) -> Result<Arc<Certificates>, ServerError> {
+    /// Loads the files and starts the thread that follows them. That calls `on_revocation` when it
+    /// has revoked the certificates of open connections.
+    pub(crate) fn start(
+        config: &Config,
+        metrics: &Arc<Metrics>,
+        on_revocation: impl Fn() + Send + 'static,
+    ) -> Result<Arc<Certificates>, ServerError> {
         let clients = config
             .tls
             .as_ref()
@@ -248,6 +259,7 @@ impl Certificates {
             peers,
             reload,
             hosts: Mutex::default(),
+            open: Mutex::default(),
             metrics: metrics.clone(),
         });
         certificates.update_metrics();
@@ -255,7 +267,7 @@ impl Certificates {
             let weak = Arc::downgrade(&certificates);
             std::thread::Builder::new()
                 .name("quartet-certs".into())
-                .spawn(move || follow(&weak, &requests))
+                .spawn(move || follow(&weak, &requests, on_revocation))
                 .map_err(|error| ServerError::new(format!("cannot start the node: {error}")))?;
         }
         Ok(certificates)
@@ -279,6 +291,24 @@ impl Certificates {
 
     fn for_clients(&self) -> Option<Arc<ServerConfig>> {
         self.clients.as_ref().map(|(_, clients)| clients.config())
+    }
+
+    /// Records the certificate of a handshake that has used `config`.
+    fn admit(&self, chain: &[CertificateDer<'static>], config: &Arc<ServerConfig>) -> ClientCertificate {
+        let certificate = locked(&self.open).add(chain);
+        // A reload during the handshake has not seen it.
+        if self.for_clients().is_some_and(|current| !Arc::ptr_eq(&current, config)) {
+            self.revoke_untrusted(std::slice::from_ref(&certificate));
+        }
+        certificate
+    }
+
+    fn revoke_untrusted(&self, certificates: &[ClientCertificate]) -> usize {
+        self.client_cas().map_or(0, |cas| revoke_untrusted(certificates, &cas))
+    }
+
+    fn client_cas(&self) -> Option<PemFile> {
+        locked(&self.clients.as_ref()?.1.state).contents.ca.clone()
     }
 
     /// The configuration for peer links; `None` without a cluster secret.
@@ -353,13 +383,21 @@ impl Certificates {
     }
 }
 
-fn follow(certificates: &Weak<Certificates>, requests: &Receiver<()>) {
+fn follow(certificates: &Weak<Certificates>, requests: &Receiver<()>, on_revocation: impl Fn()) {
     while requests.recv_timeout(RELOAD_INTERVAL) != Err(RecvTimeoutError::Disconnected) {
         let Some(all) = certificates.upgrade() else { return };
+        let cas = all.client_cas();
         let clients = all.clients.as_ref().is_some_and(|(_, clients)| clients.reload(&all.metrics));
         let peers = matches!(&all.peers, Peers::FromFiles(peers) if peers.reload(&all.metrics));
         if clients {
             all.warn_of_missing_hosts();
+        }
+        if all.client_cas() != cas {
+            let open = locked(&all.open).all();
+            if let count @ 1.. = all.revoke_untrusted(&open) {
+                tracing::info!("closing the connections whose CA has left --tls-client-ca: {count}");
+                on_revocation();
+            }
         }
         if clients || peers {
             all.update_metrics();

@@ -5,24 +5,27 @@
 //! before the node announces that it has the change. Every command compares the table's generation
 //! with its connection's, so no thread runs one under older rules.
 //!
+//! * `account`: one user. `logins`: checks and records logins and denials.
 //! * `backoff`: delays repeated failed logins. `log`: `ACL LOG`.
 
+mod account;
 mod backoff;
 pub(crate) mod log;
+mod logins;
 
-use super::audit::{Event, Record};
+pub(crate) use account::Account;
+pub(crate) use logins::LoginError;
+
 use super::{Security, locked};
 use crate::config::ClientAuth;
 use crate::links::Throttle;
 use crate::os::clock::Clock;
+use account::trimmed;
 use backoff::{Attempt, Backoff};
-use log::{AclLog, Context};
+use log::AclLog;
 use metadata::users::Users;
-use proto::acl::{DEFAULT_USER, Denial, User, scope_request_id};
-use proto::command::{Command, Request};
-use proto::database::Database;
+use proto::acl::{DEFAULT_USER, User};
 use proto::limits::MAX_LOGIN_WAIT_MS;
-use proto::printable::escape;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
@@ -31,68 +34,6 @@ use std::time::Duration;
 
 /// The user of `--admin-password-file`.
 pub(crate) const ADMIN_USER: &str = "admin";
-
-/// A user of this node.
-#[derive(Debug)]
-pub(crate) struct Account {
-    pub user: User,
-    /// Whether it needs no checks.
-    pub is_unrestricted: bool,
-    /// Distinguishes it from a deleted user of the same name.
-    created: u64,
-    /// The generation of the table that last ended all its logins.
-    logins_since: u64,
-}
-
-impl Account {
-    fn new(user: User, created: u64, logins_since: u64) -> Arc<Account> {
-        Arc::new(Account { is_unrestricted: user.rights.is_unrestricted(), user, created, logins_since })
-    }
-
-    /// Whether a login that this account accepts would fail for `later`.
-    fn loses_a_login_to(&self, later: &User) -> bool {
-        let is_kept = |own: String| later.password_hashes().any(|hash| hash == own);
-        let keeps_passwords = !self.user.is_open() && self.user.password_hashes().all(is_kept);
-        self.user.is_enabled && !(later.is_enabled && (later.is_open() || keeps_passwords))
-    }
-
-    /// Makes a request this user's: its request ID, and its scripts.
-    #[inline]
-    pub(crate) fn sign(&self, request: &mut Request) {
-        if let Some(id) = &mut request.client {
-            scope_request_id(self.user.name(), id);
-        }
-        let commands = match &mut request.command {
-            Command::Transaction { commands, .. } => &mut commands[..],
-            script @ Command::Script(_) => std::slice::from_mut(script),
-            _ => return,
-        };
-        // Without restrictions, the rights only name the user for the audit log.
-        if self.is_unrestricted && self.user.name() == DEFAULT_USER {
-            return;
-        }
-        for command in commands {
-            // The node's own scripts maintain the stored scripts and functions.
-            if let Command::Script(script) = command
-                && script.database != Database::SCRIPTS
-            {
-                script.rights = Some(self.user.rights.clone());
-            }
-        }
-    }
-
-    /// The default password may come from a file. The node strips its line break, and clients that
-    /// read the same file may send it.
-    fn accepts(&self, password: &[u8]) -> bool {
-        self.user.accepts(password)
-            || self.user.name() == DEFAULT_USER && self.user.accepts(trimmed(password))
-    }
-}
-
-fn trimmed(password: &[u8]) -> &[u8] {
-    let last = password.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n'));
-    &password[..last.map_or(0, |last| last + 1)]
-}
 
 /// All users at one time.
 #[derive(Debug)]
@@ -180,7 +121,8 @@ pub(crate) struct NodeUsers {
     admin: Option<User>,
     generation: AtomicU64,
     table: Mutex<Arc<UserTable>>,
-    /// The users of `QUARTET BLOCK`. The lock also serializes changes of the table.
+    /// The users of `QUARTET BLOCK`: existing ones, so at most `MAX_USERS`. The lock also
+    /// serializes changes of the table.
     blocked: Mutex<BTreeSet<String>>,
     /// The generation of the latest table with a revocation that arrived late.
     late_generation: AtomicU64,
@@ -202,17 +144,6 @@ pub(crate) enum UsersPhase {
     /// The same, but its own copy is damaged. Only `admin` may log in.
     Locked,
     Loaded,
-}
-
-/// Why a login failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LoginError {
-    /// The user is unknown or disabled, or the password is wrong.
-    Rejected,
-    /// The password was not checked, because of earlier failures.
-    TooEarly,
-    /// The node does not know the users; see [`UsersPhase::Locked`].
-    Locked,
 }
 
 /// The error for clients of a node whose users are locked.
@@ -315,6 +246,12 @@ impl NodeUsers {
         has_changed
     }
 
+    /// Makes every connection check its login again.
+    pub(super) fn recheck_connections(&self) {
+        let blocked = locked(&self.blocked);
+        self.rebuild((!self.is_locked()).then_some(&self.table().stored), &blocked, false);
+    }
+
     /// A user as the cluster has it, whether or not this node blocks it.
     pub(crate) fn unblocked(&self, table: &UserTable, account: &Account) -> User {
         let name = account.user.name();
@@ -415,106 +352,6 @@ impl Security {
                 self.warn_if_open();
             }
         }
-    }
-
-    /// Checks a password, and records a failure. `describe` returns the client's line for `ACL
-    /// LOG`.
-    pub(crate) fn log_in(
-        &self,
-        name: &[u8],
-        password: &[u8],
-        remote: SocketAddr,
-        describe: impl FnOnce() -> String,
-    ) -> Result<Arc<Account>, LoginError> {
-        let (found, now) = (self.users.table().get(name).cloned(), self.users.clock.mono());
-        if found.is_none() && self.users.is_locked() {
-            return Err(LoginError::Locked);
-        }
-        let known = found.as_ref().map(|found| found.user.name());
-        let (mut backoff, attempt) =
-            (locked(&self.users.backoff), Attempt { address: remote.ip(), user: known, password });
-        if !backoff.delay(&attempt, Duration::MAX, now).is_zero() {
-            return Err(LoginError::TooEarly);
-        }
-        let account = found.clone().filter(|found| self.users.table().accepts(found, password));
-        backoff.record(&attempt, account.is_some(), now);
-        drop(backoff);
-        account.ok_or_else(|| {
-            // A name that is no user may be a misplaced password.
-            self.login_failed(known.unwrap_or("(unknown)").as_bytes(), "password", remote, describe());
-            LoginError::Rejected
-        })
-    }
-
-    /// Logs a new connection in by the names in its certificate, and records the result.
-    pub(crate) fn log_in_by_certificate(&self, names: &[String], remote: SocketAddr) -> Option<Arc<Account>> {
-        let first = names.first().filter(|_| self.users.table().accepts_certificates())?;
-        let account = self.users.table().named_by(names);
-        match &account {
-            Some(account) => self.logged_in(account, "certificate", remote),
-            None => self.login_failed(first.as_bytes(), "certificate", remote, format!("addr={remote}")),
-        }
-        account
-    }
-
-    /// Records a login. `method` is `password` or `certificate`.
-    pub(crate) fn logged_in(&self, account: &Account, method: &str, remote: SocketAddr) {
-        self.audit.write(|| {
-            Record::new(Event::Login, account.user.name(), Some(remote), "auth").with_detail(method)
-        });
-    }
-
-    fn login_failed(&self, name: &[u8], method: &str, remote: SocketAddr, client: String) {
-        let name = String::from_utf8_lossy(&name[..name.len().min(proto::limits::MAX_USER_NAME_BYTES)]);
-        self.metrics.security.login_failures.inc();
-        self.audit.write(|| {
-            Record::new(Event::Login, &name, Some(remote), "auth").with_detail(method).ended("failed")
-        });
-        locked(&self.users.log).add(("auth", "AUTH".to_owned()), Context::TopLevel, &name, client);
-        if let Some(others) = locked(&self.users.throttle).admit(self.users.clock.mono()) {
-            let name = escape(&name);
-            tracing::warn!(
-                "client {remote} failed to log in as '{name}' by {method} (and {others} earlier failures)"
-            );
-        }
-    }
-
-    /// Records that a client's command was denied. `client` is its line for `ACL LOG`.
-    pub(crate) fn denied(
-        &self,
-        user: &str,
-        remote: SocketAddr,
-        command: &'static str,
-        denial: &Denial,
-        context: Context,
-        client: String,
-    ) {
-        locked(&self.users.log).add(denial.reason_and_object(), context, user, client);
-        self.count_denial(user, Some(remote), command, denial);
-    }
-
-    /// Records a denial in the metrics and the audit log.
-    pub(super) fn count_denial(
-        &self,
-        user: &str,
-        remote: Option<SocketAddr>,
-        command: &'static str,
-        denial: &Denial,
-    ) {
-        self.metrics.security.denied.inc();
-        self.audit.write(|| {
-            let (reason, object) = denial.reason_and_object();
-            Record::new(Event::Denial, user, remote, command)
-                .with_detail(&format!("{reason} {object}"))
-                .ended("denied")
-        });
-    }
-
-    /// Records that a client which has not logged in sent a command.
-    pub(crate) fn denied_anonymous(&self, remote: SocketAddr, command: &'static str) {
-        self.audit.write(|| {
-            Record::new(Event::Denial, "", Some(remote), command).with_detail("not logged in").ended("denied")
-        });
     }
 }
 

@@ -38,7 +38,7 @@ impl Connection {
     pub(crate) fn begin_session(&mut self, by_certificate: Option<Arc<Account>>, security: &Security) {
         // The next command checks that this is still the user's current account.
         self.users_generation = 0;
-        match by_certificate.or_else(|| security.users.table().anonymous(&self.certificate_names)) {
+        match by_certificate.or_else(|| security.users.table().anonymous(self.certificate.names())) {
             Some(account) => self.log_in(account),
             None => self.decoder = RequestDecoder::unauthenticated(),
         }
@@ -53,7 +53,7 @@ pub(crate) fn authenticate(
     context: &Context<'_>,
 ) -> Result<(), Reply> {
     let (security, remote) = (&context.shared.security, connection.remote);
-    let by_certificate = security.users.table().named_by(&connection.certificate_names);
+    let by_certificate = security.users.table().named_by(connection.certificate.names());
     let account = match by_certificate
         .filter(|account| password.is_empty() && account.user.name().as_bytes() == user)
     {

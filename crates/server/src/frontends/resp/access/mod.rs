@@ -182,14 +182,18 @@ impl RespFrontend {
         }
     }
 
-    /// Gives a connection the current rules of its user. Closes it if the user was deleted, or may
-    /// no longer receive the messages that it has asked for.
+    /// Gives a connection the current rules of its user. Closes it if the user was deleted or may
+    /// no longer receive the messages that it has asked for, or if its certificate is revoked.
     pub(super) fn reauthorize(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
         let table = self.shared.security.users.table();
         connection.users_generation = table.generation;
+        if connection.certificate.is_revoked() {
+            connection.session.account = None;
+            return self.end_session(connection, core, now);
+        }
         let Some(before) = &connection.session.account else {
             return table
-                .anonymous(&connection.certificate_names)
+                .anonymous(connection.certificate.names())
                 .into_iter()
                 .for_each(|default| connection.log_in(default));
         };

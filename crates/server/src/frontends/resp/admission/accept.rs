@@ -110,7 +110,7 @@ impl RespFrontend {
         } else {
             let security = &self.shared.security;
             let by_certificate =
-                security.log_in_by_certificate(&connection.certificate_names, connection.remote);
+                security.log_in_by_certificate(connection.certificate.names(), connection.remote);
             connection.begin_session(by_certificate, security);
             self.shared.counts.connections_received += 1;
             self.shared.metrics.connections_accepted.inc();

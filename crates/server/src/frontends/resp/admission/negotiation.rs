@@ -2,6 +2,7 @@
 
 use super::listeners::Port;
 use crate::config::TlsMode;
+use crate::security::tls::ClientCertificate;
 use crate::security::tls::handshakes::{Handshakes, Negotiated};
 use mio::Waker;
 use mio::net::TcpStream;
@@ -20,8 +21,7 @@ pub(crate) struct NewClient {
     pub socket: Socket<TcpStream>,
     pub remote: SocketAddr,
     pub port: Port,
-    /// The user names in its certificate.
-    pub certificate_names: Vec<String>,
+    pub certificate: ClientCertificate,
     /// The error that it gets before its connection is closed.
     pub rejection: Option<&'static str>,
 }
@@ -33,7 +33,7 @@ impl NewClient {
             socket: Socket::plain(stream),
             remote,
             port,
-            certificate_names: Vec::new(),
+            certificate: ClientCertificate::default(),
             rejection: None,
         }
     }
@@ -115,9 +115,9 @@ async fn negotiate(
         Negotiated::Plain(stream) => {
             Some(NewClient { rejection: is_required.then_some(NEEDS_TLS), ..client(stream)? })
         }
-        Negotiated::Tls(stream, certificate_names) => {
+        Negotiated::Tls(stream, certificate) => {
             let (stream, connection) = stream.into_inner();
-            let mut client = NewClient { certificate_names, ..client(stream)? };
+            let mut client = NewClient { certificate, ..client(stream)? };
             client.socket.start_tls(connection, &[]);
             Some(client)
         }

@@ -43,7 +43,7 @@ pub(crate) fn run(
             connection.wants_new_session = true;
             let security = &context.shared.security;
             connection
-                .begin_session(security.users.table().named_by(&connection.certificate_names), security);
+                .begin_session(security.users.table().named_by(connection.certificate.names()), security);
             Reply::Simple("RESET")
         }
         ConnectionCommand::Select => select(connection, &argv[1]),

@@ -26,6 +26,7 @@ use super::admission::negotiation::NewClient;
 use super::commands::scripts::ScriptCache;
 use super::commands::transactions::Transaction;
 use super::failover::Usage;
+use crate::security::tls::ClientCertificate;
 use crate::security::users::Account;
 use bytes::{Bytes, BytesMut};
 use mio::net::TcpStream;
@@ -162,8 +163,7 @@ pub(crate) struct Connection {
     pub socket: Socket<TcpStream>,
     pub remote: SocketAddr,
     pub session: Session,
-    /// The user names in its TLS certificate.
-    pub certificate_names: Vec<String>,
+    pub certificate: ClientCertificate,
     /// The generation of the users that `session.account` is from.
     pub users_generation: u64,
     /// When the login at the head of its input began to wait for its turn.
@@ -254,12 +254,12 @@ pub(crate) struct Connection {
 impl Connection {
     /// A connection that has sent nothing yet.
     pub(crate) fn new(id: ConnectionId, client: NewClient, now: Mono) -> Connection {
-        let NewClient { socket, remote, port, certificate_names, .. } = client;
+        let NewClient { socket, remote, port, certificate, .. } = client;
         Connection {
             id,
             socket,
             remote,
-            certificate_names,
+            certificate,
             users_generation: 0,
             login_since: None,
             blocking_command: None,
