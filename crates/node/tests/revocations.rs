@@ -124,3 +124,65 @@ fn a_connected_node_does_not_wait_for_a_revocation() {
     assert_eq!(cluster.call(LATE, "SET k 1"), Reply::OK);
     assert!(revision_at(&cluster, LATE) < revision_at(&cluster, 0));
 }
+
+#[test]
+fn a_node_that_has_missed_a_revocation_changes_no_members() {
+    let mut cluster = with_user();
+    cluster.cut = Some(LATE);
+    cluster.pass(1_500);
+    change_user(&mut cluster, "ann", None);
+    hold_back_metadata(&mut cluster);
+    cluster.cut = None;
+    let zones_after_change = |cluster: &mut Cluster| {
+        let change = Change::Zone { node: NodeId(1), zone: "east".to_owned() };
+        cluster.inputs.push_back((LATE, Input::Change { change }));
+        cluster.pass(10);
+        cluster.lost = None;
+        cluster.pass(3_000);
+        cluster.cores[0].as_ref().unwrap().metadata().membership.zones.len()
+    };
+    assert_eq!(zones_after_change(&mut cluster), 0);
+    assert_eq!(zones_after_change(&mut cluster), 1);
+}
+
+#[test]
+fn a_pop_that_blocked_before_a_missed_revocation_takes_nothing() {
+    let mut cluster = with_user();
+    let pop = cluster.send(LATE, "BLPOP jobs 3");
+    cluster.pass(100);
+    cluster.cut = Some(LATE);
+    cluster.pass(1_500);
+    change_user(&mut cluster, "ann", None);
+    assert_eq!(cluster.call(0, "RPUSH jobs secret"), Reply::Int(1));
+    hold_back_metadata(&mut cluster);
+    cluster.cut = None;
+    cluster.pass(200);
+    assert_eq!(cluster.call(0, "LLEN jobs"), Reply::Int(1));
+    // The frontend does this before the flush that follows the change.
+    cluster.inputs.push_back((LATE, Input::StopWaiting { connection: ConnectionId(1) }));
+    cluster.lost = None;
+    let outcome = cluster.outcome_of(LATE, pop, "the pop");
+    assert!(!matches!(outcome, Outcome::Done { reply: Reply::Array(_), .. }), "{outcome:?}");
+    assert_eq!(cluster.call(0, "LLEN jobs"), Reply::Int(1));
+}
+
+#[test]
+fn a_node_is_held_back_however_soon_after_the_revocation_it_returns() {
+    // The leader may have had no tick since the node fell silent.
+    for phase_ms in [0, 13, 29, 47] {
+        let mut cluster = with_user();
+        cluster.pass(phase_ms);
+        cluster.cut = Some(LATE);
+        change_user(&mut cluster, "ann", None);
+        let is_silent = |cluster: &Cluster| {
+            !cluster.cores[0].as_ref().unwrap().status(cluster.now).outdated_users_on.is_empty()
+        };
+        cluster.until("the node is silent", is_silent);
+        hold_back_metadata(&mut cluster);
+        cluster.cut = None;
+        let writes = send_writes(&mut cluster);
+        cluster.pass(200);
+        cluster.lost = None;
+        assert_eq!(are_done(&mut cluster, writes), [false; 4], "{phase_ms}");
+    }
+}

@@ -14,7 +14,7 @@
 use crate::core::Core;
 use crate::small_map::SmallMap;
 use metadata::users::Users;
-use proto::ids::{LogIndex, NodeId};
+use proto::ids::{CoreId, LogIndex, NodeId};
 use proto::versions::Versions;
 
 /// A change of users that may have taken a permission away.
@@ -30,7 +30,7 @@ struct Revocation {
 pub(in crate::core) struct Revocations {
     /// The latest one since this node started.
     latest: Option<Revocation>,
-    /// For each member, the latest one that it may have missed.
+    /// For each member, so at most `MAX_NODES`, the latest one that it may have missed.
     required: SmallMap<NodeId, Revocation>,
     /// Whether this node may lack a change that has returned to its client. First worker only.
     is_out_of_touch: bool,
@@ -135,7 +135,15 @@ impl Core {
             && self.required_of(node).is_some_and(|it| revision < it.revision)
     }
 
-    /// The same for its change of the metadata. Changes and announcements arrive in order.
+    /// Whether a sibling may have authorized a change of the metadata under users that a late
+    /// revocation has since replaced. Its changes and its reports arrive in order.
+    pub(in crate::core) fn is_change_of_sibling_outdated(&self, sibling: CoreId) -> bool {
+        let Revocations { latest, was_latest_missed, .. } = self.replica_changes.revocations;
+        let reported = self.cores.get(usize::from(sibling.0)).map(|core| core.report.metadata);
+        was_latest_missed && latest.zip(reported).is_some_and(|(it, reported)| reported < it.at)
+    }
+
+    /// The same for a node's change of the metadata. Changes and announcements arrive in order.
     pub(in crate::core) fn is_change_outdated(&self, node: NodeId) -> bool {
         node != self.me && self.required_of(node).is_some_and(|it| self.announced_metadata(node) < it.at)
     }

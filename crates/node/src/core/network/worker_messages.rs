@@ -39,6 +39,9 @@ impl Core {
                 WorkerMessage::Reads(reads) => self.sibling_reads.arrived.push((from, reads)),
                 WorkerMessage::ReadResults(found) => self.found_at_sibling(from, found),
                 WorkerMessage::Lending(message) => self.lending_message(from, message),
+                WorkerMessage::Input(input)
+                    if matches!(*input, Input::Change { .. }) && self.is_change_of_sibling_outdated(from) => {
+                }
                 WorkerMessage::Input(input) => self.step(now, *input),
                 WorkerMessage::Leader(group, term, node) if self.layout.is_first() => {
                     self.learn_leader(group, term, node)
