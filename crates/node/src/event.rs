@@ -183,6 +183,19 @@ pub enum Event {
         /// A human-readable description of the change and its reason.
         why: String,
     },
+    /// A batch of cross-shard requests has taken long to commit.
+    SlowBatch {
+        /// How long.
+        took: std::time::Duration,
+        /// The number of its requests.
+        requests: usize,
+        /// How often its programs were run.
+        runs: u32,
+        /// The beginning of the script that has done the most work.
+        script: Option<bytes::Bytes>,
+        /// The beginning of the name of the largest key that its programs have used, and its size.
+        largest_key: Option<(bytes::Bytes, u64)>,
+    },
     /// This node's data has reached the memory limit, or is below it again.
     MemoryLimit {
         /// Whether this node rejects writes that grow the data from now on.

@@ -295,6 +295,6 @@ pub fn record_weight_bytes(record: &ConflictRecord) -> usize {
 const _: () = {
     assert!(size_of::<Input>() <= 408);
     assert!(size_of::<Output>() <= 224);
-    assert!(size_of::<proto::peer::Message>() <= 248);
+    assert!(size_of::<proto::peer::Message>() <= 256);
     assert!(size_of::<proto::log_entry::LogEntry>() <= 304);
 };

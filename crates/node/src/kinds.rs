@@ -119,7 +119,7 @@ kinds! {
         Resolved "resolved" = Message::Resolved { .. },
         ChangedKeys "changed-keys" = Message::ChangedKeys { .. },
         Usage "usage" = Message::Usage(_),
-        BatchPrepare "batch-prepare" = batch!(Prepare(_)),
+        BatchPrepare "batch-prepare" = Message::Batch { message: BatchMessage::Prepare(_) | BatchMessage::PrepareAtLimit(_), .. },
         BatchVote "batch-vote" = batch!(Vote { .. }),
         BatchOutcome "batch-outcome" = batch!(Outcome { .. }),
         BatchOutcomeWanted "batch-outcome-wanted" = batch!(OutcomeWanted { .. }),
@@ -147,5 +147,7 @@ kinds! {
         Copies "copies" = Message::Copies { .. },
         ForwardTentativeSteps "forward-tentative-steps" = Message::ForwardTentativeSteps { .. },
         CausalUse "causal-use" = Message::CausalUse { .. },
+        Unlocked "unlocked" = Message::Unlocked { .. },
+        Resent "resent" = Message::Resent { .. },
     }
 }

@@ -229,6 +229,12 @@ planted! {
     LaterVersionBesideLock,
     /// A write of a locked key blocks the queue for as long as the outcome is missing.
     StuckLockStopsQueue,
+    /// A leader executes the requests behind one that it has returned.
+    SeriesStaysOpen,
+    /// A new leader executes the requests behind one that its predecessor has returned.
+    NewLeaderForgetsReturns,
+    /// A read completes although the write before it is returned.
+    ReadPassesReturnedWrite,
     /// Each shard runs its part at its own time.
     TimePerShard,
     /// A read of several shards accepts the first reply of each.

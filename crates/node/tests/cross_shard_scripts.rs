@@ -3,11 +3,9 @@
 use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
 use proto::command::{Command, Request};
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
 use proto::ops::Watch;
-use proto::outcome::Outcome;
 use proto::reply::Reply;
 
 fn eval(cluster: &mut Cluster, at: usize, keys: &str, source: &str) -> Reply {
@@ -148,17 +146,14 @@ fn a_script_that_leaves_its_shard_is_never_overtaken_by_its_pipeline() {
     let source = "GET d;SET {?} script;SET {d}last script";
     assert_eq!(eval(&mut cluster, 0, "d", source), Reply::OK);
     cluster.call(0, "SET d 1");
-    for is_surprise in [true, false] {
+    // The first time, the script is expected to stay in its shard.
+    for _ in 0..2 {
         let request = cluster.send_request(0, Request::new(script("d", "GET d")));
         let pipelined = cluster.send_request(0, Request::new(script("d", source)));
         cluster.call(0, "SET {d}last later");
         cluster.reply_to(0, request);
-        let outcome = cluster.outcome_of(0, pipelined, source);
-        assert_eq!(
-            matches!(&outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Retry),
-            is_surprise
-        );
-        assert_eq!(cluster.call(1, "EXISTS {2}"), Reply::Int(i64::from(!is_surprise)));
+        assert_eq!(cluster.reply_to(0, pipelined), Reply::OK);
+        assert_eq!(cluster.call(1, "DEL {2}"), Reply::Int(1));
         assert_eq!(cluster.call(1, "GET {d}last"), text("later"));
     }
 }

@@ -2,6 +2,7 @@
 
 use node::event::Event;
 use proto::ids::GroupId;
+use proto::printable::escape;
 use tracing::Level;
 
 /// Returns an event's log level and message.
@@ -129,6 +130,13 @@ pub fn describe(event: &Event) -> (Level, String) {
                 name(*group)
             ),
         ),
+        Event::SlowBatch { took, requests, runs, script, largest_key } => {
+            let shown = |text: &[u8]| escape(&String::from_utf8_lossy(text)).to_string();
+            let script = script.as_ref().map(|text| format!("; its costliest script begins with '{}'", shown(text)));
+            let key = largest_key.as_ref().map(|(key, bytes)| format!("; its largest key is '{}' ({bytes} bytes)", shown(key)));
+            let (ms, script, key) = (took.as_millis(), script.unwrap_or_default(), key.unwrap_or_default());
+            (Level::WARN, format!("a cross-shard batch took {ms} ms (requests: {requests}, runs: {runs}){script}{key}"))
+        }
         Event::MemoryLimit { reached: true } => {
             (Level::WARN, "memory limit reached: rejecting writes that add data".to_owned())
         }

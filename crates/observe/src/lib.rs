@@ -3,6 +3,7 @@
 //! This crate reads the events and status of `node`, which does not depend on it. Nothing here
 //! affects a node's behaviour.
 
+mod batch_metrics;
 pub mod conflict_metrics;
 pub mod event_text;
 pub mod level_metrics;

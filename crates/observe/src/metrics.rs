@@ -321,6 +321,7 @@ impl Metrics {
             | Event::MovePlanned { .. }
             | Event::GroupForceRecovered { .. }
             | Event::MemoryLimit { .. }
+            | Event::SlowBatch { .. }
             | Event::Rerouted { .. }
             | Event::ClocksDisputed { .. }
             | Event::TimeStepped { .. }

@@ -1,5 +1,6 @@
 //! The metrics that are read from the node's status and from the process at each scrape.
 
+use crate::batch_metrics::BatchMetrics;
 use node::core::inspect::info_stats::InfoStats;
 use node::resources::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 use node::stable::StableStatus;
@@ -227,6 +228,7 @@ pub struct NodeMetrics {
     gauges: [Gauge; GAUGES.len()],
     counters: [Counter; COUNTERS.len()],
     peer_gauges: [Family<PeerLabels, Gauge<f64, AtomicU64>>; PEER_GAUGES.len()],
+    batches: BatchMetrics,
     disk_state: Family<DiskLabels, Gauge>,
     bookkeeping_bytes: Family<PartLabels, Gauge>,
     quota_bytes: Family<PartLabels, Gauge>,
@@ -257,6 +259,7 @@ impl NodeMetrics {
         for ((name, help, _), family) in PEER_GAUGES.iter().zip(&self.peer_gauges) {
             r.register(*name, *help, family.clone());
         }
+        self.batches.register(r);
         let help = "1 for the current `state` of the data directory's disk: ok, low, out or stalled";
         r.register("disk_state", help, self.disk_state.clone());
         self.set_disk_state("ok");
@@ -309,6 +312,7 @@ impl NodeMetrics {
         for (peer, link) in status.nodes.iter().filter_map(|node| Some((node.id, node.round_trip?))) {
             self.update_peer(peer, &link);
         }
+        self.batches.update(&stats.batches);
         self.set_disk_state(status.disk);
         self.set_bookkeeping(&status.bookkeeping);
     }

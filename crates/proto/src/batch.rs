@@ -50,6 +50,9 @@ pub struct BatchPart {
     /// If present, this attempt is the previous one with a further chunk of its staged values. It
     /// does not repeat the other fields.
     pub chunk: Option<StagedChunk>,
+    /// Whether it was sent as `BatchMessage::PrepareAtLimit`.
+    #[serde(skip)]
+    pub may_pass_memory_limit: bool,
 }
 
 /// A chunk of the values that a part's effects refer to.

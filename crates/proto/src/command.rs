@@ -387,6 +387,8 @@ pub struct Request {
     pub orders_writes: bool,
     /// Whether it counts as a use of its keys for eviction.
     pub touches: bool,
+    /// Whether its client needs to know which keys its scripts read (`Achieved::script_reads`).
+    pub lists_reads: bool,
 }
 
 impl Request {
@@ -409,6 +411,7 @@ impl Request {
             client: None,
             orders_writes: false,
             touches: true,
+            lists_reads: false,
         }
     }
 }

@@ -7,6 +7,7 @@
 //!
 //! Errors of the command itself (wrong type, not an integer) are replies (`Reply::Error`).
 
+use crate::returned::Return;
 use crate::stored_errors;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +41,8 @@ pub enum ErrorKind {
     /// The disk of the shard's leader is nearly full, and the write would grow the data. Nothing
     /// was applied: make space, or delete keys.
     DiskFull,
+    /// Nothing was applied, and the coordinator queues the request again. No client gets this kind.
+    Returned(Return),
 }
 
 /// A request that ended without a reply from the state machine.

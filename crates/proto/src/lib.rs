@@ -34,6 +34,7 @@ pub mod printable;
 pub mod quota;
 pub mod reply;
 pub mod resp;
+pub mod returned;
 pub mod score;
 pub mod script;
 pub mod script_header;

@@ -115,6 +115,9 @@ pub const MAX_SCRIPT_REPLY_BYTES: usize = 32 * 1024 * 1024;
 pub const MAX_SCRIPT_KEY_BYTES: usize = 32 * 1024 * 1024;
 /// Bytes by which a script grows the data. Short commands such as COPY and SETRANGE can add much.
 pub const MAX_SCRIPT_GROWTH_BYTES: u64 = 128 * 1024 * 1024;
+/// The same at the memory limit, for scripts that have `allow-oom` or whose first write adds
+/// nothing.
+pub const MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES: u64 = 64 * 1024;
 /// Live Lua values of one interpreter, compiled scripts included. Garbage may take as much again,
 /// and so may the buffers of library functions.
 pub const MAX_SCRIPT_MEMORY_BYTES: usize = 64 * 1024 * 1024;

@@ -13,6 +13,7 @@ use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
 use crate::ops::{Read, Transaction, Write};
 use crate::quota::Quota;
+use crate::returned::Return;
 use crate::script::Program;
 use crate::sequencer::CrossShardRequest;
 use crate::tentative::{Operation, Origin, Watermark};
@@ -90,7 +91,8 @@ pub enum EntryAction {
     /// Before protocol 13: commits a cross-shard transaction, and applies its part in this
     /// shard.
     Commit(Box<Commit>),
-    /// Rejects the write: one of its keys is locked by a batch whose outcome is overdue.
+    /// Before protocol 14: rejects the write, because one of its keys is locked by a batch whose
+    /// outcome is overdue.
     RejectLocked,
     /// A request that is forwarded to the sequencer. The log records only its outcome
     /// ([`LogEntry::BatchCommit`]).
@@ -100,6 +102,8 @@ pub enum EntryAction {
         /// Whether the reply lists the keys that it wrote, for `CLIENT TRACKING`.
         lists_keys: bool,
     },
+    /// Returns the request to its coordinator. It consumes no request ID.
+    Return(Return),
 }
 
 impl EntryAction {
@@ -143,7 +147,8 @@ impl EntryAction {
             EntryAction::Nothing
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull
-            | EntryAction::RejectLocked => 64,
+            | EntryAction::RejectLocked
+            | EntryAction::Return(_) => 64,
         }
     }
 }

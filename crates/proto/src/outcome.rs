@@ -1,10 +1,11 @@
 //! The outcome of a request, and the certificate of its reply.
 
-use crate::error::Failure;
+use crate::error::{ErrorKind, Failure};
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
 use crate::level::Level;
 use crate::reply::Reply;
+use crate::returned::Return;
 use crate::tentative::{Dot, Dots};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -92,8 +93,14 @@ pub struct Achieved {
     /// `commits`, together with the requests of other clients.
     pub is_batched: bool,
     /// The keys that it wrote in that batch, if `commits` is not empty. Some may be missing.
-    pub batched_keys: Vec<WrittenKey>,
+    pub batched_keys: Box<[WrittenKey]>,
+    /// For a request with scripts and `Request::lists_reads`; `None` if the list is not available.
+    pub script_reads: Option<Box<ScriptReads>>,
 }
+
+/// The stored names of the keys that a request with scripts has read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ScriptReads(pub Vec<Bytes>);
 
 /// A key that a request has written in a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,6 +127,20 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// The outcome of a returned request.
+    pub fn returned(record: Return) -> Outcome {
+        Outcome::Failed(Failure::new(ErrorKind::Returned(record), ""))
+    }
+
+    /// The record, if the request was returned.
+    #[inline]
+    pub fn as_return(&self) -> Option<Return> {
+        match self {
+            Outcome::Failed(Failure { kind: ErrorKind::Returned(record), .. }) => Some(*record),
+            _ => None,
+        }
+    }
+
     /// The approximate size in bytes of the reply or of the error message.
     pub fn weight_bytes(&self) -> usize {
         match self {

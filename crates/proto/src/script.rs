@@ -13,6 +13,7 @@ use crate::limits::{
 };
 use crate::ops::{Step, Watch};
 use crate::reply::Reply;
+use crate::script_header::{ALLOW_OOM, Header};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::Arc;
@@ -66,6 +67,9 @@ pub enum Part {
     Step(Step),
     /// A script.
     Script(Script),
+    /// Returns the stored names of the keys that the earlier parts have read
+    /// (`Versions::SCRIPT_EFFECTS`). It is the last part, and makes the reply an array.
+    ListReads,
 }
 
 /// The encoding of a [`Part`]. A script without rights keeps the form that earlier releases stored.
@@ -74,12 +78,14 @@ enum EncodedPart<Step, Script, Rights> {
     Step(Step),
     Script(Script),
     ScriptWithRights(Script, Rights),
+    ListReads,
 }
 
 impl Serialize for Part {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let encoded = match self {
             Part::Step(step) => EncodedPart::Step(step),
+            Part::ListReads => EncodedPart::ListReads,
             Part::Script(script) => match script.rights.as_deref() {
                 Some(rights) => EncodedPart::ScriptWithRights(script, rights),
                 None => EncodedPart::Script(script),
@@ -93,6 +99,7 @@ impl<'de> Deserialize<'de> for Part {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Part, D::Error> {
         Ok(match EncodedPart::<Step, Script, Rights>::deserialize(deserializer)? {
             EncodedPart::Step(step) => Part::Step(step),
+            EncodedPart::ListReads => Part::ListReads,
             EncodedPart::Script(script) => Part::Script(script),
             EncodedPart::ScriptWithRights(script, rights) => {
                 Part::Script(Script { rights: Some(Arc::new(rights)), ..script })
@@ -102,11 +109,33 @@ impl<'de> Deserialize<'de> for Part {
 }
 
 impl Program {
+    /// Whether it contains a script.
+    pub fn has_script(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::Script(_)))
+    }
+
+    /// Whether its last part is [`Part::ListReads`].
+    pub fn lists_reads(&self) -> bool {
+        matches!(self.parts.last(), Some(Part::ListReads))
+    }
+
+    /// Whether it has scripts, and all have the flag `allow-oom`.
+    pub fn allows_oom(&self) -> bool {
+        let allows = |part: &Part| match part {
+            Part::Script(script) => {
+                Header::of(&script.source).is_some_and(|header| header.has_flag(ALLOW_OOM))
+            }
+            Part::Step(_) | Part::ListReads => true,
+        };
+        self.has_script() && self.parts.iter().all(allows)
+    }
+
     /// Whether it may write.
     pub fn may_write(&self) -> bool {
         self.parts.iter().any(|part| match part {
             Part::Step(step) => matches!(step, Step::Write(_)),
             Part::Script(script) => script.may_write,
+            Part::ListReads => false,
         })
     }
 
@@ -115,6 +144,7 @@ impl Program {
         let part = |part: &Part| match part {
             Part::Step(step) => step.weight_bytes(),
             Part::Script(script) => script.weight_bytes(),
+            Part::ListReads => 0,
         };
         64 + self.watches.iter().map(Watch::weight_bytes).sum::<usize>()
             + self.parts.iter().map(part).sum::<usize>()

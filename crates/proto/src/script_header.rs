@@ -32,6 +32,11 @@ impl Header {
         self.options.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
+    /// Whether it has this flag.
+    pub fn has_flag(&self, flag: &str) -> bool {
+        self.options.iter().any(|(name, flags)| name == "flags" && flags.split(',').any(|it| it == flag))
+    }
+
     /// Whether the script declares `no-writes`.
     ///
     /// # Errors
@@ -70,8 +75,10 @@ fn unquoted(value: &str) -> &str {
 
 /// The flag of scripts and functions that write nothing.
 pub const NO_WRITES: &str = "no-writes";
-/// The valid flags of scripts and functions. Only `no-writes` has an effect.
-pub const FLAGS: [&str; 5] = [NO_WRITES, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+/// The flag of those that may add a little data at the memory limit.
+pub const ALLOW_OOM: &str = "allow-oom";
+/// The valid flags of scripts and functions. Only the first two have an effect.
+pub const FLAGS: [&str; 5] = [NO_WRITES, ALLOW_OOM, "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 /// The option that names the function to call. A library is stored once for each of its functions.
 pub const CALL_OPTION: &str = "call";
 

@@ -140,6 +140,9 @@ pub enum BatchMessage {
     },
     /// To all nodes: the sequencer is transferring a large value, so requests take longer.
     Transferring,
+    /// Like `Prepare`, for a part that is accepted at the memory limit too
+    /// (`Versions::SCRIPT_EFFECTS`).
+    PrepareAtLimit(Box<BatchPart>),
 }
 
 /// The digest of an item's key, version and value. A `u128` would enlarge all messages by its
@@ -205,7 +208,7 @@ impl BatchMessage {
             excerpt.iter().flat_map(|excerpt| &excerpt.members).map(|member| 8 + member.len()).sum::<usize>()
         };
         match self {
-            BatchMessage::Prepare(part) => part.weight_bytes(),
+            BatchMessage::Prepare(part) | BatchMessage::PrepareAtLimit(part) => part.weight_bytes(),
             BatchMessage::Vote { vote, .. } => vote.as_ref().map_or(0, |vote| vote.weight_bytes()),
             BatchMessage::ItemsWanted { keys, .. } => {
                 keys.iter().map(|(key, part)| 8 + key.len() + excerpt(part)).sum()

@@ -35,6 +35,11 @@ impl Versions {
     pub const LOOKOUTS: u8 = 14;
     /// A forwarded write has the revision of the users that its node enforces.
     pub const USERS_REVISION: u8 = 14;
+    /// A forwarded write has a series, and may be returned.
+    pub const RETURNS: u8 = 14;
+    /// A program can list the keys that it has read, and a part of a batch can pass the memory
+    /// limit.
+    pub const SCRIPT_EFFECTS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

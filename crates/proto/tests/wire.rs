@@ -71,6 +71,7 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
             client: client.clone(),
             action,
             users_revision: 0,
+            series: Default::default(),
         };
         messages.push(Message::ForwardWrite { group, forward });
     }
@@ -243,6 +244,7 @@ fn forward(
         client,
         action,
         users_revision: 0,
+        series: Default::default(),
     };
     Message::ForwardWrite { group: GroupId(group as u32), forward }
 }
@@ -261,11 +263,12 @@ fn reply([number, group, incarnation, later, older, node, dot, hits]: [u64; 8]) 
 }
 
 #[test]
-fn each_forward_of_a_frame_keeps_its_revision_of_the_users() {
+fn each_forward_of_a_frame_keeps_its_series_and_its_revision_of_the_users() {
     let with = |(number, revision)| {
         let mut message = forward([number, 1, 1, 1, 1, 1, 1, 1]);
         if let Message::ForwardWrite { forward, .. } = &mut message {
             forward.users_revision = revision;
+            forward.series = proto::returned::Series([0, 1, 1, 0, 4, u32::MAX][number as usize]);
         }
         message
     };

@@ -88,6 +88,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/stored_transactions.rs"),
                 include_str!("../../node/tests/rules/locks.rs"),
                 include_str!("../../node/tests/rules/offline.rs"),
+                include_str!("../../node/tests/rules/returns.rs"),
                 include_str!("../../node/tests/rules/stable.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
@@ -99,7 +100,7 @@ macro_rules! caught {
 
 caught! {
     AbortsAfterProposing by a_deposed_sequencer_does_not_abort_a_proposed_commit: "batches";
-    StuckLockStopsQueue by a_lock_without_an_outcome_delays_other_keys_for_a_second_at_most: "batches";
+    StuckLockStopsQueue by a_lock_without_an_outcome_does_not_delay_other_keys_for_long: "batches";
     LaterVersionBesideLock by a_locked_key_is_not_read_together_with_a_later_write: "batches";
     NewLeaderForgetsLocks by a_new_leader_takes_over_the_locks_of_a_batch: "batches";
     AnyOutcomeUnlocks by the_outcome_of_an_earlier_batch_releases_no_lock: "batches";

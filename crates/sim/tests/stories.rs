@@ -36,7 +36,7 @@ macro_rules! stories {
 stories! {
     batches {
         a_deposed_sequencer_does_not_abort_a_proposed_commit
-        a_lock_without_an_outcome_delays_other_keys_for_a_second_at_most
+        a_lock_without_an_outcome_does_not_delay_other_keys_for_long
         a_locked_key_is_not_read_together_with_a_later_write
         a_new_leader_takes_over_the_locks_of_a_batch
         the_outcome_of_an_earlier_batch_releases_no_lock

@@ -155,6 +155,19 @@ impl Coordinator {
         self.redirect_to_sequencer(id, plan);
     }
 
+    /// Starts over with a read that the sequencer has returned.
+    pub(super) fn read_directly_again(&mut self, id: u64) {
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
+        let (Some(read), Gather::Steps(replies)) = (&mut flight.atomic_read, &mut flight.gather) else {
+            return impossible();
+        };
+        (read.rounds, read.is_sequenced) = (1, false);
+        flight.gather = replies.take_only();
+        flight.parts = std::mem::take(&mut flight.later);
+        flight.missing = flight.parts.len();
+        self.begin_reads(id, 0..usize::MAX);
+    }
+
     /// Lets the later reads of the connection proceed.
     fn leave_read_queues(&mut self, id: u64) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };

@@ -12,6 +12,7 @@
 //! Invariant: a client receives at most one element. If its connection closes while a pop is in
 //! flight, the element is lost with the reply, as in Redis.
 
+use crate::coordinator::connections::QueuedRequest;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::write_channel::no_quorum;
 use crate::coordinator::{ClientReply, Coordinator, plain, stop_waiting, stream_reads};
@@ -273,6 +274,33 @@ impl Coordinator {
         let until = now + Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
         let session = client.session.clone();
         self.start_part(RequestPart { connection, request, body, session, until }, now, routing);
+    }
+
+    /// Starts an attempt again that was returned. That of a client which has stopped waiting since
+    /// could take a later element, so it finds nothing.
+    pub(super) fn repeat_attempt(
+        &mut self,
+        connection: ConnectionId,
+        queued: QueuedRequest,
+        now: Mono,
+        routing: &Routing,
+    ) {
+        let QueuedRequest { request, body, arrived, timeout, .. } = queued;
+        let client = self.blocked.of(connection, request).and_then(|id| self.blocked.clients.get(&id));
+        let Some(client) = client else { return impossible() };
+        let (session, until) = (client.session.clone(), arrived + timeout);
+        let outcome = match client.stopped {
+            Some(_) => plain(Reply::NilArray),
+            None if now >= until => Outcome::Failed(no_quorum()),
+            None => {
+                return self.start_part(
+                    RequestPart { connection, request, body, session, until },
+                    now,
+                    routing,
+                );
+            }
+        };
+        self.answered(ClientReply::at_once(connection, request, outcome));
     }
 
     /// Queues a reply for the client, unless it belongs to a blocking attempt that may be retried.

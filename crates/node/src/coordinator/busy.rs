@@ -64,12 +64,12 @@ impl Coordinator {
                         }
                     }
                     PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline),
-                    PartOperation::Tentative(_) | PartOperation::Postponed(_) => {}
+                    PartOperation::Tentative(_) => {}
                 }
             }
         }
         let longest = Duration::from_millis(DEFAULT_DEADLINE_MS) + MAX_EXTENSION;
-        let waiting = self.connections.values_mut().flat_map(|connection| &mut connection.waiting);
+        let waiting = self.connections.values_mut().flat_map(|connection| connection.queued_mut());
         for waiting in
             waiting.filter(|waiting| waiting.body.deadline_ms.is_none() && waiting.timeout < longest)
         {

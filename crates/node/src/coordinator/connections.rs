@@ -9,7 +9,8 @@
 //! * *A strong write* waits for reads and weak writes. If the linearizable reads before it are
 //!   themselves waiting for an earlier write, the coordinator instead places them in the log
 //!   between the two writes (`placed_reads`).
-//! * *A linearizable read* waits for weak writes.
+//! * *A linearizable read* waits for weak writes. If it has several parts, it waits for strong
+//!   writes too, because it could not be repeated after a return (`returns`).
 //! * *A read below linearizable*, called *ordered*, waits for everything. Only completed commands
 //!   are guaranteed to precede it.
 //! * *Any read* waits for an ordered read, which could otherwise be served much later.
@@ -20,7 +21,8 @@
 //!
 //! Any number of linearizable reads can be in flight. A read that is lost and resent executes after
 //! later ones, so the coordinator accepts their replies in request order, and resends a read whose
-//! reply reflects an older state than its predecessor's.
+//! reply reflects an older state than its predecessor's. It accepts none before the replies to the
+//! earlier writes, which may be returned.
 //!
 //! `pipelining` has the rules between shards.
 //!
@@ -29,6 +31,7 @@
 use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::pipelining::{SequencedActivity, SequencedKind};
 use crate::coordinator::plan::{Gather, Operation};
+use crate::coordinator::returns::{Retry, ReturnedRequests};
 use crate::coordinator::transactions::cross_shard;
 use crate::coordinator::transactions::homes::ScriptHash;
 use crate::coordinator::wait_command::ConnectionWrites;
@@ -38,6 +41,7 @@ use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, RequestId};
 use proto::level::Level;
+use proto::returned::Series;
 use proto::session::Session;
 use proto::time::Mono;
 use smallvec::SmallVec;
@@ -55,6 +59,8 @@ pub struct QueuedRequest {
     pub arrived: Mono,
     /// The time allowed for it.
     pub timeout: Duration,
+    /// Present if it was returned.
+    pub retry: Option<Box<Retry>>,
 }
 
 /// The plan of the first queued request.
@@ -68,8 +74,10 @@ pub(crate) struct RequestPlan {
     pub(crate) ordering: OrderingClass,
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
-    /// Whether the request runs alone for that reason.
-    pub(crate) may_cross_shards: bool,
+    /// How those scripts are ordered with the later requests of the connection.
+    pub(crate) script_order: ScriptOrder,
+    /// Whether it goes to the sequencer by choice.
+    pub(crate) is_passenger: bool,
     /// Its position on its ladder. Once a step has started, the request waits only for its session.
     pub(crate) ladder_position: LadderPosition,
     /// The end of the current step.
@@ -87,8 +95,19 @@ impl RequestPlan {
         let kind =
             kind.filter(|_| self.ordering != OrderingClass::Either).unwrap_or(SequencedKind::Exclusive);
         (self.gather, self.operations, self.ordering) = (gather, operations, OrderingClass::Sequenced(kind));
-        (self.scripts, self.may_cross_shards) = (None, false);
+        (self.scripts, self.script_order) = (None, ScriptOrder::Concurrent);
     }
+}
+
+/// How a request whose scripts may turn out to need other shards is ordered with later ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ScriptOrder {
+    /// Requests to other shards may start beside it.
+    Concurrent,
+    /// They wait until it has completed.
+    HoldsOtherShards,
+    /// It runs alone, because the cluster's protocol has no returns.
+    Alone,
 }
 
 /// Determines which requests of the same connection and shard wait for each other.
@@ -130,7 +149,19 @@ pub struct Connection {
     /// When to check the connection again, because its first queued request waits for its session.
     pub(crate) wake: Option<Mono>,
     pub(crate) sequenced: SequencedActivity,
+    pub(crate) returned: Option<Box<ReturnedRequests>>,
     busy: Vec<GroupActivity>,
+    /// The groups among them at which scripts have started since their writes were last complete.
+    scripts: Vec<ScriptActivity>,
+}
+
+/// The scripts of a connection at one group.
+#[derive(Debug)]
+struct ScriptActivity {
+    group: GroupId,
+    holds_other_shards: bool,
+    /// The number of the newest request that has started at another group.
+    overtaken_by: u64,
 }
 
 /// The operations of a connection in flight at one group.
@@ -143,6 +174,8 @@ struct GroupActivity {
     /// Writes through the log.
     writes: usize,
     last_write: u64,
+    /// The series of those writes.
+    series: Series,
     /// Whether a write that is no announcement has started since the group was last idle.
     has_record: bool,
     /// Weak writes.
@@ -175,13 +208,20 @@ pub(crate) struct ReadQueueUpdate {
 pub(crate) enum ReplyOrder {
     /// The reply is in order.
     Now,
-    /// An earlier read of the same connection and shard is still pending.
+    /// An earlier read or write of the same connection and shard is still pending.
     Early,
     /// An earlier read has returned a newer state.
     Old,
 }
 
 impl GroupActivity {
+    /// The read whose buffered reply waits for nothing any more.
+    fn take_due_reply(&mut self) -> Option<PartId> {
+        let first = self.read_queue.first().filter(|_| self.writes == 0)?;
+        let at = self.early.iter().position(|(early, _)| early == first)?;
+        Some(self.early.swap_remove(at).0)
+    }
+
     fn allows(&self, ordering: OrderingClass) -> bool {
         // A multi-shard read leaves this shard's queue as soon as this shard has replied.
         let is_strong_free = self.read_queue.is_empty() && self.ordered == 0 && self.weak == 0;
@@ -203,6 +243,7 @@ impl Connection {
     pub fn is_forgettable(&self) -> bool {
         self.is_quiet()
             && self.waiting.is_empty()
+            && self.returned.is_none()
             && self.session.is_empty()
             && !self.is_causal
             && self.written.is_empty()
@@ -212,6 +253,72 @@ impl Connection {
     /// Whether nothing is in flight.
     pub fn is_quiet(&self) -> bool {
         self.busy.is_empty() && self.sequenced.is_empty()
+    }
+
+    /// Whether a new request needs no more than the rules of its own shard: none is queued or
+    /// returned, and no script is in flight.
+    #[inline]
+    pub(crate) fn is_plain(&self) -> bool {
+        self.waiting.is_empty() && self.returned.is_none() && self.scripts.is_empty()
+    }
+
+    /// The requests that are held or queued.
+    pub(crate) fn queued_mut(&mut self) -> impl Iterator<Item = &mut QueuedRequest> {
+        self.returned.iter_mut().flat_map(|returned| returned.held_mut()).chain(&mut self.waiting)
+    }
+
+    /// The requests that are held after a return.
+    pub(crate) fn held(&self) -> impl Iterator<Item = &QueuedRequest> {
+        self.returned.iter().flat_map(|returned| returned.held())
+    }
+
+    /// Whether earlier returns allow no further request in flight.
+    pub(crate) fn is_window_full(&self) -> bool {
+        self.returned.as_ref().is_some_and(|returned| {
+            let direct = self.busy.iter().map(|busy| busy.reads + busy.writes + busy.weak);
+            !returned.admits(direct.sum::<usize>() + self.sequenced.len())
+        })
+    }
+
+    /// Records that a script has started at this group.
+    pub(crate) fn note_script(&mut self, group: GroupId, order: ScriptOrder) {
+        let holds_other_shards = order == ScriptOrder::HoldsOtherShards;
+        match self.scripts.iter_mut().find(|known| known.group == group) {
+            Some(known) => known.holds_other_shards |= holds_other_shards,
+            None => self.scripts.push(ScriptActivity { group, holds_other_shards, overtaken_by: 0 }),
+        }
+    }
+
+    /// Records that the request with this number has started at a group.
+    pub(crate) fn overtake_scripts(&mut self, group: GroupId, flight: u64) {
+        self.scripts.iter_mut().filter(|it| it.group != group).for_each(|it| it.overtaken_by = flight);
+    }
+
+    /// Whether a request to another shard has started after the script with this number.
+    pub(crate) fn is_script_overtaken(&self, group: GroupId, flight: u64) -> bool {
+        self.scripts.iter().any(|known| known.group == group && known.overtaken_by > flight)
+    }
+
+    /// Whether these operations must wait for a script in another shard.
+    pub(crate) fn is_held_by_script(&self, operations: &[(GroupId, Operation)]) -> bool {
+        let mut holding = self.scripts.iter().filter(|known| known.holds_other_shards);
+        holding.any(|known| operations.iter().any(|(group, _)| *group != known.group))
+    }
+
+    /// The series of the requests in flight in a write channel.
+    #[inline]
+    pub(crate) fn series_in(&mut self, channel: GroupId) -> &mut Series {
+        match channel {
+            proto::sequencer::SEQUENCER_CHANNEL => self.sequenced.series(),
+            group => &mut self.activity_at(group).series,
+        }
+    }
+
+    /// Empties a group's queue of linearizable reads. They still count as in flight.
+    pub(crate) fn take_queued_reads(&mut self, group: GroupId) -> Vec<PartId> {
+        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return Vec::new() };
+        busy.early.clear();
+        busy.read_queue.drain(..).collect()
     }
 
     /// Whether a request is in flight at a shard, and not at the sequencer.
@@ -246,14 +353,16 @@ impl Connection {
 
     /// Whether no request is queued and none is in flight at this group.
     pub(crate) fn is_free_at(&self, group: GroupId) -> bool {
-        self.waiting.is_empty()
-            && self.sequenced.is_empty()
-            && self.busy.iter().all(|busy| busy.group != group)
+        self.is_plain() && self.sequenced.is_empty() && self.busy.iter().all(|busy| busy.group != group)
     }
 
     /// Whether these operations may run concurrently with those in flight.
     pub(crate) fn may_begin(&self, operations: &[(GroupId, Operation)], ordering: OrderingClass) -> bool {
-        operations.iter().all(|(group, _)| self.allows(*group, ordering))
+        let awaits_writes = ordering == OrderingClass::Read && operations.len() > 1;
+        let is_writing = |group: GroupId| self.busy.iter().any(|busy| busy.group == group && busy.writes > 0);
+        operations
+            .iter()
+            .all(|(group, _)| self.allows(*group, ordering) && !(awaits_writes && is_writing(*group)))
     }
 
     /// The same for an operation at one group.
@@ -262,11 +371,12 @@ impl Connection {
     }
 
     /// Records the start of the strong write with this number: `begin`, `wrote` and, if
-    /// `is_record`, `note_record`.
-    pub(crate) fn begin_write(&mut self, group: GroupId, number: u64, is_record: bool) {
+    /// `is_record`, `note_record`. Returns the series.
+    pub(crate) fn begin_write(&mut self, group: GroupId, number: u64, is_record: bool) -> &mut Series {
         let busy = self.activity_at(group);
         (busy.writes, busy.last_write) = (busy.writes + 1, number);
         busy.has_record |= is_record;
+        &mut busy.series
     }
 
     /// Records the start of an operation of this class.
@@ -314,7 +424,10 @@ impl Connection {
     pub(crate) fn order_of_reply(&self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
         match self.busy.iter().find(|busy| busy.group == group) {
             Some(busy) if as_of < busy.shown => ReplyOrder::Old,
-            Some(busy) if busy.read_queue.first() != Some(&read) && busy.read_queue.contains(&read) => {
+            Some(busy)
+                if (busy.writes > 0 || busy.read_queue.first() != Some(&read))
+                    && busy.read_queue.contains(&read) =>
+            {
                 ReplyOrder::Early
             }
             _ => ReplyOrder::Now,
@@ -337,9 +450,7 @@ impl Connection {
         // Resend all stale reads together. One at a time, each would make the next one stale.
         let again =
             busy.early.extract_if(.., |(_, shows)| *shows < busy.shown).map(|(read, _)| read).collect();
-        let first = busy.read_queue.first();
-        let next = busy.early.iter().position(|(early, _)| first == Some(early));
-        ReadQueueUpdate { next: next.map(|at| busy.early.swap_remove(at).0), again }
+        ReadQueueUpdate { next: busy.take_due_reply(), again }
     }
 
     /// Whether any linearizable read is pending.
@@ -406,8 +517,10 @@ impl Connection {
         busy.map_or(0, |busy| busy.last_write)
     }
 
-    /// Records the end of an operation of this class.
-    pub(crate) fn end(&mut self, group: GroupId, ordering: OrderingClass) {
+    /// Records the end of an operation of this class. Returns the read whose buffered reply can now
+    /// be accepted.
+    pub(crate) fn end(&mut self, group: GroupId, ordering: OrderingClass) -> Option<PartId> {
+        let mut next = None;
         if let Some(at) = self.busy.iter().position(|busy| busy.group == group) {
             let busy = &mut self.busy[at];
             match ordering {
@@ -424,10 +537,17 @@ impl Connection {
                 OrderingClass::Weak(_) => busy.weak -= 1,
                 OrderingClass::Sequenced(_) => {}
             }
+            if busy.writes == 0 && matches!(ordering, OrderingClass::Strong | OrderingClass::Either) {
+                (busy.series, next) = (Series::NONE, busy.take_due_reply());
+                if !self.scripts.is_empty() {
+                    self.scripts.retain(|known| known.group != group);
+                }
+            }
             if busy.reads + busy.writes + busy.weak == 0 {
                 self.busy.swap_remove(at);
             }
         }
+        next
     }
 
     fn activity_at(&mut self, group: GroupId) -> &mut GroupActivity {
@@ -440,6 +560,7 @@ impl Connection {
                     ordered: 0,
                     writes: 0,
                     last_write: 0,
+                    series: Series::NONE,
                     has_record: false,
                     weak: 0,
                     weak_order: None,
@@ -462,6 +583,12 @@ impl Connection {
         assert!(!self.session.is_too_wide(), "a connection's session does not fit in a token");
         self.sequenced.check_invariants(&recount.sequenced);
         assert_eq!(self.busy.len(), recount.busy.len(), "a connection has miscounted its busy groups");
+        for ScriptActivity { group, .. } in &self.scripts {
+            assert!(
+                self.busy.iter().any(|busy| busy.group == *group && busy.writes > 0),
+                "a script that has ended holds back other requests"
+            );
+        }
         let counts = |of: &GroupActivity| (of.group, of.reads, of.ordered, of.writes, of.weak);
         for busy in &self.busy {
             assert!(
@@ -479,8 +606,8 @@ impl Connection {
             );
             for (read, shows) in &busy.early {
                 assert!(
-                    busy.read_queue.iter().skip(1).any(|queued| queued == read),
-                    "a buffered reply waits for no earlier read"
+                    busy.read_queue.iter().skip(usize::from(busy.writes == 0)).any(|queued| queued == read),
+                    "a buffered reply waits for no earlier request"
                 );
                 assert!(*shows >= busy.shown, "a stale reply is still buffered");
             }
@@ -606,8 +733,19 @@ mod tests {
         }
         assert_eq!(may_begin(&connection), [true, false, true, false, false, false], "as behind writes");
         assert_eq!(connection.write_before(HERE), 9);
-        (0..3).for_each(|_| connection.end(HERE, OrderingClass::Strong));
+        (0..3).for_each(|_| assert_eq!(connection.end(HERE, OrderingClass::Strong), None));
         assert!(connection.is_quiet());
+    }
+
+    #[test]
+    fn a_read_completes_only_after_the_write_before_it() {
+        let (mut connection, read) = (Connection::default(), PartId { flight: 2, part: 0 });
+        connection.begin(HERE, OrderingClass::Strong);
+        connection.begin(HERE, OrderingClass::Read);
+        connection.enqueue_read(HERE, read);
+        assert_eq!(connection.reply_order(HERE, read, Timestamp(1)), ReplyOrder::Early);
+        assert_eq!(connection.end(HERE, OrderingClass::Strong), Some(read));
+        assert_eq!(connection.reply_order(HERE, read, Timestamp(1)), ReplyOrder::Now);
     }
 
     #[test]

@@ -11,11 +11,12 @@ use crate::coordinator::atomic_reads::AtomicRead;
 use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::reads::ReadReply;
+use crate::coordinator::returns::Retry;
 use crate::coordinator::transactions::homes::ScriptHash;
-use proto::command::Command;
+use proto::command::{Command, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::ids::{ConnectionId, GroupId, RequestId, Slot};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::{BitmapWrite, KeyWrite, ListWrite, Read, SortedSetWrite, Write};
@@ -46,8 +47,6 @@ pub(crate) enum PartOperation {
     Tentative(u64),
     /// A read placed between its connection's writes, by its sequence number in the write channel.
     Placed(u64),
-    /// A request that the sequencer has rejected for now, and that will be sent again.
-    Postponed(Box<EntryAction>),
     /// A read, the write of its connection that it must see, and the number under which it was last
     /// sent.
     Read { read: Read, after_write: u64, id: u64 },
@@ -63,11 +62,52 @@ impl PartOperation {
     }
 }
 
+/// What is kept of a request in flight, in case it is returned.
+#[derive(Debug)]
+#[allow(clippy::large_enum_variant)] // nearly all are of the large kind
+pub(crate) enum Body {
+    Whole(Request),
+    /// A request of the short path, without its operation.
+    Short {
+        slot: Slot,
+        level: Level,
+        orders_writes: bool,
+        deadline_ms: Option<u64>,
+    },
+}
+
+impl Body {
+    /// The request, whose only operation is this action.
+    pub(crate) fn into_request(self, action: EntryAction) -> Request {
+        let (slot, level, orders_writes, deadline_ms) = match self {
+            Body::Whole(request) => return request,
+            Body::Short { slot, level, orders_writes, deadline_ms } => {
+                (slot, level, orders_writes, deadline_ms)
+            }
+        };
+        let command = match action {
+            EntryAction::Apply(write) => Command::Write { slot, write },
+            EntryAction::Read(read) => Command::Read {
+                slot,
+                read: EntryAction::decode_read(&read).expect("this node has encoded it"),
+            },
+            _ => unreachable!("the short path has only single reads and writes"),
+        };
+        Request { ladder: Ladder::of(level), orders_writes, deadline_ms, ..Request::new(command) }
+    }
+}
+
 /// A request in flight.
 #[derive(Debug)]
 pub(crate) struct RequestInFlight {
     pub(crate) connection: ConnectionId,
     pub(crate) request: RequestId,
+    pub(crate) body: Body,
+    pub(crate) retry: Option<Box<Retry>>,
+    /// Whether it has gone to the sequencer by choice.
+    pub(crate) is_passenger: bool,
+    /// Whether its reply ends with the keys that it has read.
+    pub(crate) lists_reads: bool,
     pub(crate) gather: Gather,
     pub(crate) parts: Vec<Part>,
     /// Parts of a SCAN that are not sent yet, or of a read that has gone to the sequencer instead.
@@ -93,7 +133,7 @@ pub(crate) struct RequestInFlight {
     pub(crate) client: Option<ClientRequestId>,
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
-    /// Those scripts, if they go to the sequencer in that case.
+    /// Under protocol 13: those scripts, which go to the sequencer in that case.
     pub(crate) program: Option<Box<Program>>,
     /// Its progress, if it is a read of several shards.
     pub(crate) atomic_read: Option<Box<AtomicRead>>,

@@ -66,6 +66,7 @@ impl Coordinator {
             wakes += usize::from(connection.wake.is_some());
         }
         assert_eq!(self.wakes.len(), wakes, "a wake-up has no connection");
+        self.check_returns();
         self.check_waits();
         self.check_blocked();
         self.watching.check_invariants();
@@ -99,11 +100,6 @@ impl Coordinator {
                             || connection.is_some_and(|it| it.early().any(|read| read == waiter)),
                         "nothing will accept a buffered reply"
                     );
-                    continue;
-                }
-                PartOperation::Postponed(_) => {
-                    let is_listed = self.postponed.iter().any(|(_, part)| *part == waiter);
-                    assert!(is_listed, "a postponed request has no time for its retry");
                     continue;
                 }
                 PartOperation::Read { id, .. } => Awaited::Read(id),
@@ -149,6 +145,8 @@ impl Coordinator {
                 || connection.wake.is_some()
                 || connection.wait.is_some()
                 || self.is_held(id)
+                || self.returns.holds_requests_of(id)
+                || self.stalled.has(id)
                 || self.answers.iter().any(|answer| answer.connection == id),
             "a queued request waits for nothing"
         );
@@ -157,6 +155,7 @@ impl Coordinator {
     /// Whether a sub-request of this request is in flight, or waits for its session.
     pub(super) fn has_sub_request(&self, connection: ConnectionId, request: RequestId) -> bool {
         self.in_flight.values().any(|it| (it.connection, it.request) == (connection, request))
+            || self.connections.get(&connection).is_some_and(|it| it.held().any(|it| it.request == request))
             || self.parts_waiting.iter().any(|it| (it.connection, it.request) == (connection, request))
     }
 }

@@ -13,7 +13,8 @@
 //! until they can start. `in_flight` tracks a running request's ladder and its session at the
 //! start, `step_down` acts when a step times out or is `out_of_reach`, and `stepped_down` keeps the
 //! resulting writes visible. `cut_sessions` keeps sessions within the node's cut. The most common
-//! requests take a `short_path` past these.
+//! requests take a `short_path` past these. `returns` queues a request again that a leader has
+//! returned, and `stalled` has the connections whose write channel is full.
 //!
 //! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
 //! counts from the request's arrival or from the last reply to an earlier request of its
@@ -35,8 +36,10 @@ pub(crate) mod placed_reads;
 pub mod plan;
 pub mod reads;
 pub(crate) mod replies;
+pub(crate) mod returns;
 pub(crate) mod scanning;
 mod short_path;
+mod stalled;
 mod step_down;
 mod stepped_down;
 pub(crate) mod stop_waiting;
@@ -53,18 +56,21 @@ use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
 use crate::coordinator::atomic_reads::{AtomicRead, KnownTimes};
 use crate::coordinator::blocking::BlockedClients;
-use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan, ScriptOrder};
 use crate::coordinator::cut_sessions::KnownCut;
-use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlight};
+use crate::coordinator::in_flight::{Body, Observed, Part, PartOperation, RequestInFlight};
 use crate::coordinator::pipelining::SequencedKind;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
+use crate::coordinator::returns::Returns;
 use crate::coordinator::short_path::ShortRequest;
+use crate::coordinator::stalled::Stalled;
 use crate::coordinator::stepped_down::SteppedDown;
 use crate::coordinator::stranded::StrandedOrigins;
 use crate::coordinator::tentative::PendingWeakWrites;
 use crate::coordinator::transactions::homes::Homes;
 use crate::coordinator::transactions::hot_keys::HotKeys;
+use crate::coordinator::transactions::read_lists;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::watching::Watching;
@@ -86,6 +92,7 @@ use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
 use proto::time::Mono;
+use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -147,8 +154,12 @@ pub struct Coordinator {
     pub(crate) homes: Homes,
     pub(crate) hot_keys: HotKeys,
     pub(crate) known_times: KnownTimes,
-    /// Requests that the sequencer has rejected for now, each with the time of its retry.
-    pub(crate) postponed: Vec<(Mono, PartId)>,
+    pub(crate) returns: Returns,
+    /// Whether the cluster's protocol version has returns.
+    has_returns: bool,
+    /// Whether the home shard was available at the last tick.
+    is_sequencer_available: bool,
+    stalled: Stalled,
     /// The shards that the sequencer's current reply names as written.
     pub(crate) written_by_reply: Option<(Vec<GroupId>, Vec<WrittenKey>)>,
     /// The number of shards.
@@ -210,7 +221,10 @@ impl Coordinator {
             homes: Homes::default(),
             hot_keys: HotKeys::default(),
             known_times: KnownTimes::default(),
-            postponed: Vec::new(),
+            returns: Returns::default(),
+            has_returns: false,
+            is_sequencer_available: true,
+            stalled: Stalled::default(),
             written_by_reply: None,
             shards: 0,
             awaits_protocol: false,
@@ -235,7 +249,11 @@ impl Coordinator {
     pub fn in_progress(&self) -> usize {
         self.in_flight.len()
             + self.short.len()
-            + self.connections.values().map(|connection| connection.waiting.len()).sum::<usize>()
+            + self
+                .connections
+                .values()
+                .map(|connection| connection.waiting.len() + connection.held().count())
+                .sum::<usize>()
     }
 
     /// Whether no request is in flight. Queued requests wait behind another request of their
@@ -272,7 +290,7 @@ impl Coordinator {
             _ => body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS).min(MAX_DEADLINE_MS),
         };
         let timeout = Duration::from_millis(wanted_ms);
-        let waiting = QueuedRequest { request, body, arrived: now, timeout };
+        let waiting = QueuedRequest { request, body, arrived: now, timeout, retry: None };
         self.connections.entry(connection).or_default().waiting.push_back(waiting);
         self.advance(connection, now, routing);
     }
@@ -281,6 +299,7 @@ impl Coordinator {
     pub fn close(&mut self, connection: ConnectionId) {
         self.close_blocked(connection);
         self.watching.close(connection);
+        self.returns.close(connection);
         let Some(gone) = self.connections.swap_remove(&connection) else { return };
         if let Some(wake) = gone.wake {
             self.wakes.remove(&(wake, connection));
@@ -320,7 +339,7 @@ impl Coordinator {
     pub(crate) fn start(
         &mut self,
         id: ConnectionId,
-        QueuedRequest { request, mut body, .. }: QueuedRequest,
+        QueuedRequest { request, body, retry, .. }: QueuedRequest,
         mut planned: RequestPlan,
         session: Session,
         now: Mono,
@@ -329,6 +348,8 @@ impl Coordinator {
         self.next_seed();
         let connection = self.connections.entry(id).or_default();
         let mut program = None;
+        let lists_reads =
+            routing.protocol() >= Versions::SCRIPT_EFFECTS && read_lists::ask(&body, &mut planned.operations);
         match &body.command {
             Command::SessionToken => {
                 let token = self.key.seal(&session);
@@ -349,7 +370,7 @@ impl Coordinator {
             }
             Command::Changes(_) => return self.begin_watch((id, request), body, session, now, routing),
             // The shard of the declared keys tries it first.
-            _ if planned.may_cross_shards => {
+            _ if planned.script_order == ScriptOrder::Alone => {
                 if let [(_, Operation::Together(EntryAction::Run(run)))] = &planned.operations[..] {
                     program = Some(run.clone());
                 }
@@ -361,7 +382,17 @@ impl Coordinator {
             }
             _ => {}
         }
-        let RequestPlan { gather, operations, ordering, ladder_position, until, scripts, .. } = planned;
+        let RequestPlan {
+            gather,
+            operations,
+            ordering,
+            ladder_position,
+            until,
+            scripts,
+            script_order,
+            is_passenger,
+            ..
+        } = planned;
         let deadline = ladder_position.deadline();
         let until = until.unwrap_or(deadline);
         let flight = self.next_flight;
@@ -386,6 +417,10 @@ impl Coordinator {
                 }
             };
             connection.begin(group, ordering);
+            connection.overtake_scripts(group, flight);
+            if scripts.is_some() && ordering == OrderingClass::Strong {
+                connection.note_script(group, script_order);
+            }
             if is_record {
                 connection.note_record(group);
             }
@@ -396,6 +431,8 @@ impl Coordinator {
         }
         let later = if matches!(gather, Gather::Scan { .. }) { parts.split_off(1) } else { Vec::new() };
         let missing = parts.len();
+        // That happens to a request that was returned.
+        let has_step_ended = now >= until && now < deadline && ladder_position.has_next();
         let atomic_read = AtomicRead::of(&body.command, &parts, &self.known_times);
         self.deadlines.insert((until, flight));
         self.in_flight.insert(
@@ -416,7 +453,7 @@ impl Coordinator {
                 has_own_session: body.session != InSession::Connection,
                 max_staleness_ms: body.max_staleness_ms,
                 acks: body.acks.unwrap_or(1),
-                client: body.client.take(),
+                client: body.client.clone(),
                 scripts,
                 program,
                 atomic_read,
@@ -425,6 +462,10 @@ impl Coordinator {
                     .iter()
                     .any(|action| matches!(action, EntryAction::Apply(write) if write.returns_old_value())),
                 observed: Observed::default(),
+                body: Body::Whole(body),
+                retry,
+                is_passenger,
+                lists_reads,
             }),
         );
         if missing == 0 {
@@ -432,6 +473,9 @@ impl Coordinator {
         }
         if writes.is_empty() {
             self.begin_reads(flight, 0..missing)
+        } else if has_step_ended {
+            self.deadlines.remove(&(until, flight));
+            self.begin_next_step(flight, writes, now)
         } else {
             self.begin_writes(flight, writes)
         }
@@ -459,6 +503,7 @@ impl Coordinator {
                 self.unsent.extend(channel.has_unsent().then_some(group));
             }
         }
+        self.confirm_resent(outbox);
         self.reads.send(self.incarnation, now, routing, outbox);
         self.tentative.send(self.incarnation, now, routing, outbox);
         self.send_registrations(now, routing, outbox);
@@ -478,7 +523,7 @@ impl Coordinator {
             // Reads behind it may have the same deadline and a buffered reply.
             self.accept_ready_reads();
         }
-        self.retry_postponed(now);
+        self.check_held();
         self.time_out_waits(now);
         self.time_out_blocked(now);
         self.check_queued(now, routing);

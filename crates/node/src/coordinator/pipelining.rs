@@ -9,8 +9,11 @@
 //! (`Write::announces`), and only those that are not announcements, so that a bulk load of one kind
 //! of command never waits.
 //!
+//! A script may turn out to need the keys of other shards, so it can hold back all requests to
+//! those (`transactions::homes`).
+//!
 //! Waiting costs a consensus round at each switch. So a request within one shard *joins* the
-//! sequencer's batches if that spares its pipeline the wait.
+//! sequencer's batches if that spares its pipeline the wait, and the sequencer is available.
 
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
 use crate::coordinator::plan::{Gather, Operation};
@@ -20,10 +23,11 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::query;
-use proto::command::{Command, InSession, Request};
+use proto::command::{Command, InSession};
 use proto::ids::GroupId;
 use proto::log_entry::EntryAction;
 use proto::ops::{KeyRead, Read};
+use proto::returned::Series;
 use proto::sequencer::CrossShardRequest;
 
 /// After this many requests in a row that joined without needing the sequencer themselves, the next
@@ -57,8 +61,7 @@ impl SequencedKind {
 pub(crate) struct SequencedActivity {
     /// Their number, by `SequencedKind`.
     counts: [usize; 3],
-    /// Whether one of them waits to be sent again.
-    is_postponed: bool,
+    series: Series,
     /// The requests that have joined since the last one that needed the sequencer.
     passengers: u32,
     /// The shard of the last write that has joined, and whether any of them was no announcement.
@@ -88,22 +91,19 @@ impl SequencedActivity {
         }
     }
 
-    /// Holds back later requests while one waits for its retry. Returns `false` if others are in
-    /// flight.
-    pub(crate) fn postpone(&mut self) -> bool {
-        self.is_postponed = self.counts.iter().sum::<usize>() == 1;
-        self.is_postponed
+    pub(crate) fn len(&self) -> usize {
+        self.counts.iter().sum()
     }
 
-    pub(crate) fn resume(&mut self) {
-        self.is_postponed = false;
+    pub(crate) fn series(&mut self) -> &mut Series {
+        &mut self.series
     }
 
     /// Whether a request of this kind may follow those in flight.
     fn admits(&self, kind: SequencedKind) -> bool {
         let [steps, _, exclusive] = self.counts;
         match kind {
-            _ if exclusive > 0 || self.is_postponed => false,
+            _ if exclusive > 0 => false,
             SequencedKind::Steps => true,
             SequencedKind::Program => steps == 0,
             SequencedKind::Exclusive => self.is_empty(),
@@ -112,14 +112,23 @@ impl SequencedActivity {
 }
 
 /// Whether the first queued request may start now, as far as other shards and the sequencer are
-/// concerned. It may change the plan so that the request joins the batches.
-pub(super) fn may_start(connection: &mut Connection, planned: &mut RequestPlan, planted: Planted) -> bool {
+/// concerned. It may change the plan so that the request joins the batches, if it `may_join`.
+pub(super) fn may_start(
+    connection: &mut Connection,
+    planned: &mut RequestPlan,
+    may_join: bool,
+    planted: Planted,
+) -> bool {
     if let OrderingClass::Sequenced(kind) = planned.ordering {
         connection.sequenced.passengers = 0;
         return !connection.has_direct_requests() && connection.sequenced.admits(kind);
     }
     if !connection.sequenced.is_empty() {
-        return planted.is(Planted::PipelineOvertakes) || join_behind_others(connection, planned);
+        return planted.is(Planted::PipelineOvertakes) || may_join && join_behind_others(connection, planned);
+    }
+    if connection.is_held_by_script(&planned.operations) {
+        connection.sequenced.has_waited |= planned.ordering == OrderingClass::Strong;
+        return false;
     }
     if planned.ordering != OrderingClass::Strong {
         return true;
@@ -132,24 +141,26 @@ pub(super) fn may_start(connection: &mut Connection, planned: &mut RequestPlan, 
         connection.sequenced.has_waited |= must_wait;
         return !must_wait;
     }
-    if std::mem::take(&mut connection.sequenced.has_waited) && will_wait_again(connection) {
-        join(&connection.waiting[0].body, planned);
+    if std::mem::take(&mut connection.sequenced.has_waited) && may_join && will_wait_again(connection) {
+        join(&connection.waiting[0], planned);
     }
     true
 }
 
 /// Lets a request join behind the connection's requests at the sequencer. Returns whether it has.
 fn join_behind_others(connection: &mut Connection, planned: &mut RequestPlan) -> bool {
-    let (body, activity) = (&connection.waiting[0].body, &mut connection.sequenced);
+    let (queued, activity) = (&connection.waiting[0], &mut connection.sequenced);
     let (is_write, is_announcement) =
         (planned.ordering == OrderingClass::Strong, announces(&planned.operations));
     let group = planned.operations.first().map(|(group, _)| *group).filter(|_| is_write);
     let would_wait = group.zip(activity.last_write).is_some_and(|(group, (last, has_record))| {
-        if body.orders_writes { group != last } else { is_announcement && has_record }
+        if queued.body.orders_writes { group != last } else { is_announcement && has_record }
     });
     let is_script = matches!(planned.operations[..], [(_, Operation::Together(EntryAction::Run(_)))]);
     let kind = if is_script { SequencedKind::Program } else { SequencedKind::Steps };
-    if !activity.admits(kind) || !would_wait && activity.passengers >= MAX_PASSENGERS || !join(body, planned)
+    if !activity.admits(kind)
+        || !would_wait && activity.passengers >= MAX_PASSENGERS
+        || !join(queued, planned)
     {
         return false;
     }
@@ -159,7 +170,7 @@ fn join_behind_others(connection: &mut Connection, planned: &mut RequestPlan) ->
 }
 
 /// Changes a plan so that the request goes to the sequencer, if it can. Returns whether it does.
-fn join(body: &Request, planned: &mut RequestPlan) -> bool {
+fn join(QueuedRequest { body, retry, .. }: &QueuedRequest, planned: &mut RequestPlan) -> bool {
     let names_its_keys = |(_, operation): &(GroupId, Operation)| match operation {
         // A batch runs on copies, which have neither final versions nor a conflict log.
         Operation::Read(Read::Key(
@@ -176,6 +187,7 @@ fn join(body: &Request, planned: &mut RequestPlan) -> bool {
     // A batch does not report the version of a key, and has no table of request IDs.
     let is_plain = !body.wants_token && body.client.is_none() && body.session == InSession::Connection;
     let can_join = is_plain
+        && !retry.as_ref().is_some_and(|retry| retry.is_overtaken)
         && matches!(planned.ordering, OrderingClass::Strong | OrderingClass::Read)
         && !matches!(body.command, Command::Blocking(_) | Command::Across(_))
         && !planned.operations.is_empty()
@@ -187,6 +199,7 @@ fn join(body: &Request, planned: &mut RequestPlan) -> bool {
         (std::mem::replace(&mut planned.gather, Gather::Single), std::mem::take(&mut planned.operations));
     let plan = cross_shard::of_plan(&body.command, direct).expect("the operations name their keys");
     planned.send_to_sequencer(plan);
+    planned.is_passenger = true;
     reached(Mark::RequestJoinsBatch);
     true
 }
@@ -216,8 +229,7 @@ pub(super) fn announces(operations: &[(GroupId, Operation)]) -> bool {
 impl SequencedActivity {
     pub(super) fn check_invariants(&self, recount: &SequencedActivity) {
         assert!(self.counts == recount.counts, "a connection has miscounted its requests at the sequencer");
-        let all: usize = self.counts.iter().sum();
-        let is_alone = self.is_postponed || self.counts[SequencedKind::Exclusive as usize] > 0;
-        assert!(!is_alone || all == 1, "a request that must run alone does not");
+        let is_alone = self.counts[SequencedKind::Exclusive as usize] > 0;
+        assert!(!is_alone || self.len() == 1, "a request that must run alone does not");
     }
 }

@@ -32,7 +32,8 @@ impl Coordinator {
         for (group, _) in next {
             let Some(connection) = self.connections.get(&id) else { return impossible() };
             let reads = connection.reads_between_writes(*group);
-            if reads.iter().all(|read| self.may_be_placed(*read)) {
+            let fit = self.channels.get(group).is_some_and(|channel| channel.has_room_for(reads.len()));
+            if fit && reads.iter().all(|read| self.may_be_placed(*read)) {
                 reads.into_iter().for_each(|read| self.place(id, *group, read));
             }
         }
@@ -49,10 +50,11 @@ impl Coordinator {
         self.promote(read.flight);
         let Some(flight) = self.in_flight.get_mut(&read.flight) else { return impossible() };
         self.watermarks.fold_session(&mut flight.session);
-        // A SCAN has not reached all its shards yet, and an atomic read may be repeated.
-        flight.session.dots.is_empty()
-            && !matches!(flight.gather, Gather::Scan { .. })
-            && flight.atomic_read.is_none()
+        debug_assert!(
+            flight.parts.len() == 1 && flight.later.is_empty(),
+            "a read of several shards follows a write"
+        );
+        flight.session.dots.is_empty() && !matches!(flight.gather, Gather::Scan { .. })
     }
 
     fn place(&mut self, id: ConnectionId, group: GroupId, waiter: PartId) {
@@ -69,6 +71,9 @@ impl Coordinator {
                 (part.what, part.early) = (PartOperation::Placed(number), None);
                 if let Some(connection) = self.connections.get_mut(&id) {
                     connection.is_placed(group, waiter, number);
+                    if self.has_returns {
+                        channel.join_series(connection.series_in(group));
+                    }
                 }
             }
             Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),

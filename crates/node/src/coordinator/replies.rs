@@ -12,11 +12,12 @@
 //! Invariant: a connection's session always fits in a token.
 
 use crate::coordinator::connections::{OrderingClass, ReadQueueUpdate, ReplyOrder};
-use crate::coordinator::in_flight::{Observed, PartOperation, behind};
+use crate::coordinator::in_flight::{Body, Observed, PartOperation, behind};
 use crate::coordinator::placed_reads;
 use crate::coordinator::plan;
 use crate::coordinator::reads::ReadReply;
 use crate::coordinator::tentative::overtaken;
+use crate::coordinator::transactions::read_lists;
 use crate::coordinator::write_channel::Rejection;
 use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::{ClientReply, Coordinator};
@@ -50,6 +51,11 @@ impl Coordinator {
         now: Mono,
     ) {
         if incarnation != self.incarnation {
+            return;
+        }
+        if let Outcome::Failed(failure) = &outcome
+            && self.handle_return(group, number, failure.kind, now)
+        {
             return;
         }
         let Some(channel) = self.channels.get_mut(&group) else { return };
@@ -397,12 +403,13 @@ impl Coordinator {
                 commits.extend(part.outcome.as_ref().and_then(as_of).map(|at| (part.group, at)));
             }
             if let Some(connection) = connection.as_deref_mut() {
-                connection.end(part.group, part.ordering(flight.ordering));
+                self.ready_reads.extend(connection.end(part.group, part.ordering(flight.ordering)));
             }
             outcomes.push(part.outcome.expect("all parts are done"));
         }
         if let Some(connection) = connection {
-            flight.later.iter().for_each(|part| connection.end(part.group, flight.ordering));
+            self.ready_reads
+                .extend(flight.later.iter().filter_map(|part| connection.end(part.group, flight.ordering)));
             if let OrderingClass::Sequenced(kind) = flight.ordering {
                 connection.sequenced.end(kind);
             }
@@ -411,8 +418,12 @@ impl Coordinator {
         if let Outcome::Failed(failure) = &mut outcome {
             self.explain(failure, &flight.session);
         }
-        if let Some(scripts) = flight.scripts {
-            self.homes.observe(scripts, &mut outcome, false);
+        let script_reads = match &flight.body {
+            Body::Whole(body) if flight.lists_reads => Some(Box::new(read_lists::take(body, &mut outcome))),
+            _ => None,
+        };
+        if let (Some(scripts), Outcome::Done { .. }) = (flight.scripts, &outcome) {
+            self.homes.observe(scripts, true);
         }
         if let (Outcome::Done { certificate, .. }, false, Level::Sequential) = (&mut outcome, writes, level) {
             certificate.as_of = place;
@@ -437,7 +448,18 @@ impl Coordinator {
             connection: flight.connection,
             request: flight.request,
             outcome,
-            achieved: Achieved { level, state, dot, dots, age_ms, token, commits, is_batched, batched_keys },
+            achieved: Achieved {
+                level,
+                state,
+                dot,
+                dots,
+                age_ms,
+                token,
+                commits,
+                is_batched,
+                batched_keys: batched_keys.into(),
+                script_reads,
+            },
         });
     }
 
@@ -453,9 +475,7 @@ impl Coordinator {
             let failure = match part.what {
                 PartOperation::Read { .. } if level < Level::Linearizable => behind(),
                 PartOperation::Read { .. } | PartOperation::Placed(_) => no_quorum(),
-                PartOperation::Write(_) | PartOperation::Tentative(_) | PartOperation::Postponed(_) => {
-                    Failure::unknown()
-                }
+                PartOperation::Write(_) | PartOperation::Tentative(_) => Failure::unknown(),
             };
             part.outcome = Some(Outcome::Failed(failure));
         }
@@ -472,6 +492,7 @@ impl Coordinator {
                 (&answer.outcome, self.connections.get_mut(&answer.connection))
             {
                 connection.served = now;
+                connection.returned.iter_mut().for_each(|returned| returned.note_success());
             }
             self.advance(answer.connection, now, routing);
         }

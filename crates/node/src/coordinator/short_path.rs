@@ -9,7 +9,7 @@
 //! `tests/fast_paths.rs` compares the two paths.
 
 use crate::coordinator::connections::{Connection, OrderingClass, ReplyOrder};
-use crate::coordinator::in_flight::{LadderPosition, Observed, Part, PartOperation, RequestInFlight};
+use crate::coordinator::in_flight::{Body, LadderPosition, Observed, Part, PartOperation, RequestInFlight};
 use crate::coordinator::plan::Gather;
 use crate::coordinator::reads::ReadReply;
 use crate::coordinator::tentative::WeakWrite;
@@ -20,7 +20,7 @@ use crate::tentative::WeakAction;
 use metadata::routing::Routing;
 use proto::command::{Command, InSession, Request};
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::ids::{ConnectionId, GroupId, RequestId, Slot};
 use proto::level::{LadderStep, Level};
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
 use proto::log_entry::EntryAction;
@@ -45,7 +45,9 @@ pub(crate) struct ShortRequest {
     connection: ConnectionId,
     request: RequestId,
     group: GroupId,
+    slot: Slot,
     level: Level,
+    orders_writes: bool,
     /// The time of its session at the start. The session had no dots.
     session: Timestamp,
     begun: Mono,
@@ -105,9 +107,20 @@ impl Coordinator {
             _ => None,
         };
         let Some((what, session)) = started else { return false };
-        let (begun, may_extend) = (now, body.deadline_ms.is_none());
-        let short =
-            ShortRequest { connection, request, group, level, session, begun, deadline, may_extend, what };
+        let (begun, may_extend, orders_writes) = (now, body.deadline_ms.is_none(), body.orders_writes);
+        let short = ShortRequest {
+            connection,
+            request,
+            group,
+            slot,
+            level,
+            orders_writes,
+            session,
+            begun,
+            deadline,
+            may_extend,
+            what,
+        };
         self.short.insert(self.next_flight, short);
         self.next_flight += 1;
         self.next_seed();
@@ -131,10 +144,16 @@ impl Coordinator {
         }
         let (waiter, session) = (PartId { flight: self.next_flight, part: 0 }, connection.session.hlc);
         let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
+        if channel.pushes_back() {
+            return None;
+        }
         let action = EntryAction::Apply(write.clone().seeded(self.seed));
         let number = channel.add(waiter, action, None, session, deadline).ok()?;
         self.unsent.insert(group);
-        connection.begin_write(group, number, !is_announcement);
+        let series = connection.begin_write(group, number, !is_announcement);
+        if self.has_returns {
+            channel.join_series(series);
+        }
         Some((ShortOperation::Write { number, returns_old_value: write.returns_old_value() }, session))
     }
 
@@ -211,7 +230,9 @@ impl Coordinator {
         if let Some(connection) = self.connections.get_mut(&short.connection) {
             connection.written.committed(short.group, certificate.as_of);
             connection.session.see(certificate.as_of);
-            connection.end(short.group, OrderingClass::Strong);
+            if let Some(read) = connection.end(short.group, OrderingClass::Strong) {
+                self.ready_reads.push(read);
+            }
         }
         self.reply_to_short(&short, outcome, Achieved::default());
         None
@@ -307,9 +328,15 @@ impl Coordinator {
                 (PartOperation::Read { read, after_write, id }, OrderingClass::Read)
             }
         };
+        let ShortRequest { slot, level, orders_writes, .. } = short;
+        let deadline_ms = (!short.may_extend).then(|| (short.deadline - short.begun).as_millis() as u64);
         let promoted = RequestInFlight {
             connection: short.connection,
             request: short.request,
+            body: Body::Short { slot, level, orders_writes, deadline_ms },
+            retry: None,
+            is_passenger: false,
+            lists_reads: false,
             gather: Gather::Single,
             parts: vec![Part { group: short.group, what, outcome: None, early: None }],
             later: Vec::new(),
@@ -338,7 +365,7 @@ impl Coordinator {
 
 /// Whether a request of this class may begin on this connection right now.
 fn is_free(connection: &Connection, group: GroupId, ordering: OrderingClass) -> bool {
-    connection.waiting.is_empty()
+    connection.is_plain()
         && connection.sequenced.is_idle()
         && connection.session.dots.is_empty()
         && connection.allows(group, ordering)

@@ -43,7 +43,6 @@ impl Coordinator {
                     no_quorum()
                 }
                 PartOperation::Tentative(id) => self.tentative.expire(id),
-                PartOperation::Postponed(_) => no_quorum(),
             };
             failed.push((at, failure));
         }
@@ -57,7 +56,7 @@ impl Coordinator {
     pub(crate) fn fail_strong_writes(&mut self, now: Mono, routing: &Routing) {
         let mut waiting = Vec::new();
         for (id, connection) in &mut self.connections {
-            for queued in &mut connection.waiting {
+            for queued in connection.queued_mut() {
                 if queued.body.may_write_strongly() {
                     queued.timeout = Duration::ZERO;
                     waiting.push(*id);
@@ -65,10 +64,7 @@ impl Coordinator {
             }
         }
         self.promote_begun_by(now);
-        let is_strong = |part: &Part| {
-            part.outcome.is_none()
-                && matches!(part.what, PartOperation::Write(_) | PartOperation::Postponed(_))
-        };
+        let is_strong = |part: &Part| part.outcome.is_none() && matches!(part.what, PartOperation::Write(_));
         let writes = self.in_flight.iter().filter(|(_, flight)| flight.parts.iter().any(is_strong));
         for id in writes.map(|(id, _)| *id).collect::<Vec<_>>() {
             let Some(flight) = self.in_flight.get_mut(&id) else { continue };
@@ -84,7 +80,7 @@ impl Coordinator {
     /// Whether no node may have a part of a request's writes.
     pub(super) fn can_withdraw(&self, flight: &RequestInFlight) -> bool {
         flight.parts.iter().all(|part| match part.what {
-            PartOperation::Read { .. } | PartOperation::Postponed(_) => true,
+            PartOperation::Read { .. } => true,
             PartOperation::Write(number) => {
                 part.outcome.is_none()
                     && self.channels.get(&part.group).is_some_and(|channel| channel.can_withdraw(number))
@@ -101,33 +97,37 @@ impl Coordinator {
     pub(super) fn step_down(&mut self, id: u64, now: Mono) {
         let is_free = self.in_flight.get(&id).is_some_and(|flight| self.can_withdraw(flight));
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
-        let channels = &mut self.channels;
-        let Some(until) = flight.ladder_position.clone().next(now).filter(|_| is_free) else {
+        if !is_free || !flight.ladder_position.has_next() {
             reached(Mark::LadderIsHeld);
             flight.until = flight.deadline;
             self.deadlines.insert((flight.until, id));
             return;
-        };
-        reached(Mark::LadderStepsDown);
-        self.step_downs += 1;
-        flight.ladder_position.next(now);
-        flight.until = until;
-        flight.missing = flight.parts.len();
-        flight.observed = Observed::default();
-        self.deadlines.insert((until, id));
-        let mut writes = Vec::new();
-        for part in &mut flight.parts {
+        }
+        let (channels, mut writes) = (&mut self.channels, Vec::new());
+        for part in &flight.parts {
             match part.what {
                 PartOperation::Read { id, .. } => drop(self.reads.forget(id)),
                 PartOperation::Write(number) => {
                     writes.extend(channels.get_mut(&part.group).and_then(|channel| channel.withdraw(number)));
                 }
                 PartOperation::Tentative(id) => writes.extend(self.tentative.withdraw(id)),
-                PartOperation::Placed(_) | PartOperation::Postponed(_) => {}
+                PartOperation::Placed(_) => {}
             }
         }
+        self.begin_next_step(id, writes, now);
+    }
+
+    /// Sends a request at its next ladder step. No node has any of its `writes`.
+    pub(super) fn begin_next_step(&mut self, id: u64, mut writes: Vec<EntryAction>, now: Mono) {
+        let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
+        let Some(until) = flight.ladder_position.next(now) else { return impossible() };
+        reached(Mark::LadderStepsDown);
+        self.step_downs += 1;
+        flight.until = until;
+        flight.missing = flight.parts.len();
+        flight.observed = Observed::default();
+        self.deadlines.insert((until, id));
         flight.atomic_read.iter_mut().for_each(|read| read.restart());
-        writes.extend(self.take_postponed(PartId { flight: id, part: 0 }));
         if let Some(EntryAction::Sequence { request, .. }) =
             writes.pop_if(|write| matches!(write, EntryAction::Sequence { .. }))
         {

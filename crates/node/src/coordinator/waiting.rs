@@ -14,13 +14,13 @@
 //!
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
-use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan, ScriptOrder};
 use crate::coordinator::in_flight::{LadderPosition, behind, unsupported_level};
-use crate::coordinator::pipelining;
+use crate::coordinator::pipelining::{self, SequencedKind};
 use crate::coordinator::plan::{self, Gather, Operation};
 use crate::coordinator::transactions::cross_shard;
-use crate::coordinator::transactions::homes::{Homes, ScriptHash};
-use crate::coordinator::write_channel::no_quorum;
+use crate::coordinator::transactions::homes::{Circumstances, ScriptHash};
+use crate::coordinator::write_channel::{WriteChannel, channel_full, no_quorum};
 use crate::coordinator::{ClientReply, Coordinator, invalid};
 use crate::impossible::impossible;
 use crate::marks::{Mark, reached};
@@ -83,7 +83,7 @@ impl Coordinator {
             return;
         }
         let RequestPart { connection, request, body, until, .. } = part;
-        let waited = QueuedRequest { request, body, arrived: now, timeout: until - now };
+        let waited = QueuedRequest { request, body, arrived: now, timeout: until - now, retry: None };
         self.start(connection, waited, planned, session, now, routing);
     }
 
@@ -124,6 +124,7 @@ impl Coordinator {
 
     /// Holds all requests, or starts those that were held.
     pub(crate) fn await_protocol(&mut self, is_awaited: bool, now: Mono, routing: &Routing) {
+        self.has_returns = routing.protocol() >= Versions::RETURNS;
         if std::mem::replace(&mut self.awaits_protocol, is_awaited) && !is_awaited {
             for planned in self.connections.values_mut().filter_map(|connection| connection.planned.as_mut())
             {
@@ -158,27 +159,41 @@ impl Coordinator {
 
     /// Starts the queued requests of a connection that are ready.
     pub(crate) fn advance(&mut self, id: ConnectionId, now: Mono, routing: &Routing) {
+        if self.returns.holds_requests_of(id) && !self.release_held(id, now, routing) {
+            return;
+        }
         let limit = self.fold_limit();
         loop {
             if self.is_blocked(id) {
                 return;
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
-            let (Some(QueuedRequest { body, .. }), Some(due)) =
+            let (Some(QueuedRequest { body, timeout, retry, .. }), Some(due)) =
                 (connection.waiting.front(), connection.first_deadline())
             else {
+                connection.returned = None;
                 if connection.is_forgettable() {
                     self.connections.swap_remove(&id);
                 }
                 return;
             };
             let is_late = now >= due;
+            if let Some(failure) =
+                connection.returned.as_ref().and_then(|it| it.failure_if_late(due - now, *timeout))
+            {
+                self.reject_first(id, failure);
+                continue;
+            }
             let planned = match connection.planned.take() {
                 Some(planned) => Ok(planned),
-                None => plan_request(self.me.node(), self.seed, body, routing).inspect(|planned| {
+                None => plan_request(self.me.node(), self.seed, body, routing).map(|mut planned| {
                     if cross_shard::request_in(&planned.operations).is_some() {
                         self.hot_keys.record(&body.command, now);
                     }
+                    if let Some((position, until)) = retry.as_ref().and_then(|retry| retry.ladder.clone()) {
+                        (planned.ladder_position, planned.until) = (position, Some(until));
+                    }
+                    planned
                 }),
             };
             let mut planned = match planned {
@@ -198,16 +213,28 @@ impl Coordinator {
                     continue;
                 }
             };
+            if connection.is_window_full() {
+                connection.planned = Some(planned);
+                return;
+            }
             planned.ladder_position.lasts_until(due);
             if planned.ordering == OrderingClass::Strong && connection.has_queued_reads() {
                 self.place_reads(id, &planned.operations);
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
             if let Some(scripts) = planned.scripts {
-                let is_contended = self.hot_keys.are_used_by(&connection.waiting[0].body.command, now);
-                route_scripts(connection, &mut planned, scripts, &self.homes, is_contended);
+                let (queued, has_returns) = (&connection.waiting[0], self.has_returns);
+                let is_contended = self.hot_keys.are_used_by(&queued.body.command, now);
+                let is_sequencer_available = self.is_sequencer_available;
+                self.homes.route(
+                    queued,
+                    &mut planned,
+                    scripts,
+                    Circumstances { has_returns, is_sequencer_available, is_contended },
+                );
             }
-            let is_in_order = pipelining::may_start(connection, &mut planned, self.planted);
+            let is_in_order =
+                pipelining::may_start(connection, &mut planned, self.is_sequencer_available, self.planted);
             let command = &connection.waiting[0].body.command;
             let may_begin = match command {
                 _ if !is_in_order => false,
@@ -218,13 +245,19 @@ impl Coordinator {
                 | Command::ToSubscribers(_) => connection.is_quiet(),
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
                 _ if matches!(planned.ordering, OrderingClass::Sequenced(_)) => true,
-                _ if planned.may_cross_shards => connection.is_quiet(),
+                _ if planned.script_order == ScriptOrder::Alone => connection.is_quiet(),
                 _ => connection.may_begin(&planned.operations, planned.ordering),
             };
             if !may_begin {
                 // `check_queued` returns to this request at its deadline.
                 connection.planned = Some(planned);
                 return;
+            }
+            if let Some(group) = channel_of(&planned)
+                && self.channels.get(&group).is_some_and(WriteChannel::pushes_back)
+            {
+                connection.planned = Some(RequestPlan { blocker: Some(channel_full()), ..planned });
+                return self.stalled.add(id, group);
             }
             if planned.ordering == OrderingClass::Strong && self.planted.is(Planted::OtherShardsDotsForgotten)
             {
@@ -276,7 +309,7 @@ impl Coordinator {
         })
     }
 
-    fn stop_waking(&mut self, id: ConnectionId) {
+    pub(super) fn stop_waking(&mut self, id: ConnectionId) {
         if let Some(wake) = self.connections.get_mut(&id).and_then(|connection| connection.wake.take()) {
             self.wakes.remove(&(wake, id));
         }
@@ -316,29 +349,14 @@ impl Coordinator {
     }
 }
 
-/// Decides how to run scripts whose declared keys are in one shard, and that may use others.
-fn route_scripts(
-    connection: &Connection,
-    planned: &mut RequestPlan,
-    scripts: ScriptHash,
-    homes: &Homes,
-    is_contended: bool,
-) {
-    let body = &connection.waiting[0].body;
-    let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
-    if !matches!(scripts, ScriptHash::Main(_)) {
-        planned.may_cross_shards = scripts == ScriptHash::Leaving
-            || if is_alone { !homes.stays(scripts) } else { homes.has_left_before(scripts) };
-        return;
-    }
-    planned.may_cross_shards = is_alone || !homes.stays(scripts);
-    // A pipelined script that leaves its shard unexpectedly fails, which one server never does.
-    let avoids_surprise = body.orders_writes && !is_alone;
-    if homes.has_left_before(scripts) || avoids_surprise || is_contended {
-        let direct = (Gather::Single, planned.operations.clone());
-        cross_shard::of_plan(&body.command, direct)
-            .into_iter()
-            .for_each(|plan| planned.send_to_sequencer(plan));
+/// The write channel of a request that has no other path.
+fn channel_of(planned: &RequestPlan) -> Option<GroupId> {
+    match (planned.ordering, &planned.operations[..]) {
+        (
+            OrderingClass::Strong | OrderingClass::Sequenced(SequencedKind::Steps | SequencedKind::Program),
+            [(group, _)],
+        ) => Some(*group),
+        _ => None,
     }
 }
 
@@ -489,7 +507,8 @@ fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Res
         cross_shard::request_in(&operations).is_none().then(|| ScriptHash::of(body, routing)).flatten();
     let mut planned = RequestPlan {
         scripts,
-        may_cross_shards: false,
+        script_order: ScriptOrder::Concurrent,
+        is_passenger: false,
         gather,
         operations,
         ordering,

@@ -202,7 +202,7 @@ impl Coordinator {
         if !blocks {
             super::stop_waiting::clear_timeout(&mut body);
         }
-        let queued = QueuedRequest { request, body, arrived: now, timeout };
+        let queued = QueuedRequest { request, body, arrived: now, timeout, retry: None };
         self.connections.entry(connection).or_default().waiting.push_front(queued);
         self.advance(connection, now, routing);
     }

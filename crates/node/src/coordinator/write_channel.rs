@@ -18,6 +18,9 @@
 //! take down the next. The channel withdraws scripts from a leader that got stuck, and scripts that
 //! were held by `MAX_LEADERS_LOST_PER_SCRIPT` failed leaders. It then sends only their numbers.
 //!
+//! A return is acknowledged only when all entries that were pending at its arrival have replies.
+//! Until then the leaders need it, to keep its series closed.
+//!
 //! Invariants: numbers are sent in order, and each names its predecessor. A sent entry is kept
 //! until it and all earlier entries have a reply.
 
@@ -32,6 +35,7 @@ use proto::limits::{
 };
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::peer::{ForwardedWrite, Message, RejectReason};
+use proto::returned::Series;
 use proto::sequencer::{CrossShardRequest, HOME, SEQUENCER_CHANNEL};
 use proto::time::Mono;
 use smallvec::SmallVec;
@@ -76,6 +80,7 @@ struct Pending {
     /// The time of the writer's session when the request began.
     session: Timestamp,
     deadline: Mono,
+    series: Series,
     /// The nodes to which it was sent. Only a rejection by the local node removes one.
     sent_to: SmallVec<[NodeId; 2]>,
 }
@@ -104,6 +109,15 @@ fn is_command(action: &EntryAction) -> bool {
     matches!(action, EntryAction::Apply(_) | EntryAction::Sequence { .. })
 }
 
+/// Returns that the leaders must still remember.
+#[derive(Clone, Copy, Debug)]
+struct OpenReturns {
+    /// The lowest of their numbers.
+    first: u64,
+    /// The last number that can belong to their series.
+    last_follower: u64,
+}
+
 /// The write channel to one group.
 #[derive(Debug)]
 pub struct WriteChannel {
@@ -114,6 +128,8 @@ pub struct WriteChannel {
     /// The predecessor of the first entry of `pending`. It equals `acknowledged`, unless the group
     /// has lost acknowledged entries through quorum loss.
     before_pending: u64,
+    /// The older and the newer ones. Only the newer are added to, so the older ones end.
+    open_returns: [Option<OpenReturns>; 2],
     pending: VecDeque<Pending>,
     pending_bytes: usize,
     /// How many entries at the front of `pending` were sent to the current target.
@@ -143,6 +159,7 @@ impl WriteChannel {
             next_number: 1,
             acknowledged: 0,
             before_pending: 0,
+            open_returns: [None; 2],
             pending: VecDeque::new(),
             pending_bytes: 0,
             sent: 0,
@@ -173,6 +190,30 @@ impl WriteChannel {
         self.sent < self.pending.len()
     }
 
+    /// Whether further writes should wait for room. If the oldest one has timed out, that would be
+    /// in vain.
+    #[inline]
+    pub(crate) fn pushes_back(&self) -> bool {
+        (self.pending.len() >= MAX_WRITE_CHANNEL_WINDOW || self.pending_bytes >= MAX_WRITE_CHANNEL_BYTES / 2)
+            && self.pending[0].waiter.is_some()
+    }
+
+    /// Whether this many further entries fit in the window.
+    pub(crate) fn has_room_for(&self, count: usize) -> bool {
+        self.pending.len() + count <= MAX_WRITE_CHANNEL_WINDOW
+    }
+
+    /// Makes the newest entry returnable, as part of this series or as the first of a new one.
+    #[inline]
+    pub(crate) fn join_series(&mut self, series: &mut Series) {
+        if let Some(newest) = self.pending.back_mut() {
+            if *series == Series::NONE {
+                *series = Series::beginning_at(newest.number);
+            }
+            newest.series = *series;
+        }
+    }
+
     /// Queues a write, or a read that must follow the earlier writes, for the next `send`. Returns
     /// its sequence number.
     pub fn add(
@@ -187,10 +228,7 @@ impl WriteChannel {
         if self.pending.len() >= MAX_WRITE_CHANNEL_WINDOW
             || self.pending_bytes + bytes > MAX_WRITE_CHANNEL_BYTES
         {
-            return Err(Failure::new(
-                ErrorKind::Retry,
-                "this node has too many writes in flight to the shard; nothing was applied: reduce the write rate or the pipeline depth, and retry",
-            ));
+            return Err(channel_full());
         }
         self.pending_bytes += bytes;
         let number = self.next_number;
@@ -202,6 +240,7 @@ impl WriteChannel {
             client,
             session,
             deadline,
+            series: Series::NONE,
             sent_to: SmallVec::new(),
         });
         Ok(number)
@@ -236,14 +275,10 @@ impl WriteChannel {
         }
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
+        let acknowledged = self.acknowledgement();
         for pending in self.pending.iter_mut().skip(self.sent) {
-            let position = ChannelPosition {
-                coordinator,
-                incarnation,
-                number: pending.number,
-                previous,
-                acknowledged: self.acknowledged,
-            };
+            let position =
+                ChannelPosition { coordinator, incarnation, number: pending.number, previous, acknowledged };
             previous = pending.number;
             pending.sent_to.push(target);
             let deadline_ms = u32::try_from((pending.deadline - now).as_millis()).unwrap_or(u32::MAX);
@@ -253,11 +288,24 @@ impl WriteChannel {
                 session: pending.session,
                 client: pending.client.clone(),
                 action: pending.action.clone(),
+                series: pending.series,
                 users_revision: outbox.users_revision(),
             };
             outbox.send(target, Message::ForwardWrite { group, forward });
         }
         self.sent = self.pending.len();
+    }
+
+    /// The number up to which the replicas may forget the replies.
+    fn acknowledgement(&mut self) -> u64 {
+        while let Some(older) = self.open_returns[0] {
+            if self.pending.front().is_some_and(|first| first.number <= older.last_follower) {
+                let firsts = self.open_returns.iter().flatten().map(|returns| returns.first - 1);
+                return firsts.fold(self.acknowledged, u64::min);
+            }
+            self.open_returns = [self.open_returns[1], None];
+        }
+        self.acknowledged
     }
 
     /// Asks the target about each entry that it was sent.
@@ -271,7 +319,7 @@ impl WriteChannel {
         reached(Mark::WriteChannelProbed);
         self.timeout = outbox.round_trips().request_timeout(target);
         self.probe.back_off(now, self.timeout);
-        let (group, acknowledged) = (self.destination(), self.acknowledged);
+        let (group, acknowledged) = (self.destination(), self.acknowledgement());
         for pending in self.pending.iter_mut().take(self.sent).filter(|pending| !pending.is_answered()) {
             // The probe's rejection must not pass for that of the write.
             pending.sent_to.push(target);
@@ -288,6 +336,7 @@ impl WriteChannel {
                 session: Timestamp::ZERO,
                 client: None,
                 action: EntryAction::Nothing,
+                series: Series::NONE,
                 users_revision: outbox.users_revision(),
             };
             outbox.send(target, Message::ForwardWrite { group, forward });
@@ -393,6 +442,16 @@ impl WriteChannel {
         waiter
     }
 
+    /// Like `answered`, for a return. Also returns the action.
+    pub(crate) fn returned(&mut self, number: u64, now: Mono) -> Option<(PartId, EntryAction)> {
+        let action = self.pending[self.at(number)?].action.clone();
+        let open = &mut self.open_returns;
+        let open = &mut open[usize::from(open[0].is_some())];
+        let first = open.map_or(number, |known| known.first.min(number));
+        *open = Some(OpenReturns { first, last_follower: self.next_number - 1 });
+        Some((self.answered(number, now)?, action))
+    }
+
     /// Handles the rejection of an entry. It is resent later, possibly to another node.
     pub(crate) fn rejected(&mut self, number: u64, &Rejection { from, why, now, outbox }: &Rejection<'_>) {
         self.probe.start(now, self.timeout);
@@ -443,10 +502,16 @@ impl WriteChannel {
         Some(Failure::unknown())
     }
 
-    /// The waiting part and the action of a pending number, unless its client has gone.
-    pub(crate) fn retryable(&self, number: u64) -> Option<(PartId, &EntryAction)> {
+    /// The waiting part of a pending number, unless its client has gone or its script is withdrawn.
+    pub(crate) fn retryable(&self, number: u64) -> Option<PartId> {
         let pending = &self.pending[self.at(number).filter(|_| !self.abandoned.contains_key(&number))?];
-        pending.waiter.zip(Some(&pending.action).filter(|action| is_command(action)))
+        pending.waiter.filter(|_| pending.action != EntryAction::Nothing)
+    }
+
+    /// The entries behind the last one that any node has, the newest first.
+    pub(crate) fn never_sent(&self) -> impl Iterator<Item = (u64, PartId)> {
+        let unsent = self.pending.iter().rev().take_while(|pending| pending.sent_to.is_empty());
+        unsent.filter_map(|pending| Some((pending.number, pending.waiter?)))
     }
 
     /// Whether this number is a pending read.
@@ -524,6 +589,14 @@ pub(crate) fn script_withdrawn() -> Failure {
     Failure::new(
         ErrorKind::Unknown,
         "the shard's leader failed while it held this script, possibly because of it, so the script was not sent to the new leader; it may have been applied: check the node logs and your data before running it again",
+    )
+}
+
+/// The error when a write found no room in its channel.
+pub(crate) fn channel_full() -> Failure {
+    Failure::new(
+        ErrorKind::Retry,
+        "this node has too many writes in flight to the shard; nothing was applied: reduce the write rate or the pipeline depth, and retry",
     )
 }
 
@@ -635,6 +708,24 @@ mod tests {
         channel.rejected(number, &Rejection { from: me, why, now: at(810), outbox: &outbox });
         assert!(!channel.can_withdraw(number), "only the probe was rejected");
         assert_eq!(sent_at(&mut channel, &mut outbox, 820), Some((0, write)));
+    }
+
+    #[test]
+    fn a_return_is_acknowledged_only_with_the_rest_of_its_series() {
+        let mut channel = WriteChannel::new(GroupId(1));
+        let add = |channel: &mut WriteChannel| {
+            let action = EntryAction::Apply(Write::String(StringWrite::GetDel { key: Bytes::new() }));
+            channel.add(PartId { flight: 1, part: 0 }, action, None, Timestamp::ZERO, Mono(5)).expect("room")
+        };
+        let [first, second, third] = [(); 3].map(|()| add(&mut channel));
+        channel.answered(first, Mono(0));
+        channel.returned(second, Mono(0));
+        let later = add(&mut channel);
+        assert_eq!(channel.acknowledgement(), first);
+        channel.returned(third, Mono(0));
+        assert_eq!(channel.acknowledgement(), second);
+        channel.answered(later, Mono(0));
+        assert_eq!(channel.acknowledgement(), later);
     }
 
     /// A leader rejects a session that is too far ahead of its clock. It must not keep rejecting

@@ -45,6 +45,7 @@ impl Core {
             tentative: &self.tentative,
             key_events: self.key_events,
             changed: &mut self.changed,
+            batch_stats: &mut self.batch_stats,
             planted: self.config.planted,
             stepped_at: self.stepped_at,
         };
@@ -68,6 +69,8 @@ impl Core {
             subscribers: &self.subscriber_counts,
             watermarks: &self.coordinator.watermarks,
             knows_time: self.time.is_known_for_logs(),
+            stats: &mut self.batch_stats,
+            events: &mut self.events,
             chunk_bytes: self.config.value_chunk_bytes,
             planted: self.config.planted,
         };

@@ -73,6 +73,7 @@ use crate::io::{Input, Output};
 use crate::mesh::Mesh;
 use crate::planted::Planted;
 use crate::quotas::Quotas;
+use crate::resources::batch_stats::BatchStats;
 use crate::resources::changed_keys::ChangedKeys;
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::memory::Memory;
@@ -166,6 +167,7 @@ pub struct Core {
     sibling_reads: SiblingReads,
     coordinator: Coordinator,
     sequencer: Sequencer,
+    batch_stats: BatchStats,
     lender: Lender,
     delayed_outcomes: DelayedOutcomes,
     tentative: Tentative,
@@ -387,6 +389,7 @@ impl Core {
             }
             self.begin_received_snapshots();
             moved |= self.coordinator.accept_ready_reads();
+            moved |= self.coordinator.resume_connections(self.now.mono, &self.routing);
             moved |= self.coordinator.resume_blocked(self.now.mono, &self.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;

@@ -7,6 +7,7 @@ use crate::group::Group;
 use crate::io::Output;
 use crate::quotas::{QuotaContext, budget_bytes};
 use proto::ids::GroupId;
+use proto::sequencer::HOME;
 use std::time::Duration;
 
 /// The maximum time that a stopping node waits for leadership transfers and client requests to
@@ -48,6 +49,7 @@ impl Core {
         self.outbox.follow_absences(self.routing.members().keys().copied(), now);
         self.with_stable(|stable, ctx| stable.tick(ctx));
         self.follow_partitions();
+        self.coordinator.follow_sequencer(self.outbox.is_available(HOME, &self.routing), now);
         self.expire_broadcasts();
         self.poll_changes();
         self.limit_backlogs();

@@ -1,14 +1,17 @@
 //! Decides for each queued proposal whether it enters the log now: it checks the locks of batches
 //! and the memory and work limits, and runs scripts.
 //!
-//! The queue stops at the first proposal that must wait, so the order of a write channel holds.
+//! The queue stops at the first proposal that must wait, so the order of a write channel holds. A
+//! write that would stop it for long is returned instead, with the rest of its series.
 //!
 //! Invariant: between a batch's part and its outcome, no entry accesses a locked key.
 
 use super::batch::{HeldLocks, ProposedLocks, vote_message};
+use super::closed_series::{ClosedSeries, longest_wait};
 use super::proposal::Proposal;
-use super::scripts::Sandbox;
+use super::scripts::{Ran, Sandbox};
 use super::work_limit::{self, Verdict};
+use super::writers_turn::WritersTurn;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::memory::{GroupGrowth, Memory, Room};
@@ -23,10 +26,12 @@ use proto::ids::GroupId;
 use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::{ScriptResult, Transaction, Write};
 use proto::peer::ForwardedWrite;
+use proto::returned::{Return, ReturnReason, Series};
 use proto::script::{Interpreter, Program};
 use proto::tentative::{Operation, Origin};
 use proto::time::Mono;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The decision about one proposal.
 pub(super) enum Admission {
@@ -38,6 +43,8 @@ pub(super) enum Admission {
     OutOfMemory,
     /// It stays first in the queue.
     Wait,
+    /// It waits beside the queue (`deferred`).
+    Defer,
     /// It leaves the queue without an entry.
     Discard,
 }
@@ -61,10 +68,14 @@ pub(super) struct Admitter<'a> {
     pub(super) planted: Planted,
     /// The locks after the entries so far.
     pub(super) locks: ProposedLocks,
+    pub(super) closed: &'a mut ClosedSeries,
+    pub(super) turn: &'a mut WritersTurn,
     /// The state after the entries so far, if a script has run.
     pub(super) sandbox: Option<Box<Sandbox>>,
     /// The request IDs of the entries in the sandbox.
     pub(super) sandbox_ids: BTreeSet<ClientRequestId>,
+    /// Whether a write waits for a locked key.
+    pub(super) awaits_lock: bool,
     /// The origins with a discarded tentative write.
     pub(super) discarded: Vec<Origin>,
 }
@@ -73,7 +84,7 @@ impl Admitter<'_> {
     /// Decides about the next proposal. The batch has `entries` entries so far.
     pub(super) fn admit(&mut self, entries: usize, proposal: &mut Proposal) -> Admission {
         match proposal {
-            Proposal::Write { forward, .. } => self.admit_write(entries, forward),
+            Proposal::Write { forward, deadline, .. } => self.admit_write(entries, forward, *deadline),
             Proposal::Tentative(operation) => self.admit_tentative(operation),
             Proposal::BatchPart(part) => self.admit_part(entries, part),
             Proposal::BatchCommit(commit) if self.planted.is(Planted::HomePartAfterCommit) => {
@@ -95,6 +106,8 @@ impl Admitter<'_> {
             .is_some()
         {
             self.locks.blocked_script = None;
+            let round_trips = self.outbox.round_trips();
+            self.turn.begin(self.now, 3 * (round_trips.farthest() + round_trips.fsync()));
         }
         Admission::Propose
     }
@@ -109,23 +122,61 @@ impl Admitter<'_> {
             && !self.planted.is(Planted::StuckLockStopsQueue)
     }
 
+    fn is_old(&self) -> bool {
+        self.held().is_some_and(|held| held.is_old(self.now))
+            && !self.planted.is(Planted::StuckLockStopsQueue)
+    }
+
+    /// Returns a write to its coordinator.
+    #[cold]
+    fn give_back(&mut self, forward: &ForwardedWrite, reason: ReturnReason) -> Admission {
+        if !self.planted.is(Planted::SeriesStaysOpen) {
+            self.closed.close(&forward.position, forward.series);
+        }
+        let action = EntryAction::Return(Return { reason, series: forward.series });
+        self.sandbox.iter_mut().for_each(|sandbox| sandbox.follow(&action));
+        Admission::Replace(Box::new(action))
+    }
+
     /// The decision about a write that accesses a locked key.
-    fn blocked(&self) -> Admission {
+    fn blocked(&mut self, forward: &ForwardedWrite) -> Admission {
+        if forward.series != Series::NONE && self.is_old() {
+            reached(Mark::LockedWriteReturned);
+            self.turn.add(forward.position.coordinator);
+            return self.give_back(forward, ReturnReason::Locked);
+        }
         if self.is_stuck() {
             reached(Mark::StuckLockRejects);
             return Admission::Replace(Box::new(EntryAction::RejectLocked));
         }
         reached(Mark::WriteAwaitsLock);
+        self.awaits_lock = true;
         Admission::Wait
     }
 
-    fn admit_write(&mut self, entries: usize, forward: &mut ForwardedWrite) -> Admission {
+    /// Whether a script has waited so long that it makes way for others.
+    fn has_waited_long(&self, forward: &ForwardedWrite, deadline: Mono) -> bool {
+        let timeout = Duration::from_millis(forward.deadline_ms.into());
+        forward.series != Series::NONE
+            && timeout.saturating_sub(deadline - self.now)
+                > longest_wait(&forward.position, forward.series, timeout)
+    }
+
+    fn admit_write(&mut self, entries: usize, forward: &mut ForwardedWrite, deadline: Mono) -> Admission {
+        if self.closed.contains(&forward.position, forward.series) {
+            reached(Mark::FollowerReturned);
+            return self.give_back(forward, ReturnReason::Follows);
+        }
+        if matches!(forward.action, EntryAction::Run(_)) && self.has_waited_long(forward, deadline) {
+            reached(Mark::BusyRequestReturned);
+            return self.give_back(forward, ReturnReason::Busy);
+        }
         let copy = self.sandbox.take().filter(|sandbox| sandbox.is_after(entries));
         if self.held().is_some_and(|held| {
             accesses_locked_key(&forward.action, &held.keys)
                 || self.locks.blocked_script == Some(forward.position)
         }) {
-            return self.blocked();
+            return self.blocked(forward);
         }
         if forward.action.may_do_nothing() {
             // The outcome is proposed, or the watched keys would be locked. Until it is applied,
@@ -137,16 +188,23 @@ impl Admitter<'_> {
         }
         let is_first = entries == 0 && self.is_quiet;
         let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
+        let mut may_pass_limit = false;
         let (replacement, mut copy) = match &forward.action {
             EntryAction::Run(program) => {
                 let Some(mut copy) = copy.or_else(|| is_first.then(fresh).map(Box::new)) else {
                     return Admission::Wait;
                 };
-                let Some(transaction) = self.run(program, &mut copy) else {
+                let Some(ran) = self.run(program, &mut copy) else {
                     self.locks.blocked_script = Some(forward.position);
-                    return self.blocked();
+                    return self.blocked(forward);
                 };
-                (Some(transaction), Some(copy))
+                // The sequencer has no table of request IDs.
+                if ran.is_elsewhere && forward.series != Series::NONE && forward.client.is_none() {
+                    reached(Mark::ScriptReturned);
+                    return self.give_back(forward, ReturnReason::NeedsSequencer);
+                }
+                may_pass_limit = self.memory.limit_bytes().is_some() && ran.may_pass_memory_limit(program);
+                (Some(ran.transaction), Some(copy))
             }
             action => match work_limit::check_action(&self.shard.state, action, is_first, fresh) {
                 Verdict::Propose => (None, copy),
@@ -168,6 +226,7 @@ impl Admitter<'_> {
         match room {
             Room::Available => {}
             Room::Unknown => return Admission::Wait,
+            Room::Exhausted if may_pass_limit => {}
             // The outcome of a batch is proposed, and may free memory. Its client may have the
             // reply.
             Room::Exhausted if self.locks.held.is_none() && self.shard.batches.prepared().is_some() => {
@@ -195,12 +254,12 @@ impl Admitter<'_> {
     }
 
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
-    fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Transaction> {
+    fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Ran> {
         let ran = sandbox.run(program, self.scripts, self.subscribers, None);
         let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
         let keys = Some(looked_at.chain(&ran.rejected_after)).filter(|_| !ran.uses_unnamed_keys);
         let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));
-        (!is_blocked).then_some(ran.transaction)
+        (!is_blocked).then_some(ran)
     }
 
     fn room_for<'w>(&mut self, writes: impl IntoIterator<Item = &'w Write>) -> Room {
@@ -219,6 +278,7 @@ impl Admitter<'_> {
                 self.discarded.push(origin);
                 Admission::Discard
             }
+            true if self.is_old() => Admission::Defer,
             true => Admission::Wait,
         }
     }
@@ -232,7 +292,9 @@ impl Admitter<'_> {
             }
             // The sequencer sends it again.
             Some(_) if self.is_stuck() => return Admission::Discard,
+            Some(_) if self.is_old() => return Admission::Defer,
             Some(_) => return Admission::Wait,
+            None if self.turn.is_running(self.now) => return Admission::Defer,
             None => KeyLocks::default(),
         };
         let fresh = || Sandbox::new(&self.shard.state, self.at, self.protocol);
@@ -246,13 +308,19 @@ impl Admitter<'_> {
         {
             Room::Available => {}
             Room::Unknown => return Admission::Wait,
+            Room::Exhausted if part.may_pass_memory_limit => {}
             Room::Exhausted => return self.reject(part, PartRejection::OutOfMemory),
         }
         let writes_nothing = || part.effects.is_empty() && part.steps.is_empty();
         if !(self.planted.is(Planted::WatchedNotLocked) && writes_nothing()) {
             keys.add(part);
         }
-        self.locks.held = Some(HeldLocks::new(part.id, part.attempt, keys, self.now));
+        let mut held = HeldLocks::new(part.id, part.attempt, keys, self.now);
+        match &self.locks.held {
+            Some(earlier) => held.since = earlier.since,
+            None => self.turn.reset(),
+        }
+        self.locks.held = Some(held);
         Admission::Propose
     }
 
@@ -279,6 +347,7 @@ fn accesses_locked_key(action: &EntryAction, locks: &KeyLocks) -> bool {
         | EntryAction::RejectOutOfMemory
         | EntryAction::RejectDiskFull
         | EntryAction::RejectLocked
+        | EntryAction::Return(_)
         | EntryAction::Sequence { .. } => false,
     }
 }

@@ -1,13 +1,15 @@
 //! A shard leader's role in batches (`docs/internals/transactions.md`).
 //!
 //! The leader queues the sequencer's parts and outcomes, and votes when it has applied a part.
-//! `admission` holds back the proposals that access locked keys. If an outcome is overdue, the
-//! leader asks the home shard for it.
+//! `admission` holds back the proposals that access locked keys, or returns them if the batch is
+//! slow (`writers_turn`). If an outcome is overdue, the leader asks the home shard for it.
 //!
 //! An outcome that no request waits for is held for a moment, so that it shares an append and an
 //! fsync with the part of the next batch.
 
+use super::closed_series::ClosedSeries;
 use super::proposal::Proposal;
+use super::writers_turn::WritersTurn;
 use super::{Group, GroupContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -16,7 +18,7 @@ use crate::state_machine::batch::locks::KeyLocks;
 use crate::state_machine::batch::{BatchProgress, BatchStatus};
 use proto::batch::{BatchCommit, BatchId, BatchPart, PartRejection, Vote};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::log_entry::ChannelPosition;
 use proto::peer::Message;
 use proto::sequencer::{BatchMessage, HOME};
@@ -28,7 +30,10 @@ use std::time::Duration;
 const OUTCOME_DELAY: Duration = Duration::from_millis(4);
 /// After this long without an outcome, the leader asks for it.
 const OUTCOME_TIMEOUT: Duration = Duration::from_millis(100);
-/// After this long without any message from the sequencer, writes of locked keys are rejected.
+/// Locks of this age no longer stop the queue.
+const OLD_LOCK: Duration = Duration::from_millis(50);
+/// After this long without any message from the sequencer, the proposals that wait for its locks
+/// are dropped, and writes without a series are rejected.
 const STUCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The locks as they will be when everything that the leader has proposed is applied.
@@ -47,6 +52,8 @@ pub(super) struct HeldLocks {
     pub(super) id: BatchId,
     pub(super) attempt: u32,
     pub(super) keys: Arc<KeyLocks>,
+    /// When the first attempt was proposed.
+    pub(super) since: Mono,
     /// When the sequencer was last known to work on the batch.
     pub(super) confirmed: Mono,
     /// When the leader asks for the outcome.
@@ -59,12 +66,18 @@ impl HeldLocks {
             id,
             attempt,
             keys: Arc::new(keys),
+            since: now,
             confirmed: now,
             query: ResendTimer::started(now, OUTCOME_TIMEOUT),
         }
     }
 
-    /// Whether the outcome is so late that waiting writes must make way for others.
+    /// Whether the writes that wait for these locks must make way for others.
+    pub(super) fn is_old(&self, now: Mono) -> bool {
+        now - self.since >= OLD_LOCK
+    }
+
+    /// Whether the outcome is overdue.
     pub(super) fn is_stuck(&self, now: Mono) -> bool {
         now - self.confirmed > STUCK_TIMEOUT
     }
@@ -76,6 +89,10 @@ pub(super) struct BatchLeader {
     /// Whether `locks` was initialised from the applied state.
     is_ready: bool,
     pub(super) locks: ProposedLocks,
+    pub(super) closed: ClosedSeries,
+    pub(super) turn: WritersTurn,
+    /// When the last attempt to propose ended at a locked key.
+    pub(super) stopped_at: Option<Mono>,
     /// An outcome that is not queued yet, and the latest time at which it will be.
     delayed: Option<(BatchId, Option<Timestamp>, Mono)>,
     /// In the home shard: the greatest ID whose abort was queued because a shard asked.
@@ -83,8 +100,8 @@ pub(super) struct BatchLeader {
 }
 
 impl Group {
-    /// Takes over the locks of the applied state, once in each leadership. A serving leader has
-    /// applied all entries of its predecessors.
+    /// Takes over the locks and returns of the applied state, once in each leadership. A serving
+    /// leader has applied all entries of its predecessors.
     pub(super) fn inherit_locks(&mut self, now: Mono, planted: Planted) {
         let Some(shard) = self.machine.as_shard().filter(|_| !self.batch_leader.is_ready) else { return };
         let held = shard.batches.prepared().map(|prepared| {
@@ -96,7 +113,12 @@ impl Group {
             }
         });
         let locks = ProposedLocks { held, decided: shard.batches.decided(), blocked_script: None };
-        self.batch_leader = BatchLeader { is_ready: true, locks, ..BatchLeader::default() };
+        let closed = if planted.is(Planted::NewLeaderForgetsReturns) {
+            ClosedSeries::default()
+        } else {
+            ClosedSeries::of(&shard.dedup)
+        };
+        self.batch_leader = BatchLeader { is_ready: true, locks, closed, ..BatchLeader::default() };
     }
 
     /// Queues a part, or repeats the vote for one that is already applied.
@@ -161,6 +183,7 @@ impl Group {
     /// Whether a request may be waiting for the locks.
     pub(crate) fn has_waiters(&self) -> bool {
         self.leader_state.proposals_wait()
+            || self.leader_state.has_deferred()
             || !self.leader_state.reads.is_empty()
             || !self.safe_reads.is_empty()
             || !self.waiting_pops.is_empty()
@@ -171,6 +194,26 @@ impl Group {
         let delayed = self.batch_leader.delayed.take_if(|(.., due)| is_awaited || now >= *due);
         if let Some((id, committed, _)) = delayed {
             self.leader_state.push_front(Proposal::BatchOutcome { id, committed, is_awaited });
+        }
+    }
+
+    /// Queues the deferred proposals again if nothing holds them any more, or so that they are
+    /// dropped.
+    pub(super) fn resume_deferred(&mut self, now: Mono) {
+        if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.is_stuck(now)) {
+            self.leader_state.resume_writes();
+            if !self.batch_leader.turn.is_running(now) {
+                self.leader_state.resume_part();
+            }
+        }
+    }
+
+    /// Records that a coordinator has sent its returned writes again.
+    pub(crate) fn writes_resent(&mut self, coordinator: CoordinatorId) {
+        self.batch_leader.turn.confirm(coordinator);
+        // The next part may have arrived before them, and not have been deferred yet.
+        if self.batch_leader.locks.held.is_none() {
+            self.leader_state.postpone_part();
         }
     }
 
@@ -234,6 +277,11 @@ impl Group {
 
     /// Acts on an applied entry about a batch.
     pub(super) fn batch_progressed(&mut self, progress: BatchProgress, ctx: &mut GroupContext<'_>) {
+        if progress != BatchProgress::Prepared {
+            for coordinator in self.batch_leader.turn.awaited() {
+                ctx.outbox.answer(coordinator, Message::Unlocked { group: self.id });
+            }
+        }
         match progress {
             BatchProgress::Prepared if self.led.is_some() => self.send_vote(ctx),
             BatchProgress::Prepared => {}

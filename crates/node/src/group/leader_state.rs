@@ -7,6 +7,7 @@
 use crate::cluster_time::Step;
 use crate::group::admission::Admission;
 use crate::group::channel_order::{Acceptance, AcceptedWrites};
+use crate::group::deferred::Deferred;
 use crate::group::leader_reads::Reads;
 use crate::group::membership::Leaving;
 use crate::group::proposal::{GrowthRejection, Proposal, push_entry, weight};
@@ -60,6 +61,8 @@ enum Expiring {
 #[derive(Debug, Default)]
 pub struct LeaderState {
     proposals: VecDeque<Proposal>,
+    deferred: Deferred,
+    /// The size of both.
     proposal_bytes: usize,
     /// The batch and the attempt of the one part in the queue.
     queued_part: Option<(BatchId, u32)>,
@@ -414,12 +417,38 @@ impl LeaderState {
     /// Removes the queued part of this batch, if there is one.
     pub(super) fn drop_part(&mut self, id: BatchId) {
         if self.queued_part.take_if(|(queued, _)| *queued == id).is_some()
-            && let Some(at) =
-                self.proposals.iter().position(|queued| matches!(queued, Proposal::BatchPart(_)))
-            && let Some(part) = self.proposals.remove(at)
+            && let Some(part) = self.deferred.take_part().or_else(|| {
+                let is_part = |queued: &Proposal| matches!(queued, Proposal::BatchPart(_));
+                self.proposals.remove(self.proposals.iter().position(is_part)?)
+            })
         {
             self.proposal_bytes -= weight(&part);
         }
+    }
+
+    /// Whether a proposal waits beside the queue.
+    pub(super) fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Puts the deferred tentative writes back at the head of the queue.
+    pub(super) fn resume_writes(&mut self) {
+        for proposal in self.deferred.take_writes().into_iter().rev() {
+            self.proposal_bytes -= weight(&proposal);
+            self.push_front(proposal);
+        }
+    }
+
+    /// Puts the deferred part at the end of the queue.
+    pub(super) fn resume_part(&mut self) {
+        self.proposals.extend(self.deferred.take_part());
+    }
+
+    /// Moves the queued part, if there is one, behind all other proposals.
+    pub(super) fn postpone_part(&mut self) {
+        let at = self.proposals.iter().position(|queued| matches!(queued, Proposal::BatchPart(_)));
+        let part = at.and_then(|at| self.proposals.remove(at));
+        self.proposals.extend(part);
     }
 
     /// Takes the next batch of proposals, and encodes them. `admit` decides about each, and
@@ -439,10 +468,19 @@ impl LeaderState {
                 break;
             }
             let is_void = matches!(next, Proposal::Write { deadline, refused, .. } if refused.is_some() || now >= *deadline);
-            let admission = if is_void { Admission::Propose } else { admit(count, next) };
+            let admission = match next {
+                _ if is_void => Admission::Propose,
+                Proposal::Tentative(operation) if self.deferred.precede(operation) => Admission::Defer,
+                _ => admit(count, next),
+            };
             let (is_discarded, mut entry_bytes) = (matches!(admission, Admission::Discard), queued_bytes);
             match (admission, &mut *next) {
                 (Admission::Wait, _) => break,
+                (Admission::Defer, _) => {
+                    reached(Mark::ProposalDeferred);
+                    self.proposals.pop_front().into_iter().for_each(|next| self.deferred.add(next));
+                    continue;
+                }
                 (Admission::Replace(action), Proposal::Write { forward, .. }) => {
                     (entry_bytes, forward.action) = (action.weight_bytes(), *action);
                 }
@@ -472,8 +510,12 @@ impl LeaderState {
                 }
                 (count, bytes, batch.prepares) = (count + 1, bytes + queued_bytes, next.prepares());
             }
+            let unlocks = matches!(next, Proposal::BatchOutcome { .. } | Proposal::BatchCommit(_));
             self.proposal_bytes -= queued_bytes;
             self.proposals.pop_front();
+            if unlocks {
+                self.resume_writes();
+            }
         }
         if !run.is_empty() {
             batch.entries.push(run.finish());
@@ -499,6 +541,7 @@ impl LeaderState {
             }
         }
         (self.proposal_bytes, self.queued_part, self.queued_evictions) = (0, None, 0);
+        self.deferred = Deferred::default();
         if !back.is_empty() {
             reached(Mark::WorkSentBack);
         }
@@ -517,7 +560,7 @@ impl LeaderState {
     pub(super) fn check_invariants(&self) {
         let (mut bytes, mut evictions, mut part, mut has_expire) = (0, 0, None, false);
         let mut order = AcceptedWrites::default();
-        for (at, proposal) in self.proposals.iter().enumerate() {
+        for (at, proposal) in self.proposals.iter().chain(self.deferred.iter()).enumerate() {
             bytes += weight(proposal);
             match proposal {
                 Proposal::Write { forward, .. } => self.accepted.check_queued(&forward.position, &mut order),
@@ -560,6 +603,7 @@ mod tests {
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         ForwardedWrite {
             users_revision: 0,
+            series: Default::default(),
             position,
             deadline_ms: 10,
             session: Timestamp::ZERO,

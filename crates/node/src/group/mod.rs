@@ -13,6 +13,8 @@ pub mod applied_entry;
 pub(crate) mod batch;
 mod catch_up;
 pub mod channel_order;
+pub(crate) mod closed_series;
+mod deferred;
 pub mod leader_reads;
 pub mod leader_state;
 pub mod leadership;
@@ -41,6 +43,7 @@ mod tentative_window;
 mod transfer_backoff;
 pub(crate) mod two_phase;
 mod work_limit;
+mod writers_turn;
 
 use crate::clock::Clock;
 use crate::cluster_time::Step;
@@ -57,6 +60,7 @@ use crate::group::replica_reads::SafeReads;
 use crate::group::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
 use crate::group::waiting_pops::WaitingPops;
 use crate::planted::Planted;
+use crate::resources::batch_stats::BatchStats;
 use crate::resources::changed_keys::ChangedKeys;
 use crate::resources::memory::{GroupGrowth, Memory};
 use crate::resources::outbox::Outbox;
@@ -121,6 +125,8 @@ pub struct GroupContext<'a> {
     pub key_events: KeyEvents,
     /// Changed keys, for client-side caching.
     pub changed: &'a mut ChangedKeys,
+    /// For the waits for locks.
+    pub batch_stats: &'a mut BatchStats,
     /// A planted bug, to prove that a checker finds it.
     pub planted: Planted,
     /// The monotonic clock at the last input. Only a planted bug uses it.

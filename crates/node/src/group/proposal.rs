@@ -166,7 +166,7 @@ pub(super) fn push_entry(
                     | EntryAction::Prepare(_)
                     | EntryAction::Commit(_)),
                 ) if now < *deadline => action,
-                (None, EntryAction::RejectLocked) => &EntryAction::RejectLocked,
+                (None, action @ (EntryAction::RejectLocked | EntryAction::Return(_))) => action,
                 (None, _) => {
                     reached(Mark::WritePastDeadline);
                     &EntryAction::Nothing

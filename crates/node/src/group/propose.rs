@@ -59,10 +59,17 @@ impl Group {
         if self.leader_state.proposals_wait() && ctx.memory.is_short() {
             self.leader_state.promote_evictions();
         }
-        while self.leader_state.proposals_wait()
-            && self.replica.0.accepts_proposals()
-            && self.propose_batch(ctx)
-        {}
+        loop {
+            if self.leader_state.has_deferred() {
+                self.resume_deferred(ctx.now.mono);
+            }
+            if !(self.leader_state.proposals_wait()
+                && self.replica.0.accepts_proposals()
+                && self.propose_batch(ctx))
+            {
+                break;
+            }
+        }
     }
 
     /// Proposes one batch of entries. Returns whether another may follow.
@@ -82,11 +89,15 @@ impl Group {
             outbox: ctx.outbox,
             planted: ctx.planted,
             locks: self.batch_leader.locks.clone(),
+            closed: &mut self.batch_leader.closed,
+            turn: &mut self.batch_leader.turn,
             sandbox: None,
             sandbox_ids: BTreeSet::new(),
+            awaits_lock: false,
             discarded: Vec::new(),
         });
-        if let Some(admitter) = &admitter {
+        if let Some(admitter) = &mut admitter {
+            admitter.closed.prune(&admitter.shard.dedup);
             self.leader_state.keep_step(ctx.step, self.machine.last(), admitter.at);
         }
         let EncodedBatch { entries, prepares } = self.leader_state.next_batch(
@@ -96,7 +107,13 @@ impl Group {
                 admitter.as_mut().map_or(Admission::Propose, |admitter| admitter.admit(entries, next))
             },
         );
-        let (locks, discarded) = admitter.map(|done| (done.locks, done.discarded)).unwrap_or_default();
+        let (locks, discarded, awaits_lock) =
+            admitter.map(|done| (done.locks, done.discarded, done.awaits_lock)).unwrap_or_default();
+        if let Some(since) =
+            std::mem::replace(&mut self.batch_leader.stopped_at, awaits_lock.then_some(now.mono))
+        {
+            ctx.batch_stats.lock_wait += now.mono - since;
+        }
         if !discarded.is_empty() {
             self.leader_state.forget_submitted();
         }

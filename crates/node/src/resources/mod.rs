@@ -5,6 +5,7 @@
 //! Components import these types from here and never import from `core`.
 
 mod absences;
+pub mod batch_stats;
 pub(crate) mod changed_keys;
 pub mod disk_health;
 mod displaced;

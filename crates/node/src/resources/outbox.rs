@@ -172,6 +172,15 @@ impl Outbox {
         self.reaches(node) && !self.routes.silent.contains(&node)
     }
 
+    /// Whether a shard can be expected to commit: that holds for its leader, and for a majority of
+    /// its voters.
+    pub(crate) fn is_available(&self, group: GroupId, routing: &Routing) -> bool {
+        let placement = group.shard().and_then(|shard| routing.voting_map().shards.get(shard.0 as usize));
+        let voters = placement.map_or(&[][..], |placement| &placement.replicas);
+        routing.group_leader(group).is_some_and(|(_, leader)| self.may_hand_to(leader))
+            && 2 * voters.iter().filter(|voter| self.may_hand_to(**voter)).count() > voters.len()
+    }
+
     /// Notes which of these members are unreachable. Called once per tick.
     pub(crate) fn follow_absences(&mut self, members: impl Iterator<Item = NodeId>, now: Mono) {
         let unreachable: Vec<NodeId> = members.filter(|node| !self.may_hand_to(*node)).collect();
@@ -515,6 +524,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             | Message::Links { .. }
             | Message::StateDigests { .. }
             | Message::NotTaken { .. }
+            | Message::Unlocked { .. }
+            | Message::Resent { .. }
             | Message::TimeWanted { .. }
             | Message::TentativeWanted { .. }
             | Message::TentativeStored { .. }

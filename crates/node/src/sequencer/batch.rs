@@ -3,6 +3,7 @@
 //! A batch alternates between running and voting until the votes confirm a run. Locked keys do not
 //! change, and from the third round on whole shards are locked, so this ends.
 
+use super::availability::Availability;
 use super::cache::CopyCache;
 use super::copies::Copies;
 use super::fetch::Fetcher;
@@ -10,15 +11,15 @@ use super::parts::Participant;
 use super::programs::Run;
 use super::queue::{Queue, Queued};
 use super::watches::ContendedKeys;
-use super::{SequencerContext, Unavailable, group_of};
+use super::{SequencerContext, group_of};
 use crate::coordinator::write_channel::no_quorum;
-use crate::marks::{Mark, reached};
 use crate::small_map::SmallMap;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::ops::Watch;
 use proto::reply::Reply;
+use proto::returned::ReturnReason;
 use proto::sequencer::{BatchMessage, CrossShardRequest, SequencerReply};
 use proto::tentative::Dots;
 use proto::time::Mono;
@@ -73,6 +74,9 @@ pub(super) struct Batch {
     /// a changed watched key.
     pub(super) executed: Vec<bool>,
     pub(super) participants: SmallMap<GroupId, Participant>,
+    /// The shards that have rejected a part at the memory limit, and accept the scripts that may
+    /// pass it.
+    pub(super) full_shards: Vec<GroupId>,
     /// How often parts were sent.
     pub(super) rounds: u32,
     /// How often the present votes were checked.
@@ -108,6 +112,7 @@ impl Batch {
             run: Run::default(),
             executed: Vec::new(),
             participants: SmallMap::new(),
+            full_shards: Vec::new(),
             rounds: 0,
             checks: 0,
             needs_all_shards: false,
@@ -123,7 +128,7 @@ impl Batch {
         &mut self,
         queue: &mut Queue,
         cache: &mut CopyCache,
-        unavailable: &Unavailable,
+        availability: &Availability,
         ctx: &mut SequencerContext<'_>,
     ) -> Progress {
         match self.stage {
@@ -139,7 +144,7 @@ impl Batch {
                     return if self.fetcher.sent() == had_sent { Progress::Waits } else { Progress::Moved };
                 }
                 self.waited = Duration::ZERO;
-                if self.run_programs(queue, cache, unavailable, ctx) {
+                if self.run_programs(queue, cache, availability, ctx) {
                     self.send_parts(ctx);
                     self.stage = Stage::Voting;
                 }
@@ -188,7 +193,7 @@ impl Batch {
 pub(super) fn screen(
     queued: &mut Queued,
     contended: &ContendedKeys,
-    unavailable: &Unavailable,
+    availability: &Availability,
     ctx: &SequencerContext<'_>,
 ) {
     let watches = queued.request.watches();
@@ -201,22 +206,21 @@ pub(super) fn screen(
     if watches.iter().any(|watch| contended.has_changed(watch) || has_changed(watch)) {
         return queued.reply(Reply::NilArray);
     }
-    if unavailable.is_empty() {
+    if availability.is_complete() {
         return;
     }
-    let is_unavailable = |key: &[u8]| unavailable.contains_key(&group_of(ctx.routing, key));
+    let is_unavailable = |key: &[u8]| availability.lacks(group_of(ctx.routing, key));
     let needs_one = watches.iter().any(|watch| is_unavailable(&watch.key))
         || match &queued.request {
             CrossShardRequest::Steps { steps, .. } => {
-                steps.iter().any(|(group, _)| unavailable.contains_key(group))
+                steps.iter().any(|(group, _)| availability.lacks(*group))
             }
             CrossShardRequest::Program(program) => {
                 super::programs::declared_keys(program).iter().any(|key| is_unavailable(key))
             }
         };
     if needs_one {
-        reached(Mark::ShardUnavailable);
-        queued.fail(no_quorum());
+        queued.give_back(ReturnReason::Unavailable);
     }
 }
 

@@ -189,6 +189,13 @@ impl Copies {
         }
     }
 
+    /// The key with the largest value, and its size.
+    pub(super) fn largest(&self) -> Option<(&Bytes, usize)> {
+        let sizes =
+            self.keys.iter().filter_map(|(key, known)| Some((key, known.copy.item.as_ref()?.heap_bytes())));
+        sizes.max_by_key(|(_, bytes)| *bytes)
+    }
+
     /// Adds or replaces the copy of a key.
     pub(super) fn put(&mut self, key: Bytes, group: GroupId, copy: KeyCopy) {
         match self.keys.get_mut(&key) {

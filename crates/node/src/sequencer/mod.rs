@@ -3,7 +3,8 @@
 //!
 //! It runs at the leader of the home shard, and works on one batch at a time:
 //!
-//! 1. `queue` accepts requests in the order of their write channels, and forms the batch.
+//! 1. `queue` accepts requests in the order of their write channels, and forms the batch. It
+//!    returns those that have waited long, or need a shard without `availability`.
 //! 2. `programs` runs its scripts on `copies` of their keys, which `fetch` and `lending` supply
 //!    when this worker has no replica, and `cache` keeps for later batches. `download` fetches
 //!    large values in chunks.
@@ -17,6 +18,7 @@
 //!
 //! Invariant: it never aborts a batch whose commit it has queued.
 
+mod availability;
 mod batch;
 mod cache;
 mod commit;
@@ -27,6 +29,7 @@ pub(crate) mod lending;
 mod parts;
 mod programs;
 mod queue;
+mod slow_batches;
 #[cfg(test)]
 mod transfer_tests;
 mod upload;
@@ -35,23 +38,24 @@ mod watches;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
+use crate::event::Event;
 use crate::group::Group;
 use crate::group::channel_order::Acceptance;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::batch_stats::BatchStats;
 use crate::resources::outbox::Outbox;
 use crate::siblings::Layout;
-use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::batch::BatchStatus;
 use crate::subscriber_counts::SubscriberCounts;
 use crate::tentative::watermarks::Watermarks;
+use availability::{Availability, SHARD_TIMEOUT};
 use batch::{Batch, Progress, Stage, screen};
 use cache::CopyCache;
 use copies::Image;
 use metadata::routing::Routing;
 use proto::batch::BatchId;
-use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Term};
 use proto::limits::VALUE_CHUNK_BYTES;
 use proto::peer::{ForwardedWrite, Message, RejectReason, RejectedRequest};
@@ -60,16 +64,11 @@ use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
 use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use queue::Queue;
+use slow_batches::SlowBatches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use watches::ContendedKeys;
 
-/// A batch is aborted if a shard has not responded for this long, and for the time that slow links
-/// and disks add to two commits and to the transfer of large parts. That outlasts an election.
-const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout doubles with each batch in a row that exceeds it, this many times at most. So
-/// batches still commit on a very slow network.
-const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
 /// A transfer extends deadlines while its chunks follow each other within this time, and the time
 /// that slow links and disks add.
 const MAX_CHUNK_INTERVAL: Duration = Duration::from_millis(500);
@@ -92,6 +91,8 @@ pub(crate) struct SequencerContext<'a> {
     pub(crate) watermarks: &'a Watermarks,
     /// Whether cluster time is established.
     pub(crate) knows_time: bool,
+    pub(crate) stats: &'a mut BatchStats,
+    pub(crate) events: &'a mut Vec<Event>,
     /// `Config::value_chunk_bytes`.
     pub(crate) chunk_bytes: usize,
     pub(crate) planted: Planted,
@@ -122,10 +123,6 @@ fn group_of(routing: &Routing, key: &[u8]) -> GroupId {
     routing.shard_of(slot_of(key)).group()
 }
 
-/// The shards that did not respond, each with a time. A shard is available again once its log has
-/// reached that time.
-type Unavailable = SmallMap<GroupId, Timestamp>;
-
 /// The volatile state of the sequencer. It is empty on a worker that does not lead the home shard.
 #[derive(Debug, Default)]
 pub(crate) struct Sequencer {
@@ -135,11 +132,10 @@ pub(crate) struct Sequencer {
     batch: Option<Box<Batch>>,
     cache: CopyCache,
     contended: ContendedKeys,
-    unavailable: Unavailable,
+    availability: Availability,
+    slow_batches: SlowBatches,
     /// The greatest batch ID that the sequencer has used or seen.
     newest: BatchId,
-    /// The number of batches in a row that were aborted after `SHARD_TIMEOUT`.
-    timeouts: u32,
     /// Since when every batch has given way to transactions without a sequencer.
     yields_since: Option<Mono>,
 }
@@ -162,6 +158,11 @@ impl Sequencer {
         self.batch.is_some() || !self.queue.is_empty()
     }
 
+    /// The number of queued requests, and of unavailable shards.
+    pub(crate) fn backlog(&self) -> (u64, u64) {
+        (self.queue.len() as u64, self.availability.count() as u64)
+    }
+
     /// When the next batch starts at the latest.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.batch.is_none().then(|| self.queue.next_deadline())?
@@ -175,7 +176,7 @@ impl Sequencer {
             moved |= self.begin_batch(ctx);
         }
         while let Some(batch) = &mut self.batch {
-            match batch.advance(&mut self.queue, &mut self.cache, &self.unavailable, ctx) {
+            match batch.advance(&mut self.queue, &mut self.cache, &self.availability, ctx) {
                 Progress::Waits => break,
                 Progress::Moved => {}
                 Progress::Aborts(newest) => {
@@ -183,7 +184,7 @@ impl Sequencer {
                     self.abort(ctx);
                 }
                 Progress::Excludes(group) => {
-                    self.unavailable.insert(group, ctx.clock.next(ctx.now.wall_ms));
+                    self.availability.exclude(group, ctx);
                     self.abort(ctx);
                 }
                 Progress::Yields(group) => self.give_way(group, ctx),
@@ -198,7 +199,7 @@ impl Sequencer {
     fn give_way(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
         let now = ctx.now.mono;
         if now - *self.yields_since.get_or_insert(now) > SHARD_TIMEOUT {
-            self.unavailable.insert(group, ctx.clock.next(ctx.now.wall_ms));
+            self.availability.exclude(group, ctx);
         }
         self.abort(ctx);
         self.queue.pause(now + YIELD_DELAY);
@@ -207,11 +208,14 @@ impl Sequencer {
     fn begin_batch(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         let serves = ctx.groups.get(&HOME).is_some_and(|home| home.view().serves);
         let Some(home) = ctx.replica(HOME).filter(|_| serves && ctx.knows_time) else { return false };
+        self.queue.follow_returns(&home.dedup, ctx.planted);
         let after = self.newest.max(home.batches.decided()).time;
         let time = ctx.clock.next(ctx.now.wall_ms);
         self.newest = BatchId { time: time.max(after.next()), node: ctx.outbox.me() };
-        let mut requests = self.queue.take_batch(ctx.now.mono);
-        requests.iter_mut().for_each(|queued| screen(queued, &self.contended, &self.unavailable, ctx));
+        self.availability.refresh(ctx);
+        let requests = self
+            .queue
+            .take_batch(ctx.now.mono, |queued| screen(queued, &self.contended, &self.availability, ctx));
         self.batch = Some(Box::new(Batch::new(self.newest, time, requests, &self.cache, ctx)));
         true
     }
@@ -225,10 +229,16 @@ impl Sequencer {
             Some(BatchStatus::Committed(at)) => {
                 let batch = self.batch.take().expect("just seen");
                 let took = ctx.now.mono - batch.started;
-                self.queue.batch_ended(batch.requests.len(), took, ctx.now.mono);
-                if took < SHARD_TIMEOUT / 2 && !batch.participants.is_empty() {
-                    self.timeouts = 0;
+                self.queue.batch_ended(&batch.requests, took, ctx.now.mono);
+                if took < SHARD_TIMEOUT / 2 {
+                    self.availability.responded(|group| batch.participants.contains_key(group));
                 }
+                ctx.stats.batches += 1;
+                ctx.stats.batch_time += took;
+                ctx.stats.requests += batch.requests.len() as u64;
+                ctx.stats.queue_time +=
+                    batch.requests.iter().map(|queued| batch.started - queued.arrived).sum();
+                self.slow_batches.check(&batch, took, ctx);
                 self.yields_since = None;
                 self.contended.add(&batch.run.watched, at);
                 batch.finish(at, &mut self.cache, ctx);
@@ -243,6 +253,7 @@ impl Sequencer {
     fn abort(&mut self, ctx: &mut SequencerContext<'_>) {
         let Some(batch) = self.batch.take() else { return };
         reached(Mark::BatchAborted);
+        ctx.stats.aborts += 1;
         batch.send_outcome(None, ctx);
         self.queue.put_back(batch.requests, false);
     }
@@ -273,9 +284,12 @@ impl Sequencer {
     }
 
     /// Handles a shard's vote, or the keys that it has sent.
-    pub(crate) fn receive(&mut self, message: BatchMessage) {
+    pub(crate) fn receive(&mut self, message: BatchMessage, stats: &mut BatchStats) {
+        if !matches!(message, BatchMessage::Vote { .. }) {
+            stats.copied_bytes += message.weight_bytes() as u64;
+        }
         if let BatchMessage::Items { shard, as_of, .. } = &message {
-            self.unavailable.retain(|group, until| group != shard || as_of < until);
+            self.availability.has_reached(*shard, *as_of);
         }
         if let Some(batch) = &mut self.batch {
             batch.receive(message);
@@ -298,11 +312,11 @@ impl Sequencer {
         }
     }
 
-    /// Resends parts, aborts a batch that a shard does not respond to, and probes such shards.
-    /// Called once per `tick`.
+    /// Resends parts, and aborts a batch that awaits an unavailable shard. Called once per `tick`.
     pub(crate) fn tick(&mut self, tick: Duration, ctx: &mut SequencerContext<'_>) {
         self.follow_leadership(ctx);
         self.cache.age(ctx.now.mono);
+        self.availability.tick(ctx);
         if let Some(batch) = self.batch.as_mut().filter(|batch| batch.stage != Stage::Committing) {
             let round_trips = ctx.outbox.round_trips();
             let slowness = 4 * (round_trips.farthest() + round_trips.fsync()) + batch.transfer_time();
@@ -315,20 +329,13 @@ impl Sequencer {
             }
             // Ticks are counted, so that a pause of this process is not blamed on the shards.
             batch.waited += tick;
-            if batch.waited > SHARD_TIMEOUT * (1 << self.timeouts) + slowness {
-                let until = ctx.clock.next(ctx.now.wall_ms);
-                self.unavailable.extend(batch.awaited_shards().map(|group| (group, until)));
-                self.timeouts = MAX_TIMEOUT_DOUBLINGS.min(self.timeouts + 1);
-                self.abort(ctx);
-            } else {
-                batch.resend_parts(ctx);
+            self.availability.refresh(ctx);
+            let (waited, mut is_hopeless) = (batch.waited.saturating_sub(slowness), false);
+            for group in batch.awaited_shards() {
+                is_hopeless |=
+                    self.availability.lacks(group) || self.availability.time_out(group, waited, ctx);
             }
-        }
-        for (&group, &since) in &self.unavailable {
-            if let Some((_, leader)) = ctx.routing.group_leader(group) {
-                ctx.outbox.send(leader, Message::TimeWanted { group, at: since });
-                ctx.send_to_leader(group, BatchMessage::ItemsWanted { since, keys: Vec::new() });
-            }
+            if is_hopeless { self.abort(ctx) } else { batch.resend_parts(ctx) }
         }
     }
 }
@@ -337,7 +344,6 @@ impl Sequencer {
 impl Sequencer {
     pub(crate) fn check_invariants(&self) {
         assert!(self.term.is_some() || !self.is_active(), "a follower has cross-shard requests");
-        assert!(self.timeouts <= MAX_TIMEOUT_DOUBLINGS, "the timeout of batches grows without limit");
         self.queue.check_invariants(self.batch.as_ref().map_or(&[], |batch| &batch.requests));
         self.cache.check_invariants();
         if let Some(batch) = &self.batch {

@@ -103,7 +103,9 @@ impl Participant {
             before if before == leader && before.is_some() => self.timer.back_off(now, timeout),
             _ => self.timer.start(now, timeout),
         }
-        ctx.send_to_leader(group, BatchMessage::Prepare(Box::new(part)));
+        let prepare =
+            if part.may_pass_memory_limit { BatchMessage::PrepareAtLimit } else { BatchMessage::Prepare };
+        ctx.send_to_leader(group, prepare(Box::new(part)));
     }
 }
 
@@ -130,6 +132,8 @@ impl Batch {
             drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);
         }
         for (group, Draft { mut part, watchers, upload }) in drafts {
+            part.may_pass_memory_limit =
+                self.full_shards.contains(&group) && self.growers(group, false, ctx).is_empty();
             let known = self.participants.entry(group).or_default();
             let has_it = known.has(&part);
             (known.watchers, known.upload) = (watchers, upload);

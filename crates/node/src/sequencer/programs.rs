@@ -10,17 +10,16 @@
 //! Invariant: no result is used, not even a script's error, before the votes have confirmed the
 //! copies that led to it.
 
+use super::availability::Availability;
 use super::batch::Batch;
 use super::cache::CopyCache;
 use super::copies::{Copies, KeyCopy, Source};
-use super::queue::Queue;
+use super::queue::{Queue, Queued};
 use super::watches::WatchedKeys;
-use super::{SequencerContext, Unavailable, group_of};
+use super::{SequencerContext, group_of};
 use crate::by_group::GroupMap;
-use crate::coordinator::write_channel::no_quorum;
 use crate::group::Group;
 use crate::group::scripts::{Originals, Ran, Sandbox};
-use crate::marks::{Mark, reached};
 use crate::state_machine::batch::locks::keys_of_step;
 use crate::state_machine::types::keys::too_large;
 use bytes::Bytes;
@@ -31,6 +30,7 @@ use proto::ids::{NodeId, Slot};
 use proto::limits::{MAX_BATCH_BYTES, MAX_BATCH_SCRIPT_UNITS, MAX_TRANSFERRED_BYTES, SLOT_COUNT};
 use proto::ops::{ListWrite, SetWrite, Step, StringWrite, Write};
 use proto::reply::Reply;
+use proto::returned::ReturnReason;
 use proto::script::{Part, Program};
 use proto::sequencer::CrossShardRequest;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ const MAX_RUNS_BY_KEY: u32 = 4;
 #[derive(Debug, Default)]
 pub(super) struct Run {
     /// Counts the runs of the batch, from 1.
-    number: u32,
+    pub(super) number: u32,
     /// How many of them have missed keys.
     incomplete: u32,
     /// By the index of the request. A live program without a result has a changed watched key.
@@ -62,7 +62,7 @@ pub(super) struct Run {
 struct Loader<'a> {
     copies: &'a mut Copies,
     cache: &'a CopyCache,
-    unavailable: &'a Unavailable,
+    availability: &'a Availability,
     groups: &'a GroupMap<Group>,
     routing: &'a Routing,
     me: NodeId,
@@ -93,7 +93,7 @@ impl Originals for Loader<'_> {
         }
         if !self.copies.keys.contains_key(key) {
             let group = group_of(self.routing, key);
-            let is_unavailable = self.unavailable.contains_key(&group);
+            let is_unavailable = self.availability.lacks(group);
             if is_unavailable || self.copies.too_large.contains(key) {
                 self.obstacle =
                     Some(if is_unavailable { Obstacle::ShardUnavailable } else { Obstacle::ValueTooLarge });
@@ -170,12 +170,15 @@ impl Batch {
         &mut self,
         queue: &mut Queue,
         cache: &CopyCache,
-        unavailable: &Unavailable,
+        availability: &Availability,
         ctx: &mut SequencerContext<'_>,
     ) -> bool {
         let watched = WatchedKeys::of(self.requests.iter().flat_map(|queued| queued.request.watches()));
         self.run =
             Run { number: self.run.number + 1, incomplete: self.run.incomplete, watched, ..Run::default() };
+        let is_program =
+            |queued: &Queued| queued.is_live() && matches!(queued.request, CrossShardRequest::Program(_));
+        ctx.stats.runs += u64::from(self.requests.iter().any(is_program));
         let mut sandbox = match self.needs_all_shards && self.requests.iter().any(|queued| queued.is_live()) {
             false => Sandbox::empty(self.time, ctx.routing.protocol()),
             true => match self.whole_key_space(ctx) {
@@ -183,10 +186,10 @@ impl Batch {
                 None => return false,
             },
         };
-        let (missing, interruption) = self.run_in(&mut sandbox, cache, unavailable, ctx);
+        let (missing, interruption) = self.run_in(&mut sandbox, cache, availability, ctx);
         match interruption {
             Some(Interruption::NeedsAllShards(index)) => {
-                return self.lock_all_shards(index, queue, unavailable);
+                return self.lock_all_shards(index, queue, availability);
             }
             Some(Interruption::NeedsAllDatabases) => {
                 self.fetcher.want_all_databases(&mut self.copies);
@@ -209,13 +212,13 @@ impl Batch {
         &mut self,
         sandbox: &mut Sandbox,
         cache: &CopyCache,
-        unavailable: &Unavailable,
+        availability: &Availability,
         ctx: &mut SequencerContext<'_>,
     ) -> (Vec<Bytes>, Option<Interruption>) {
         let mut loader = Loader {
             copies: &mut self.copies,
             cache,
-            unavailable,
+            availability,
             groups: ctx.groups,
             routing: ctx.routing,
             me: ctx.outbox.me(),
@@ -243,10 +246,7 @@ impl Batch {
             // The sandbox may contain the writes of a program without effect, so none can follow.
             self.run.is_spoilt = ran.is_rejected || loader.obstacle.is_some();
             match loader.obstacle {
-                Some(Obstacle::ShardUnavailable) => {
-                    reached(Mark::ShardUnavailable);
-                    queued.fail(no_quorum());
-                }
+                Some(Obstacle::ShardUnavailable) => queued.give_back(ReturnReason::Unavailable),
                 Some(Obstacle::ValueTooLarge) => queued.reply(too_large(MAX_TRANSFERRED_BYTES)),
                 None => {
                     ran.transaction.writes().for_each(|write| self.run.watched.note(write));
@@ -276,16 +276,15 @@ impl Batch {
 
     /// Gives the request at this index a batch of its own: this one, if no other precedes it.
     /// Returns whether parts are to be sent.
-    fn lock_all_shards(&mut self, index: usize, queue: &mut Queue, unavailable: &Unavailable) -> bool {
+    fn lock_all_shards(&mut self, index: usize, queue: &mut Queue, availability: &Availability) -> bool {
         self.requests[index].batch_limit = 1;
         if self.requests[..index].iter().any(|queued| queued.is_live()) {
             self.truncate(index, queue);
             return false;
         }
         self.truncate(index + 1, queue);
-        if !unavailable.is_empty() {
-            reached(Mark::ShardUnavailable);
-            self.requests[index].fail(no_quorum());
+        if !availability.is_complete() {
+            self.requests[index].give_back(ReturnReason::Unavailable);
             return false;
         }
         self.needs_all_shards = true;
@@ -331,6 +330,7 @@ pub(super) fn declared_keys(program: &Program) -> Vec<Bytes> {
         match part {
             Part::Script(script) => keys.extend(script.keys.iter().map(|key| script.database.stored(key))),
             Part::Step(step) => keys.extend(keys_of_step(step).into_iter().flatten().cloned()),
+            Part::ListReads => {}
         }
     }
     keys

@@ -1,14 +1,19 @@
 //! The requests that wait for the next batch, in the order of their write channels.
 //!
 //! A batch is always a prefix of the queue, so the home shard's dedup table records each channel in
-//! order. A request that fails or is not executed still uses its number.
+//! order. A request that fails or is returned still uses its number.
 //!
 //! After a batch, the queue waits briefly for the clients that were just served. Otherwise they
 //! would split into two groups that wait for each other's batches.
 
 use crate::coordinator::plain;
+use crate::coordinator::returns::failure_for;
 use crate::group::channel_order::{Acceptance, AcceptedWrites};
-use proto::error::{ErrorKind, Failure};
+use crate::group::closed_series::{ClosedSeries, longest_wait};
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::state_machine::dedup::DedupTable;
+use proto::error::Failure;
 use proto::limits::{
     MAX_BATCH_BYTES, MAX_BATCH_REQUESTS, MAX_BUSY_MS, MAX_DEADLINE_MS, MAX_SEQUENCER_QUEUE,
     MAX_SEQUENCER_QUEUE_BYTES,
@@ -17,6 +22,7 @@ use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::outcome::Outcome;
 use proto::peer::ForwardedWrite;
 use proto::reply::Reply;
+use proto::returned::{Return, ReturnReason, Series};
 use proto::sequencer::CrossShardRequest;
 use proto::time::Mono;
 use std::collections::VecDeque;
@@ -25,12 +31,11 @@ use std::time::Duration;
 /// The longest time for which the queue waits for further requests.
 const MAX_GATHER_DELAY: Duration = Duration::from_millis(4);
 
-const OVERLOADED: &str = "overloaded: cross-shard requests arrive faster than the cluster can execute them; nothing was applied: retry with backoff, or reduce the request rate";
-
 /// A request at the sequencer.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) position: ChannelPosition,
+    series: Series,
     pub(super) request: CrossShardRequest,
     /// Whether its reply lists the keys that it wrote.
     pub(super) lists_keys: bool,
@@ -40,12 +45,10 @@ pub(super) struct Queued {
     pub(super) is_watch_broken: bool,
     /// The most requests that its batch may execute, itself included.
     pub(super) batch_limit: usize,
+    pub(super) arrived: Mono,
     pub(super) deadline: Mono,
-    /// From this time on it is rejected if the sequencer is overloaded. The rest of its time is for
-    /// the reply.
-    shed_at: Mono,
-    /// From this time on it is rejected if it delays the rejection of a later request.
-    shed_early_at: Mono,
+    /// From this time on it is returned if the sequencer has a backlog.
+    busy_at: Mono,
     /// By how much its deadline may still be extended.
     extension_left: Duration,
     bytes: usize,
@@ -62,6 +65,24 @@ impl Queued {
         self.verdict.get_or_insert(Outcome::Failed(failure));
     }
 
+    /// Returns it to its coordinator, or fails it if it has no series. No later request of its
+    /// batch may be executed, unless `Queue::take_batch` has yet to examine it.
+    pub(super) fn give_back(&mut self, reason: ReturnReason) {
+        reached(match reason {
+            ReturnReason::Follows => Mark::FollowerReturned,
+            ReturnReason::Busy => Mark::BusyRequestReturned,
+            _ => Mark::ShardUnavailable,
+        });
+        self.verdict.get_or_insert_with(|| match self.series {
+            Series::NONE => Outcome::Failed(failure_for(reason)),
+            series => Outcome::returned(Return { reason, series }),
+        });
+    }
+
+    fn is_returned(&self) -> bool {
+        self.verdict.as_ref().is_some_and(|verdict| verdict.as_return().is_some())
+    }
+
     /// Gives it this reply without executing it.
     pub(super) fn reply(&mut self, reply: Reply) {
         self.verdict.get_or_insert(plain(reply));
@@ -70,8 +91,7 @@ impl Queued {
     pub(super) fn extend(&mut self, span: Duration) {
         let by = span.min(self.extension_left);
         self.extension_left -= by;
-        (self.deadline, self.shed_at) = (self.deadline + by, self.shed_at + by);
-        self.shed_early_at = self.shed_early_at + by;
+        (self.deadline, self.busy_at) = (self.deadline + by, self.busy_at + by);
     }
 }
 
@@ -79,6 +99,8 @@ impl Queued {
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     accepted: AcceptedWrites,
+    /// `None` until the first batch.
+    closed: Option<ClosedSeries>,
     waiting: VecDeque<Queued>,
     bytes: usize,
     /// Whether the last batch had no room for all requests.
@@ -111,14 +133,15 @@ impl Queue {
         self.bytes += bytes;
         self.waiting.push_back(Queued {
             position: forward.position,
+            series: forward.series,
             request,
             lists_keys,
             verdict,
             is_watch_broken: false,
             batch_limit: MAX_BATCH_REQUESTS,
+            arrived: now,
             deadline: now + timeout,
-            shed_at: now + timeout * 3 / 4,
-            shed_early_at: now + timeout / 4,
+            busy_at: now + longest_wait(&forward.position, forward.series, timeout),
             extension_left: Duration::from_millis(MAX_BUSY_MS),
             bytes,
         });
@@ -127,6 +150,10 @@ impl Queue {
 
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
     }
 
     /// The positions of the requests that wait.
@@ -147,8 +174,13 @@ impl Queue {
         (self.expected > 0 && !self.is_empty()).then_some(self.gather_until)
     }
 
-    /// A batch of `served` requests has committed, and `took` this long.
-    pub(super) fn batch_ended(&mut self, served: usize, took: Duration, now: Mono) {
+    /// A batch of these requests has committed, and `took` this long.
+    pub(super) fn batch_ended(&mut self, requests: &[Queued], took: Duration, now: Mono) {
+        let mut served = requests.len();
+        for returned in requests.iter().filter(|queued| queued.is_returned()) {
+            self.closed.get_or_insert_default().close(&returned.position, returned.series);
+            served -= 1;
+        }
         self.expected =
             if self.is_backlogged { 0 } else { MAX_BATCH_REQUESTS.min(served + self.waiting.len()) };
         self.gather_until = now + MAX_GATHER_DELAY.min(took / 2);
@@ -159,26 +191,28 @@ impl Queue {
         (self.expected, self.gather_until) = (usize::MAX, until);
     }
 
-    /// Rejects the requests that have waited too long. A rejection is committed in queue order, so
-    /// earlier requests with more time left would delay it until the client gets `UNKNOWN`.
-    fn shed(&mut self, now: Mono) {
-        let mut delays_rejection = false;
-        for queued in self.waiting.iter_mut().rev() {
-            delays_rejection |= (queued.shed_at..queued.deadline).contains(&now);
-            let due = if delays_rejection { queued.shed_early_at } else { queued.shed_at };
-            if now >= due && queued.is_live() {
-                queued.fail(Failure::new(ErrorKind::Retry, OVERLOADED));
-            }
-        }
+    /// Learns the series that earlier sequencers have closed, and forgets those that have ended.
+    pub(super) fn follow_returns(&mut self, dedup: &DedupTable, planted: Planted) {
+        let forgets = planted.is(Planted::NewLeaderForgetsReturns);
+        let inherit = || if forgets { ClosedSeries::default() } else { ClosedSeries::of(dedup) };
+        self.closed.get_or_insert_with(inherit).prune(dedup);
     }
 
-    /// Takes the requests of the next batch.
-    pub(super) fn take_batch(&mut self, now: Mono) -> Vec<Queued> {
-        if self.is_backlogged {
-            self.shed(now);
-        }
+    /// Takes the requests of the next batch. `screen` may end each of them.
+    pub(super) fn take_batch(&mut self, now: Mono, mut screen: impl FnMut(&mut Queued)) -> Vec<Queued> {
         let (mut batch, mut live, mut bytes, mut limit) = (Vec::new(), 0, 0, MAX_BATCH_REQUESTS);
-        while let Some(next) = self.waiting.front().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
+        let closed = self.closed.get_or_insert_default();
+        while let Some(next) = self.waiting.front_mut().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
+            if closed.contains(&next.position, next.series) {
+                next.give_back(ReturnReason::Follows);
+            } else if self.is_backlogged && now >= next.busy_at {
+                next.give_back(ReturnReason::Busy);
+            } else if next.is_live() {
+                screen(next);
+            }
+            if next.is_returned() {
+                closed.close(&next.position, next.series);
+            }
             if next.is_live() {
                 limit = limit.min(next.batch_limit);
                 if live > 0 && (live >= limit || bytes + next.bytes > MAX_BATCH_BYTES) {
@@ -217,6 +251,16 @@ impl Queue {
             self.accepted.check_queued(&queued.position, &mut order);
             assert!(queued.batch_limit > 0, "a request fits in no batch");
         }
+        let mut closed = ClosedSeries::default();
+        for queued in batch {
+            assert!(
+                !queued.is_live() || !closed.contains(&queued.position, queued.series),
+                "a request passes a return"
+            );
+            if queued.is_returned() {
+                closed.close(&queued.position, queued.series);
+            }
+        }
         let bytes: usize = self.waiting.iter().map(|queued| queued.bytes).sum();
         assert_eq!(self.bytes, bytes, "the sequencer has miscounted its queued bytes");
     }
@@ -237,10 +281,10 @@ mod tests {
     }
 
     fn add(queue: &mut Queue, number: u64) {
-        add_with_deadline(queue, number, 2_000);
+        add_to_series(queue, number, number);
     }
 
-    fn add_with_deadline(queue: &mut Queue, number: u64, deadline_ms: u32) {
+    fn add_to_series(queue: &mut Queue, number: u64, first: u64) {
         let (coordinator, incarnation) = (CoordinatorId(1).to_sequencer(), Incarnation(1));
         let position =
             ChannelPosition { coordinator, incarnation, number, previous: number - 1, acknowledged: 0 };
@@ -248,7 +292,8 @@ mod tests {
         let action = EntryAction::Sequence { request: Box::new(request), lists_keys: false };
         let forward = ForwardedWrite {
             position,
-            deadline_ms,
+            deadline_ms: 2_000,
+            series: Series::beginning_at(first),
             session: Timestamp::ZERO,
             client: None,
             action,
@@ -257,43 +302,41 @@ mod tests {
         assert_eq!(queue.accept(forward, 0, Mono(0)), Acceptance::Accepted);
     }
 
-    #[test]
-    fn only_a_backlog_is_rejected_as_overload_and_before_its_deadline() {
-        let mut queue = queue_of(3 * MAX_BATCH_REQUESTS as u64);
-        assert!(queue.take_batch(Mono(1_600 * MS)).iter().all(Queued::is_live), "no batch was full yet");
-        assert!(queue.take_batch(Mono(1_400 * MS)).iter().all(Queued::is_live));
-        let late = queue.take_batch(Mono(1_600 * MS));
-        assert_eq!(late.len(), MAX_BATCH_REQUESTS);
-        let overloaded = Outcome::Failed(Failure::new(ErrorKind::Retry, OVERLOADED));
-        assert!(late.iter().all(|queued| queued.verdict.as_ref() == Some(&overloaded)));
+    fn reasons(batch: &[Queued]) -> Vec<Option<ReturnReason>> {
+        batch.iter().map(|queued| Some(queued.verdict.as_ref()?.as_return()?.reason)).collect()
     }
 
     #[test]
-    fn a_backlog_is_rejected_early_if_it_delays_a_rejection() {
-        let executed = |deadline_ms: u32, now_ms: u64| {
-            let mut queue = Queue { is_backlogged: true, ..Queue::default() };
-            for (number, deadline_ms) in (1..).zip([60_000, 2_000, deadline_ms, 2_000]) {
-                add_with_deadline(&mut queue, number, deadline_ms);
-            }
-            let live = queue.take_batch(Mono(now_ms * MS)).into_iter().filter(Queued::is_live);
-            live.map(|queued| queued.position.number).collect::<Vec<_>>()
-        };
-        assert_eq!(executed(1_000, 700), [1, 2, 3, 4]);
-        assert_eq!(executed(1_000, 800), [1, 4]);
-        assert_eq!(executed(1_000, 1_100), [1, 2, 4], "its client no longer waits");
-        assert_eq!(executed(100, 80), [1, 2, 4], "a short deadline does not affect other clients");
+    fn only_a_backlog_is_returned_as_busy_and_before_its_deadline() {
+        let mut queue = queue_of(3 * MAX_BATCH_REQUESTS as u64);
+        let mut batch_at = |ms: u64| reasons(&queue.take_batch(Mono(ms * MS), |_| ()));
+        assert_eq!(batch_at(1_600), [None; MAX_BATCH_REQUESTS], "no batch was full yet");
+        assert_eq!(batch_at(1_400), [None; MAX_BATCH_REQUESTS]);
+        assert_eq!(batch_at(1_600), [Some(ReturnReason::Busy); MAX_BATCH_REQUESTS]);
+    }
+
+    #[test]
+    fn a_request_behind_its_own_series_is_returned_early_with_the_rest() {
+        let mut queue = Queue { is_backlogged: true, ..Queue::default() };
+        for (number, first) in (1..).zip([1, 1, 3, 1, 5]) {
+            add_to_series(&mut queue, number, first);
+        }
+        let expected = [None, Some(ReturnReason::Busy), None, Some(ReturnReason::Follows), None];
+        assert_eq!(reasons(&queue.take_batch(Mono(600 * MS), |_| ())), expected);
+        add_to_series(&mut queue, 6, 1);
+        assert_eq!(reasons(&queue.take_batch(Mono(0), |_| ())), [Some(ReturnReason::Follows)]);
     }
 
     #[test]
     fn the_next_batch_waits_briefly_for_the_clients_of_the_last() {
         let mut queue = queue_of(1);
-        queue.batch_ended(2, Duration::from_millis(4), Mono(0));
+        queue.batch_ended(queue_of(2).waiting.make_contiguous(), Duration::from_millis(4), Mono(0));
         add(&mut queue, 2);
         assert!(!queue.is_ready(Mono(MS)));
         assert_eq!(queue.next_deadline(), Some(Mono(2 * MS)));
         add(&mut queue, 3);
         assert!(queue.is_ready(Mono(MS)));
-        queue.batch_ended(9, Duration::from_millis(4), Mono(0));
+        queue.batch_ended(queue_of(9).waiting.make_contiguous(), Duration::from_millis(4), Mono(0));
         assert!(queue.is_ready(Mono(2 * MS)));
     }
 
@@ -303,6 +346,9 @@ mod tests {
         queue.waiting[2].batch_limit = 1;
         let numbers =
             |batch: Vec<Queued>| batch.iter().map(|queued| queued.position.number).collect::<Vec<_>>();
-        assert_eq!([(); 3].map(|()| numbers(queue.take_batch(Mono(0)))), [vec![1, 2], vec![3], vec![4]]);
+        assert_eq!(
+            [(); 3].map(|()| numbers(queue.take_batch(Mono(0), |_| ()))),
+            [vec![1, 2], vec![3], vec![4]]
+        );
     }
 }

@@ -11,12 +11,11 @@ use super::copies::{KeyCopy, Source};
 use super::group_of;
 use super::parts::Participant;
 use super::queue::{Queue, Queued};
-use crate::group::scripts::Ran;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::apply::grows;
 use crate::state_machine::arbitration::keys_of;
-use crate::state_machine::split::counted;
+use crate::state_machine::split::{Cause, counted};
 use proto::batch::PartRejection;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
@@ -25,6 +24,7 @@ use proto::ops::{Step, Write};
 use proto::reply::Reply;
 use proto::sequencer::CrossShardRequest;
 use proto::tentative::Dots;
+use proto::versions::Versions;
 
 /// The same votes are checked at most this often. Two checks suffice unless a shard has lost its
 /// locks, because a later sequencer has aborted the batch.
@@ -201,36 +201,40 @@ impl Batch {
         !is_late
     }
 
-    /// Fails the requests that would grow the data of a shard, or stage values on its full disk.
-    fn fail_writers(&mut self, group: GroupId, failure: &Failure, ctx: &SequencerContext<'_>) {
+    /// The executed requests that a shard's memory limit rejects, or its full disk.
+    pub(super) fn growers(&self, group: GroupId, is_disk: bool, ctx: &SequencerContext<'_>) -> Vec<usize> {
         let is_there =
             |write: &Write| keys_of(write).first().is_some_and(|key| group_of(ctx.routing, key) == group);
-        let grows_there = |write: &Write| grows(write) && is_there(write);
-        let mut is_any = false;
-        for (index, queued) in self.requests.iter_mut().enumerate().filter(|(index, _)| self.executed[*index])
-        {
-            let is_writer = match &queued.request {
-                CrossShardRequest::Steps { steps, .. } => {
-                    steps.iter().any(|(_, step)| matches!(step, Step::Write(write) if grows_there(write)))
-                }
-                CrossShardRequest::Program(_) => {
-                    let mut effects = self.run.results.get(&index).into_iter().flat_map(Ran::effects);
-                    effects.any(|(write, cause)| {
-                        let is_staged = cause.is_some_and(|cause| cause.large_item.is_some());
-                        let needs_room = grows(counted(write, cause.map(|cause| &*cause.command)))
-                            || is_staged && *failure == Failure::disk_full();
-                        needs_room && is_there(write)
-                    })
-                }
-            };
-            if is_writer {
-                queued.fail(failure.clone());
-                is_any = true;
-            }
-        }
-        if !is_any {
+        let needs_room = |(write, cause): (&Write, Option<&Cause>)| {
+            let is_staged = cause.is_some_and(|cause| cause.large_item.is_some());
+            (grows(counted(write, cause.map(|cause| &*cause.command))) || is_staged && is_disk)
+                && is_there(write)
+        };
+        let has_exceptions = !is_disk && self.full_shards.contains(&group);
+        let is_grower = |index: &usize| match &self.requests[*index].request {
+            CrossShardRequest::Steps { steps, .. } => steps
+                .iter()
+                .any(|(_, step)| matches!(step, Step::Write(write) if grows(write) && is_there(write))),
+            CrossShardRequest::Program(program) => self.run.results.get(index).is_some_and(|ran| {
+                ran.effects().any(needs_room) && !(has_exceptions && ran.may_pass_memory_limit(program))
+            }),
+        };
+        (0..self.requests.len()).filter(|index| self.executed[*index]).filter(is_grower).collect()
+    }
+
+    /// Fails the requests for which a shard has no room.
+    fn fail_writers(&mut self, group: GroupId, failure: &Failure, ctx: &SequencerContext<'_>) {
+        let is_disk = *failure == Failure::disk_full();
+        let is_news = !is_disk
+            && ctx.routing.protocol() >= Versions::SCRIPT_EFFECTS
+            && !self.full_shards.contains(&group);
+        self.full_shards.extend(is_news.then_some(group));
+        let growers = self.growers(group, is_disk, ctx);
+        // The next attempt must differ from the rejected one.
+        if growers.is_empty() && !is_news {
             self.requests.iter_mut().for_each(|queued| queued.fail(failure.clone()));
         }
+        growers.into_iter().for_each(|index| self.requests[index].fail(failure.clone()));
     }
 
     fn reply_to_all(&mut self, error: &Reply) {

@@ -79,6 +79,7 @@ impl Layout {
             Message::WriteReply { .. }
             | Message::SequencerReplies { .. }
             | Message::NotTaken { .. }
+            | Message::Unlocked { .. }
             | Message::ReadReply { .. }
             | Message::TentativeReply { .. }
             | Message::Resolved { .. }
@@ -130,6 +131,7 @@ impl Layout {
             | Message::Waiting { group, .. }
             | Message::TwoPhase { group, .. }
             | Message::Batch { group, .. }
+            | Message::Resent { group }
             | Message::Evict { group, .. }
             | Message::Pull { group, .. }
             | Message::Accessed { group, .. }

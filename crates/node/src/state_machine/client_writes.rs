@@ -43,6 +43,7 @@ impl ShardMachine {
             self.dedup.read(&position);
             return Applied::Read { position, read: read.clone() };
         }
+        let client = client.filter(|_| !matches!(action, EntryAction::Return(_)));
         let repeated = client.and_then(|client| self.dedup.ids.repeated(client));
         if let (Some(client), Some(_)) = (client, &repeated) {
             self.dedup.ids.note_retry(client, at);
@@ -75,6 +76,7 @@ impl ShardMachine {
             (None, EntryAction::RejectLocked) => {
                 Outcome::Failed(Failure::new(ErrorKind::NoQuorum, stored_errors::KEY_LOCKED))
             }
+            (None, EntryAction::Return(record)) => Outcome::returned(*record),
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
             (None, EntryAction::Apply(write)) => {

@@ -89,7 +89,8 @@ impl StateMachine {
             | EntryAction::Nothing
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull
-            | EntryAction::RejectLocked => true,
+            | EntryAction::RejectLocked
+            | EntryAction::Return(_) => true,
         }
     }
 

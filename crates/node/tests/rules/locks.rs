@@ -1,7 +1,9 @@
 //! The rules of the keys that a batch has locked at the leader of `a`.
 
 use super::batches::BOTH;
-use super::{A, B, CLIENT, group, in_the_end, is_news, is_outcome, reply_of, send_losing, story};
+use super::{
+    A, B, CLIENT, group, in_the_end, is_news, is_outcome, reply_of, send_losing, story, story_without_returns,
+};
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use node::planted::Planted;
@@ -13,9 +15,11 @@ use proto::ops::Watch;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
+use std::cell::Cell;
+use std::rc::Rc;
 
 /// Commits a transaction on `a` and `c`, whose outcome is lost from now on.
-fn commit_without_outcome(cluster: &mut Cluster) {
+pub(super) fn commit_without_outcome(cluster: &mut Cluster) {
     cluster.lost = Some(Box::new(is_outcome));
     let request = cluster.send_request(CLIENT, transaction(vec![], &BOTH));
     cluster.reply_to(CLIENT, request);
@@ -29,7 +33,7 @@ fn before_the_outcome(cluster: &mut Cluster, at: usize, body: Request) -> Option
     reply_of(cluster, at, request)
 }
 
-fn request(line: &str) -> Request {
+pub(super) fn request(line: &str) -> Request {
     proto::commands::parse_request(&words(line)).expect(line).request
 }
 
@@ -124,7 +128,7 @@ fn a_new_leader_takes_over_the_locks() {
 
 #[test]
 fn a_repeated_part_passes_the_writes_that_wait_for_its_batch() {
-    story(Planted::RepeatWaitsInQueue, |cluster| {
+    story_without_returns(Planted::RepeatWaitsInQueue, |cluster| {
         cluster.lost = Some(Box::new(|message| is_news(message, A, B)));
         cluster.call(A, "SET a 5");
         let request = cluster.send_request(CLIENT, Request::new(script("a c", "GET a;SET a ?")));
@@ -138,9 +142,26 @@ fn a_repeated_part_passes_the_writes_that_wait_for_its_batch() {
 #[test]
 fn the_writes_that_wait_go_before_the_next_batch() {
     story(Planted::PrepareJumpsQueue, |cluster| {
-        commit_without_outcome(cluster);
+        let outcome = Rc::new(Cell::new(None));
+        let kept = outcome.clone();
+        cluster.lost = Some(Box::new(move |message| {
+            let is_for_a = matches!(message, Message::Batch { group: id, .. } if *id == group(A));
+            is_outcome(message) && is_for_a && kept.replace(Some(message.clone())).is_none()
+        }));
+        let first = cluster.send_request(CLIENT, transaction(vec![], &BOTH));
+        cluster.reply_to(CLIENT, first);
         let write = cluster.send(A, "INCR a");
-        send_losing(cluster, transaction(vec![], &BOTH), is_outcome, 30);
+        cluster.send_request(CLIENT, transaction(vec![], &BOTH));
+        cluster.pass(10);
+        // The outcome arrives after the next part, while the lock is still young.
+        cluster.tampers = Some(Box::new(move |to, message| {
+            if to == A
+                && let Some(late) = outcome.take()
+            {
+                *message = late;
+            }
+        }));
+        cluster.send(CLIENT, "GET {a}other");
         cluster.reply_to(A, write) == Reply::Int(2)
     });
 }

@@ -9,6 +9,7 @@ mod blocked_clients;
 mod large_values;
 mod locks;
 mod offline;
+mod returns;
 mod stable;
 mod stored_transactions;
 
@@ -44,8 +45,18 @@ fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
     only_without(bug, |planted| ends_well(&mut each_leads_its_shard(planted)));
 }
 
+/// The same in protocol 13, where a write waits in the leader's queue however old its lock is.
+#[track_caller]
+fn story_without_returns(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
+    only_without(bug, |planted| ends_well(&mut with_leaders(Cluster::with_bug(3, 3, planted).speaking(13))));
+}
+
 fn each_leads_its_shard(planted: Planted) -> Cluster {
-    let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
+    with_leaders(Cluster::with_bug(3, 3, planted))
+}
+
+fn with_leaders(cluster: Cluster) -> Cluster {
+    let mut cluster = cluster.upgraded();
     cluster.until("each leads its shard", |cluster| {
         let routing = cluster.cores[CLIENT].as_ref().expect("the node is running").routing();
         (0..3).all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))

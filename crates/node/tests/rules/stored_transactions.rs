@@ -52,6 +52,7 @@ fn deliver(cluster: &mut Cluster, to: usize, message: Message) {
 fn forward(cluster: &mut Cluster, to: usize, action: EntryAction) {
     let forward = ForwardedWrite {
         users_revision: 0,
+        series: Default::default(),
         position: POSITION,
         deadline_ms: 2_000,
         session: Timestamp::ZERO,

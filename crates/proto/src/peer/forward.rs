@@ -84,6 +84,9 @@ pub struct ForwardedWrite {
     /// A frame states it once for all writes that follow.
     #[serde(skip)]
     pub users_revision: u32,
+    /// Its series (`Versions::RETURNS`). A frame states it relative to the write's number.
+    #[serde(skip)]
+    pub series: crate::returned::Series,
 }
 
 /// Identifies a rejected request.

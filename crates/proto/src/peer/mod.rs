@@ -535,4 +535,15 @@ pub enum Message {
         /// The time since the last one.
         age_ms: u64,
     },
+    /// To a coordinator: the locks for which the leader has returned its writes are released
+    /// (`Versions::RETURNS`).
+    Unlocked {
+        /// The shard's group.
+        group: GroupId,
+    },
+    /// The reply to `Unlocked`. It follows the writes that the coordinator has sent again.
+    Resent {
+        /// The shard's group.
+        group: GroupId,
+    },
 }

@@ -15,12 +15,14 @@ use crate::ids::{GroupId, Incarnation, NodeId};
 use crate::log_entry::ChannelPosition;
 use crate::outcome::{Certificate, Lookups, Outcome};
 use crate::peer::{ForwardedWrite, Message};
+use crate::returned::Series;
 use crate::tentative::Dots;
 
 // No variant of `Message` has these numbers.
 const NEXT_FORWARD: u8 = 0x7e;
 const NEXT_REPLY: u8 = 0x7d;
 const USERS_REVISION: u8 = 0x7c;
+const SERIES_OFFSET: u8 = 0x7b;
 
 /// The headers that the next messages of a frame may omit. Sender and receiver each keep them.
 #[derive(Debug, Default)]
@@ -28,6 +30,8 @@ pub(crate) struct MessageRuns {
     forward: Option<(GroupId, ChannelPosition)>,
     reply: Option<ReplyHeader>,
     users_revision: u32,
+    /// One more than the distance of a forward's number from its series; 0 without a series.
+    series_offset: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,12 +47,20 @@ impl MessageRuns {
     /// Appends a message.
     #[inline]
     pub(crate) fn put(&mut self, message: &Message, out: &mut Vec<u8>) {
-        if let Message::ForwardWrite { forward, .. } = message
-            && forward.users_revision != self.users_revision
-        {
-            self.users_revision = forward.users_revision;
-            out.push(USERS_REVISION);
-            self.users_revision.put(out);
+        if let Message::ForwardWrite { forward, .. } = message {
+            if forward.users_revision != self.users_revision {
+                self.users_revision = forward.users_revision;
+                out.push(USERS_REVISION);
+                self.users_revision.put(out);
+            }
+            let offset = match forward.series {
+                Series::NONE => 0,
+                Series(first) => 1 + u64::from((forward.position.number as u32).wrapping_sub(first)),
+            };
+            if std::mem::replace(&mut self.series_offset, offset) != offset {
+                out.push(SERIES_OFFSET);
+                offset.put(out);
+            }
         }
         match message {
             Message::ForwardWrite { group, forward }
@@ -79,6 +91,9 @@ impl MessageRuns {
         if input.skip([USERS_REVISION]) {
             self.users_revision = input.take()?;
         }
+        if input.skip([SERIES_OFFSET]) {
+            self.series_offset = input.take()?;
+        }
         if input.skip([NEXT_FORWARD]) {
             let (group, position) = self.forward?;
             let (deadline_ms, session) = (take_deadline_ms(input)?, input.take()?);
@@ -89,6 +104,7 @@ impl MessageRuns {
                 client: None,
                 action: input.take()?,
                 users_revision: 0,
+                series: Series::NONE,
             };
             Some(Message::ForwardWrite { group, forward })
         } else if input.skip([NEXT_REPLY]) {
@@ -108,11 +124,14 @@ impl MessageRuns {
         }
     }
 
-    /// Gives a decoded forward the revision that the frame has stated.
+    /// Gives a decoded forward the revision and the series that the frame has stated.
     #[inline]
     pub(crate) fn complete(&self, message: &mut Message) {
         if let Message::ForwardWrite { forward, .. } = message {
             forward.users_revision = self.users_revision;
+            if let Some(distance) = self.series_offset.checked_sub(1) {
+                forward.series = Series(forward.position.number.wrapping_sub(distance) as u32);
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use crate::outcome::State;
 use crate::peer::{
     ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, ForwardedWrite, Message, ReadRequirement,
 };
+use crate::returned::Series;
 use bytes::Bytes;
 
 // The variant numbers of `Message`.
@@ -35,7 +36,15 @@ impl Wire for ForwardedWrite {
     fn take(input: &mut Reader<'_>) -> Option<ForwardedWrite> {
         let (position, deadline_ms, session) = (input.take()?, take_deadline_ms(input)?, input.take()?);
         let (client, action) = (input.take()?, input.take()?);
-        Some(ForwardedWrite { position, deadline_ms, session, client, action, users_revision: 0 })
+        Some(ForwardedWrite {
+            position,
+            deadline_ms,
+            session,
+            client,
+            action,
+            users_revision: 0,
+            series: Series::NONE,
+        })
     }
 }
 

@@ -132,6 +132,9 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Write { action: EntryAction::RejectLocked, .. } => {
             Some("a locked-key rejection".to_owned())
         }
+        LogEntry::Write { action: EntryAction::Return(record), .. } => {
+            Some(format!("returns a request ({:?})", record.reason))
+        }
         LogEntry::Write { action: EntryAction::Sequence { .. }, .. } => {
             Some("an unexecuted request".to_owned())
         }

@@ -110,6 +110,8 @@ fn message(message: &Message) -> String {
         | Message::ChangedKeys { group, .. }
         | Message::Pull { group, .. }
         | Message::Pulled { group, .. }
+        | Message::Unlocked { group }
+        | Message::Resent { group }
         | Message::OriginState { group, .. } => format!("g{group} {name}"),
         Message::PendingWatermark(pending) => {
             format!("{name} {}:{}", pending.watermark.origin, pending.watermark.number)

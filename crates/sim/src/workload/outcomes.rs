@@ -84,6 +84,7 @@ impl Workload {
                     ErrorKind::Invalid | ErrorKind::Level => {
                         return Err(format!("a valid request was rejected as invalid: {}", failure.message));
                     }
+                    ErrorKind::Returned(_) => return Err("a client got the return of its request".to_owned()),
                     ErrorKind::Behind
                     | ErrorKind::NoQuorum
                     | ErrorKind::Retry

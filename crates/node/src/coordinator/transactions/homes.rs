@@ -1,28 +1,26 @@
-//! Tracks which scripts stay at home, that is, in the shard of their declared keys.
+//! Chooses the path of a script whose declared keys are in one shard, its *home*.
 //!
-//! A script that accesses another shard must restart, so no later request of its connection may
-//! have started. Running every script alone for that reason would make script pipelines slow. A
-//! script that has always stayed at home may therefore run concurrently with other requests. If it
-//! does access another shard, its client gets TRYAGAIN, and from then on the script goes straight
-//! to the sequencer.
+//! It starts at home, and is returned if it accesses another shard. Until it has completed, it
+//! holds back its connection's requests to other shards, which it might then have to precede.
 //!
-//! A script of a numbered database always starts at home, because listing that database at the
-//! sequencer locks all shards. It is expected to stay, unless it names a command that can leave.
+//! Cluster clients pipeline scripts to many shards. So on ports without one order of all writes, a
+//! script that has always stayed holds back nothing. If it does leave after a later request has
+//! started in another shard, it fails without effect.
+//!
+//! A script that has left before goes straight to the sequencer, which changes only its speed. That
+//! excludes numbered databases, because listing one at the sequencer locks all shards.
 
-use crate::coordinator::transactions::plan;
+use crate::coordinator::connections::{QueuedRequest, RequestPlan, ScriptOrder};
+use crate::coordinator::plan::Gather;
+use crate::coordinator::transactions::{cross_shard, plan};
 use crate::group::scripts::ELSEWHERE;
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::database::Database;
-use proto::error::{ErrorKind, Failure};
 use proto::limits::MAX_OBSERVED_SCRIPTS;
-use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::script::Script;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-const SURPRISED: &str = "this script accessed an undeclared key in another shard for the first time; nothing was applied: retry it";
 
 /// Stands for the texts of a request's scripts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,8 +29,6 @@ pub(crate) enum ScriptHash {
     Main(u64),
     /// Scripts that start in numbered databases.
     Numbered(u64),
-    /// All such scripts that name a command which can leave the database.
-    Leaving,
 }
 
 impl ScriptHash {
@@ -44,27 +40,22 @@ impl ScriptHash {
         let (mut hash, mut has_main) = (None, false);
         for command in plan::commands(&request.command) {
             let Command::Script(script) = command else { continue };
-            match script.database {
-                Database::MAIN => has_main = true,
-                Database::SCRIPTS => continue,
-                _ if may_leave_its_database(script) => return Some(ScriptHash::Leaving),
-                _ => {}
+            if script.database != Database::SCRIPTS {
+                has_main |= script.database == Database::MAIN;
+                hash = Some(xxh3_64_with_seed(&script.source, hash.unwrap_or(0)));
             }
-            hash = Some(xxh3_64_with_seed(&script.source, hash.unwrap_or(0)));
         }
         hash.map(if has_main { ScriptHash::Main } else { ScriptHash::Numbered })
     }
 }
 
-/// Whether a quoted string or an argument names a command that can leave the database.
-fn may_leave_its_database(script: &Script) -> bool {
-    const COMMANDS: [&[u8]; 4] = [b"select", b"move", b"copy", b"flushall"];
-    let is_command = |word: &[u8]| COMMANDS.iter().any(|name| word.eq_ignore_ascii_case(name));
-    let mut start = 0;
-    let ends_command =
-        |quote: usize| is_command(&script.source[std::mem::replace(&mut start, quote + 1)..quote]);
-    memchr::memchr2_iter(b'"', b'\'', &script.source).any(ends_command)
-        || script.arguments.iter().any(|word| is_command(word))
+/// What the coordinator knows about a script's path, apart from its past.
+#[derive(Clone, Copy)]
+pub(crate) struct Circumstances {
+    pub(crate) has_returns: bool,
+    pub(crate) is_sequencer_available: bool,
+    /// Whether it declares one of the `HotKeys`.
+    pub(crate) is_contended: bool,
 }
 
 /// Whether each script that was observed has always stayed.
@@ -72,28 +63,43 @@ fn may_leave_its_database(script: &Script) -> bool {
 pub(crate) struct Homes(BTreeMap<ScriptHash, bool>);
 
 impl Homes {
-    pub(crate) fn stays(&self, script: ScriptHash) -> bool {
-        self.0.get(&script) == Some(&true)
-    }
-
-    pub(crate) fn has_left_before(&self, script: ScriptHash) -> bool {
-        self.0.get(&script) == Some(&false)
-    }
-
-    /// A leader has run the script.
-    pub(crate) fn observe(&mut self, script: ScriptHash, outcome: &mut Outcome, is_alone: bool) {
-        let Outcome::Done { reply, .. } = outcome else { return };
+    /// Records a run of the script at its home.
+    pub(crate) fn observe(&mut self, script: ScriptHash, has_stayed: bool) {
         if self.0.len() >= MAX_OBSERVED_SCRIPTS {
             self.0.clear();
         }
-        *self.0.entry(script).or_insert(true) &= !has_left(reply);
-        if has_left(reply) && !is_alone {
-            *outcome = Outcome::Failed(Failure::new(ErrorKind::Retry, SURPRISED));
+        *self.0.entry(script).or_insert(true) &= has_stayed;
+    }
+
+    /// Completes the plan of a request with these scripts.
+    pub(crate) fn route(
+        &self,
+        queued: &QueuedRequest,
+        planned: &mut RequestPlan,
+        scripts: ScriptHash,
+        now: Circumstances,
+    ) {
+        let stays = self.0.get(&scripts).copied();
+        let (needs_sequencer, is_overtaken) =
+            queued.retry.as_ref().map_or((false, false), |retry| (retry.needs_sequencer, retry.is_overtaken));
+        planned.script_order = match stays {
+            _ if !now.has_returns => ScriptOrder::Alone,
+            Some(true) if !queued.body.orders_writes => ScriptOrder::Concurrent,
+            _ => ScriptOrder::HoldsOtherShards,
+        };
+        let prefers_sequencer =
+            matches!(scripts, ScriptHash::Main(_)) && (stays == Some(false) || now.is_contended);
+        if needs_sequencer || prefers_sequencer && now.is_sequencer_available && !is_overtaken {
+            let direct = (Gather::Single, planned.operations.clone());
+            if let Ok(plan) = cross_shard::of_plan(&queued.body.command, direct) {
+                planned.send_to_sequencer(plan);
+                planned.is_passenger = !needs_sequencer;
+            }
         }
     }
 }
 
-/// Whether a leader says by this answer that the script needs other shards.
+/// Under protocol 13: whether a leader reports by this reply that the script needs other shards.
 pub(in crate::coordinator) fn has_left(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(text) if text == ELSEWHERE)
 }

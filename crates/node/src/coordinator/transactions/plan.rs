@@ -96,7 +96,7 @@ pub(in crate::coordinator) fn program(command: &Command, seed: u64) -> Result<Pr
 
 /// The leader has to run a program only if there is a script in it.
 fn action(program: Program) -> EntryAction {
-    if program.parts.iter().any(|part| matches!(part, Part::Script(_))) {
+    if program.has_script() {
         return EntryAction::Run(Box::new(program));
     }
     let steps: Vec<Step> = program

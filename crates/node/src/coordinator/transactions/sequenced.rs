@@ -3,34 +3,23 @@
 //! They travel in a write channel of their own, so plain writes to the home shard do not wait
 //! behind them. The channel resends them after a failover, and the home shard's dedup table makes
 //! each take effect once.
-//!
-//! If the sequencer rejects a request because one of its shards does not respond, the coordinator
-//! sends it again until its deadline. For a write, it does so only if no later request of the
-//! connection is in flight, which the retry would follow. No request overtakes a read.
 
 use super::cross_shard;
 use super::homes::has_left;
 use crate::coordinator::Coordinator;
-use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::in_flight::{Part, PartOperation};
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::impossible::impossible;
 use crate::resources::disk_health::no_room;
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation};
 use proto::log_entry::EntryAction;
 use proto::ops::Step;
 use proto::outcome::{Lookups, Outcome};
+use proto::returned::Series;
 use proto::sequencer::{CrossShardRequest, HOME, SEQUENCER_CHANNEL, SequencerReply};
 use proto::time::Mono;
-use std::time::Duration;
-
-/// The delay before a rejected request is sent again.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// A request with less time left is not sent again. Its outcome would be unknown at its deadline.
-const MIN_TIME_FOR_RETRY: Duration = Duration::from_millis(250);
 
 impl Coordinator {
     /// Handles the sequencer's replies to a batch.
@@ -41,7 +30,7 @@ impl Coordinator {
         now: Mono,
     ) {
         for SequencerReply { number, outcome, dots, written, keys } in replies {
-            if incarnation != self.incarnation || self.postpone(number, &outcome, now) {
+            if incarnation != self.incarnation {
                 continue;
             }
             if matches!(outcome, Outcome::Done { .. }) {
@@ -76,51 +65,6 @@ impl Coordinator {
         }
     }
 
-    /// Keeps a rejected request for a retry. Returns whether it did.
-    fn postpone(&mut self, number: u64, outcome: &Outcome, now: Mono) -> bool {
-        if !matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::NoQuorum) {
-            return false;
-        }
-        let Some(channel) = self.channels.get_mut(&SEQUENCER_CHANNEL) else { return false };
-        let Some((waiter, action)) = channel.retryable(number) else { return false };
-        let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return impossible() };
-        let Some(connection) = self.connections.get_mut(&flight.connection) else { return false };
-        let may_step_down = flight.ladder_position.has_next();
-        if flight.deadline - now < MIN_TIME_FOR_RETRY && !may_step_down
-            || flight.ordering != OrderingClass::Read && !connection.sequenced.postpone()
-        {
-            return false;
-        }
-        flight.parts[waiter.part].what = PartOperation::Postponed(Box::new(action.clone()));
-        channel.answered(number, now);
-        self.postponed.push((now + RETRY_DELAY, waiter));
-        true
-    }
-
-    /// Sends the postponed requests whose delay is over.
-    pub(in crate::coordinator) fn retry_postponed(&mut self, now: Mono) {
-        for (_, waiter) in self.postponed.extract_if(.., |(at, _)| now >= *at).collect::<Vec<_>>() {
-            if let Some(action) = self.take_postponed(waiter) {
-                self.send_to_sequencer(waiter, action);
-            }
-        }
-    }
-
-    /// Ends the postponement of a part. Returns its request, unless it was not postponed.
-    pub(in crate::coordinator) fn take_postponed(&mut self, waiter: PartId) -> Option<EntryAction> {
-        let flight = self.in_flight.get_mut(&waiter.flight)?;
-        let what = &mut flight.parts.get_mut(waiter.part).filter(|part| part.outcome.is_none())?.what;
-        let PartOperation::Postponed(action) = what else { return None };
-        let action = std::mem::replace(&mut **action, EntryAction::Nothing);
-        *what = PartOperation::Write(0);
-        if let Some(connection) = self.connections.get_mut(&flight.connection)
-            && flight.ordering != OrderingClass::Read
-        {
-            connection.sequenced.resume();
-        }
-        Some(action)
-    }
-
     /// Makes this request for the sequencer the only part of a request in flight, and sends it.
     pub(in crate::coordinator) fn redirect_to_sequencer(
         &mut self,
@@ -145,21 +89,27 @@ impl Coordinator {
             false => channel.add(waiter, action, None, flight.session.hlc, flight.deadline),
         };
         match added {
-            Ok(number) => flight.parts[waiter.part].what = PartOperation::Write(number),
+            Ok(number) => {
+                flight.parts[waiter.part].what = PartOperation::Write(number);
+                // No later request can overtake it, so it is a series of its own.
+                if self.has_returns {
+                    channel.join_series(&mut Series::default());
+                }
+            }
             Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),
         }
     }
 
-    /// Sends a script to the sequencer if the shard of its declared keys has found that it needs
-    /// others. Returns whether it did.
+    /// Under protocol 13: sends a script to the sequencer if the shard of its declared keys has
+    /// found that it needs others. Returns whether it did.
     pub(in crate::coordinator) fn follow_script(&mut self, id: u64) -> bool {
         let Some(flight) = self.in_flight.get_mut(&id) else { return impossible() };
         let (Some(program), Some(scripts)) = (flight.program.take(), flight.scripts) else { return false };
-        let Some(outcome) = flight.parts[0].outcome.as_mut() else { return impossible() };
+        let Some(outcome) = flight.parts[0].outcome.as_ref() else { return impossible() };
         if !matches!(outcome, Outcome::Done { reply, .. } if has_left(reply)) {
             return false;
         }
-        self.homes.observe(scripts, outcome, true);
+        self.homes.observe(scripts, false);
         flight.scripts = None;
         self.redirect_to_sequencer(id, cross_shard::of_program(*program));
         true

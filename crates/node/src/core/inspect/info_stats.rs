@@ -7,6 +7,7 @@
 use super::watch_stats::WatchStats;
 use crate::core::Core;
 use crate::core::inspect::whole_node::WholeNode;
+use crate::resources::batch_stats::BatchStats;
 use proto::database::Database;
 use proto::outcome::Lookups;
 use proto::time::Now;
@@ -21,6 +22,8 @@ pub struct InfoStats {
     pub lookups: Lookups,
     /// The histories and the watches of this node.
     pub watches: WatchStats,
+    /// Cross-shard requests.
+    pub batches: BatchStats,
     /// Keys that expired in shards while this node led them.
     pub expired_keys: u64,
     /// Keys that were evicted in shards while this node led them.
@@ -91,6 +94,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
                 .max()
                 .unwrap_or(0),
             lookups,
+            batches: self.cores().map(Core::batch_stats).fold(BatchStats::default(), BatchStats::with),
             watches: self.cores().fold(WatchStats::default(), WatchStats::with),
             expired_keys,
             evicted_keys: self.cores().map(|core| core.memory.evicted_keys).sum(),

@@ -4,6 +4,7 @@ use crate::by_group::GroupSet;
 use crate::core::Core;
 use crate::group::Group;
 use crate::group::batch::vote_message;
+use crate::resources::batch_stats::BatchStats;
 use crate::resources::disk_health::growth_rejection;
 use crate::sequencer::lending::LendingMessage;
 use crate::state_machine::apply::grows;
@@ -37,7 +38,7 @@ impl Core {
             BatchMessage::Vote { .. }
             | BatchMessage::Items { .. }
             | BatchMessage::Page { .. }
-            | BatchMessage::Chunk { .. } => return self.sequencer.receive(message),
+            | BatchMessage::Chunk { .. } => return self.sequencer.receive(message, &mut self.batch_stats),
             BatchMessage::Transferring => return self.sequencer_is_busy(),
             _ => {}
         }
@@ -47,6 +48,10 @@ impl Core {
             |since: Timestamp| group.machine.as_shard().filter(|shard| shard.state.last() >= since);
         let reply = match message {
             BatchMessage::Prepare(part) => return self.part_received(id, part),
+            BatchMessage::PrepareAtLimit(mut part) => {
+                part.may_pass_memory_limit = true;
+                return self.part_received(id, part);
+            }
             BatchMessage::Outcome { id: batch, committed } => {
                 return self.outcome_received(id, batch, committed);
             }
@@ -130,6 +135,17 @@ impl Core {
                 Some(_) => self.dirty.insert(id),
                 None => {}
             }
+        }
+    }
+
+    /// This worker's counts.
+    pub(in crate::core) fn batch_stats(&self) -> BatchStats {
+        let (queued, unavailable_shards) = self.sequencer.backlog();
+        BatchStats {
+            returns: self.coordinator.returns.counts(),
+            queued,
+            unavailable_shards,
+            ..self.batch_stats
         }
     }
 

@@ -85,6 +85,7 @@ impl Core {
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull
             | EntryAction::RejectLocked
+            | EntryAction::Return(_)
             | EntryAction::Sequence { .. } => false,
         };
         let refused = growth_rejection(false, &self.disk_health).filter(|_| grows);

@@ -33,9 +33,10 @@ impl Core {
             | Message::HandOffHints { group, operations } => {
                 self.passes(group, |it| operations.iter().all(|operation| it.owns_write(&operation.write)))
             }
-            Message::Batch { group, message: BatchMessage::Prepare(part) } => {
-                self.passes(group, |it| it.owns_part(part))
-            }
+            Message::Batch {
+                group,
+                message: BatchMessage::Prepare(part) | BatchMessage::PrepareAtLimit(part),
+            } => self.passes(group, |it| it.owns_part(part)),
             Message::Batch { group, message: BatchMessage::ItemsWanted { keys, .. } } => {
                 self.passes(group, |it| keys.iter().all(|(key, _)| it.owns_key(key)))
             }

@@ -293,6 +293,11 @@ impl Core {
             Message::Waiting { group, step } => self.waiting_step(sender, group, step),
             Message::TwoPhase { group, step } => self.two_phase_step(from, group, step),
             Message::Batch { group, message } => self.batch_message(from, group, message),
+            Message::Unlocked { group } => self.coordinator.keys_unlocked(from, group),
+            Message::Resent { group: id } => {
+                self.groups.get_mut(&id).into_iter().for_each(|group| group.writes_resent(sender));
+                self.dirty.insert(id);
+            }
             Message::SequencerReplies { incarnation, replies } => {
                 self.coordinator.handle_sequencer_replies(incarnation, replies, now);
             }
@@ -386,6 +391,7 @@ impl Core {
     fn can_serve_locally(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
         from != self.me
             && matches!(outcome, Outcome::Failed(_))
+            && outcome.as_return().is_none()
             && (self.groups.contains_key(&id)
                 || !self.layout.has(id) && self.routing.replicas(id).contains(&self.me))
             && self.coordinator.reads_at(id, number)

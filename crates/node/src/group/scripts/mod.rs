@@ -27,9 +27,9 @@ use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{
-    MAX_COPIED_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES, MAX_SCRIPT_KEY_BYTES,
-    MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, MAX_SPLIT_WRITE_BYTES, MAX_TRANSFERRED_BYTES,
-    SLOT_COUNT,
+    MAX_COPIED_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES, MAX_SCRIPT_GROWTH_BYTES,
+    MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, MAX_SPLIT_WRITE_BYTES,
+    MAX_TRANSFERRED_BYTES, SLOT_COUNT,
 };
 use proto::log_entry::EntryAction;
 use proto::ops::{
@@ -43,7 +43,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::{Item, ShardState, Value};
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
-/// writes. Coordinators of all releases compare the whole text, so it must not change.
+/// writes. Under protocol 13, coordinators compare the whole text, so it must not change.
 pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
 /// The error for a command that does not name its keys, in a sandbox that lacks some shards.
 const KEY_SPACE: &str = "this command reads all shards and cannot run in a script; send it outside the script, or use a numbered database (SELECT 1)";
@@ -79,6 +79,14 @@ pub(crate) struct Ran {
     pub(crate) uses_unnamed_keys: bool,
     /// Whether those are all keys of a numbered database.
     pub(crate) uses_numbered_database: bool,
+    /// The work units that it has used.
+    pub(crate) units: u64,
+    /// By how much it has grown the data of all shards together.
+    growth_bytes: i64,
+    /// Whether its first write is of a kind that cannot grow the data.
+    begins_by_freeing: bool,
+    /// Whether it has accessed a key of another shard.
+    pub(crate) is_elsewhere: bool,
     /// Whether it has no effect although the sandbox may contain its writes.
     pub(crate) is_rejected: bool,
     /// The keys that it accessed before its rejection. Its entry does not name them.
@@ -86,6 +94,14 @@ pub(crate) struct Ran {
 }
 
 impl Ran {
+    /// Whether it may take effect at the memory limit. Otherwise a worker could not drain a full
+    /// store: it records a little for each job that it removes.
+    pub(crate) fn may_pass_memory_limit(&self, program: &Program) -> bool {
+        let is_small = self.growth_bytes <= MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES as i64;
+        program.has_script()
+            && (self.growth_bytes <= 0 || is_small && (self.begins_by_freeing || program.allows_oom()))
+    }
+
     /// Its writes, each with the cross-shard command whose result it stores.
     pub(crate) fn effects(&self) -> impl Iterator<Item = (&Write, Option<&Cause>)> {
         let mut causes = self.causes.iter().peekable();
@@ -197,9 +213,11 @@ impl Sandbox {
             reply_bytes: 0,
             key_bytes: 0,
             grown_bytes: 0,
+            first_write_grows: None,
             looked_at: BTreeSet::new(),
+            read_keys: program.lists_reads().then(BTreeSet::new),
         };
-        let has_script = program.parts.iter().any(|part| matches!(part, Part::Script(_)));
+        let has_script = program.has_script();
         let replies: Result<Vec<Reply>, Reply> = program
             .parts
             .iter()
@@ -216,6 +234,9 @@ impl Sandbox {
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
                         run.work = work;
                         reply
+                    }
+                    (Part::ListReads, _) => {
+                        Reply::Array(run.read_keys.take().into_iter().flatten().map(Reply::Bulk).collect())
                     }
                     (Part::Script(_), None) => {
                         return Err(Reply::error("ERR scripting is not enabled on this node"));
@@ -236,7 +257,7 @@ impl Sandbox {
         let mut rejected_after = Vec::new();
         let (steps, script) = match replies {
             Ok(mut replies) => {
-                let only = if program.is_transaction { None } else { replies.pop() };
+                let only = if program.is_transaction || program.lists_reads() { None } else { replies.pop() };
                 let reply = only.unwrap_or(Reply::Array(replies));
                 (steps, ScriptResult { reply, looked_at })
             }
@@ -255,6 +276,10 @@ impl Sandbox {
             causes: run.causes,
             uses_unnamed_keys,
             uses_numbered_database,
+            units: run.budget.used,
+            growth_bytes: run.grown_bytes,
+            begins_by_freeing: run.first_write_grows == Some(false),
+            is_elsewhere: run.is_elsewhere,
             is_rejected,
             rejected_after,
         }
@@ -287,9 +312,12 @@ struct Run<'a> {
     reply_bytes: usize,
     /// The names in `looked_at`.
     key_bytes: usize,
-    /// By how much its scripts have grown the data.
+    /// By how much it has grown the data.
     grown_bytes: i64,
+    first_write_grows: Option<bool>,
     looked_at: BTreeSet<Bytes>,
+    /// The keys of its reads, if it lists them.
+    read_keys: Option<BTreeSet<Bytes>>,
 }
 
 impl Run<'_> {
@@ -334,11 +362,9 @@ impl Run<'_> {
         if let Some(error) = self.budget.error() {
             return error;
         }
-        let before = self.sandbox.state.bytes();
+        let before = self.grown_bytes;
         let reply = self.execute(step);
-        let grown = self.sandbox.state.bytes() as i64 - before as i64;
-        self.budget.spend(cost.afterwards(&reply, grown.unsigned_abs()));
-        self.grown_bytes += grown;
+        self.budget.spend(cost.afterwards(&reply, self.grown_bytes.abs_diff(before)));
         if self.grown_bytes > MAX_SCRIPT_GROWTH_BYTES as i64 {
             self.budget.exceed(Exceeded::Growth);
         }
@@ -408,6 +434,23 @@ impl Run<'_> {
     }
 
     fn execute(&mut self, step: Step) -> Reply {
+        match (&step, &mut self.read_keys) {
+            (Step::Read(read), Some(keys)) => {
+                keys.extend(query::keys_of(read).into_iter().flatten().cloned())
+            }
+            (Step::Write(write), _) => {
+                self.first_write_grows = self.first_write_grows.or_else(|| Some(apply::grows(write)))
+            }
+            _ => {}
+        }
+        let before = self.sandbox.state.bytes();
+        let reply = self.execute_here(step);
+        self.grown_bytes += self.sandbox.state.bytes() as i64 - before as i64;
+        reply
+    }
+
+    /// Executes a step whose keys are all in the sandbox.
+    fn execute_here(&mut self, step: Step) -> Reply {
         // The budget is checked between commands, so each command needs a limit of its own.
         let work = work::of_step(&self.sandbox.state, &step);
         self.work = self.work.saturating_add(work);

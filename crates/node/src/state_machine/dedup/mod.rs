@@ -10,6 +10,9 @@
 //! rejected, never applied again. For a client this holds for all attempts that it sends within
 //! `IDEMPOTENT_REPLY_RETENTION_MS`.
 //!
+//! A return stays until it is acknowledged, even above the limit of bytes, because a new leader
+//! must know the series that it has closed. The channel's window bounds their number.
+//!
 //! The counts of bytes come from snapshots too, so their arithmetic saturates instead of panicking.
 //!
 //! State digests cover the stored replies, including their error texts. Changing such a text would
@@ -26,6 +29,7 @@ use proto::ids::{CoordinatorId, Incarnation};
 use proto::limits::MAX_DEDUP_REPLY_BYTES;
 use proto::log_entry::ChannelPosition;
 use proto::outcome::Outcome;
+use proto::returned::Return;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -57,6 +61,21 @@ struct Coordinator {
     mark: u64,
     replies: VecDeque<(u64, Outcome)>,
     reply_bytes: usize,
+}
+
+impl Coordinator {
+    /// Enforces the limit of bytes. The newest reply and all returns stay.
+    #[cold]
+    fn drop_oldest_replies(&mut self) {
+        let mut at = 0;
+        while self.reply_bytes > MAX_DEDUP_REPLY_BYTES && at + 1 < self.replies.len() {
+            if self.replies[at].1.as_return().is_some() {
+                at += 1;
+            } else if let Some((_, oldest)) = self.replies.remove(at) {
+                self.reply_bytes = self.reply_bytes.saturating_sub(weight(&oldest));
+            }
+        }
+    }
 }
 
 fn weight(outcome: &Outcome) -> usize {
@@ -114,15 +133,39 @@ impl DedupTable {
         let coordinator = self.passed(position);
         coordinator.reply_bytes = coordinator.reply_bytes.saturating_add(weight(&outcome));
         coordinator.replies.push_back((position.number, outcome));
-        while let Some((number, oldest)) = coordinator.replies.front() {
-            let newest = *number == coordinator.mark;
-            if *number > position.acknowledged && (newest || coordinator.reply_bytes <= MAX_DEDUP_REPLY_BYTES)
-            {
-                break;
-            }
+        while let Some((_, oldest)) =
+            coordinator.replies.front().filter(|(number, _)| *number <= position.acknowledged)
+        {
             coordinator.reply_bytes = coordinator.reply_bytes.saturating_sub(weight(oldest));
             coordinator.replies.pop_front();
         }
+        if coordinator.reply_bytes > MAX_DEDUP_REPLY_BYTES {
+            coordinator.drop_oldest_replies();
+        }
+    }
+
+    /// The returns that their coordinators have not acknowledged, each with its channel and number.
+    pub(crate) fn returns(&self) -> impl Iterator<Item = (CoordinatorId, Incarnation, u64, Return)> {
+        self.coordinators.iter().flat_map(|(coordinator, row)| {
+            row.replies.iter().filter_map(|(number, outcome)| {
+                Some((*coordinator, row.incarnation, *number, outcome.as_return()?))
+            })
+        })
+    }
+
+    /// Whether a number is applied and its reply is gone, or its incarnation has ended.
+    pub(crate) fn has_forgotten(
+        &self,
+        coordinator: CoordinatorId,
+        incarnation: Incarnation,
+        number: u64,
+    ) -> bool {
+        self.coordinators.get(&coordinator).is_some_and(|row| {
+            row.incarnation > incarnation
+                || row.incarnation == incarnation
+                    && number <= row.mark
+                    && row.replies.binary_search_by_key(&number, |(number, _)| *number).is_err()
+        })
     }
 
     /// Records a read at `position`. The reply is not stored: it can be large, and the client can
@@ -161,8 +204,9 @@ impl DedupTable {
                 bytes += weight(outcome);
             }
             assert_eq!(row.reply_bytes, bytes, "a channel has miscounted its stored replies");
+            let mut earlier = row.replies.iter().rev().skip(1);
             assert!(
-                bytes <= MAX_DEDUP_REPLY_BYTES || row.replies.len() == 1,
+                bytes <= MAX_DEDUP_REPLY_BYTES || earlier.all(|(_, outcome)| outcome.as_return().is_some()),
                 "a channel stores too many replies"
             );
         }
@@ -234,6 +278,20 @@ mod tests {
         dedup.applied(&position(2, 1, 1), done(2));
         assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Repeat(None));
         assert_eq!(dedup.place(&position(2, 1, 1)), ChannelOrder::Repeat(Some(done(2))));
+    }
+
+    #[test]
+    fn a_return_outlasts_the_limit_of_bytes_until_it_is_acknowledged() {
+        let mut dedup = DedupTable::default();
+        let record = Return { reason: Default::default(), series: proto::returned::Series(1) };
+        let reply = Reply::bulk(vec![0; MAX_DEDUP_REPLY_BYTES]);
+        dedup.applied(&position(1, 0, 0), done(1));
+        dedup.applied(&position(2, 1, 0), Outcome::returned(record));
+        dedup.applied(&position(3, 2, 0), Outcome::Done { reply, certificate: Certificate::default() });
+        assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Repeat(None));
+        assert_eq!(dedup.returns().collect::<Vec<_>>(), [(CoordinatorId(1), Incarnation(1), 2, record)]);
+        dedup.applied(&position(4, 3, 2), done(4));
+        assert!(dedup.returns().next().is_none() && dedup.has_forgotten(CoordinatorId(1), Incarnation(1), 2));
     }
 
     #[test]

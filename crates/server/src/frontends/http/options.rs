@@ -150,6 +150,7 @@ impl Options {
             session: self.session.clone(),
             wants_token: true,
             touches: true,
+            lists_reads: false,
             deadline_ms: self.deadline_ms,
             level_chosen: self.ladder.is_some(),
             acks: self.acks,

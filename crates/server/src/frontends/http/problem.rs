@@ -60,7 +60,7 @@ impl Problem {
             ErrorKind::Level => (StatusCode::BAD_REQUEST, "level"),
             ErrorKind::NoQuorum => (StatusCode::SERVICE_UNAVAILABLE, "no_quorum"),
             ErrorKind::Behind => (StatusCode::SERVICE_UNAVAILABLE, "behind"),
-            ErrorKind::Retry => (StatusCode::SERVICE_UNAVAILABLE, "busy"),
+            ErrorKind::Retry | ErrorKind::Returned(_) => (StatusCode::SERVICE_UNAVAILABLE, "busy"),
             ErrorKind::Closed => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
             ErrorKind::OutOfMemory => (StatusCode::INSUFFICIENT_STORAGE, "out_of_memory"),
             ErrorKind::DiskFull => (StatusCode::INSUFFICIENT_STORAGE, "disk_full"),

@@ -469,7 +469,8 @@ impl RespFrontend {
         pending.level = parsed.request.ladder.strongest();
         let request = connection.pipeline.push(pending);
         if !self.shared.client_caches.is_empty() {
-            self.shared.client_caches.submitted(connection.id, request, &parsed.request.command);
+            parsed.request.lists_reads =
+                self.shared.client_caches.submitted(connection.id, request, &parsed.request.command);
         }
         core.step(now, Input::Request { connection: connection.id, request, body: parsed.request });
         Ok(request)

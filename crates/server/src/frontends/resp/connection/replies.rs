@@ -37,6 +37,7 @@ pub(crate) fn class_of(kind: ErrorKind) -> OutcomeClass {
         ErrorKind::NoQuorum
         | ErrorKind::Behind
         | ErrorKind::Retry
+        | ErrorKind::Returned(_)
         | ErrorKind::OutOfMemory
         | ErrorKind::DiskFull
         | ErrorKind::Closed => OutcomeClass::Refused,
@@ -52,7 +53,7 @@ pub(crate) fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
         ErrorKind::NoQuorum | ErrorKind::Closed => format!("CLUSTERDOWN {message}"),
         ErrorKind::Level => format!("LEVEL {message}"),
         ErrorKind::Behind => format!("BEHIND {message}"),
-        ErrorKind::Retry => format!("TRYAGAIN {message}"),
+        ErrorKind::Retry | ErrorKind::Returned(_) => format!("TRYAGAIN {message}"),
         ErrorKind::OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'.".to_owned(),
         ErrorKind::DiskFull => format!("DISKFULL {message}"),
         ErrorKind::Expired => format!("ERR expired: {message}"),

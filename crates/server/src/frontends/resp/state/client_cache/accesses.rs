@@ -17,6 +17,14 @@ pub(super) enum Access {
     Flush,
     /// It runs a script, which may write any key.
     Script,
+    /// It runs a script, which may read any key. Its reply lists them.
+    ScriptReads,
+}
+
+impl Access {
+    pub(super) fn is_read(&self) -> bool {
+        matches!(self, Access::Read(_) | Access::ScriptReads)
+    }
 }
 
 /// The accesses of a command, in the order in which it makes them.
@@ -35,10 +43,17 @@ pub(super) fn of(command: &Command) -> Vec<Access> {
         },
         // Clients do not cache the results of blocking commands.
         Command::Blocking(blocking) => blocking.tries.iter().flat_map(|(_, step)| written_by(step)).collect(),
-        // It may read all keys that it declares.
+        Command::Script(script) if script.database == Database::SCRIPTS => Vec::new(),
+        // It probably reads the keys that it declares.
         Command::Script(script) => {
             let reads = script.keys.iter().map(|key| Access::Read(script.database.stored(key)));
-            script.may_write.then_some(Access::Script).into_iter().chain(reads).collect()
+            script
+                .may_write
+                .then_some(Access::Script)
+                .into_iter()
+                .chain([Access::ScriptReads])
+                .chain(reads)
+                .collect()
         }
         Command::DbSize
         | Command::Keys { .. }

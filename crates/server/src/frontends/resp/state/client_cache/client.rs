@@ -4,6 +4,8 @@
 //! client sees the replies. A write then invalidates the keys that it names, without waiting for
 //! the feed. Only the feed reports the keys that a script wrote, so a script's reply waits for it.
 //!
+//! A script's reply lists the keys that it has read. Without that list, everything is invalidated.
+//!
 //! While a write is in flight, other invalidations are held until its reply. If they were queued
 //! behind the pipeline, the client would read earlier replies with a stale cache.
 
@@ -44,6 +46,7 @@ struct Completion {
     commits: Vec<Commit>,
     /// Whether it may have written beyond `commits`: tentatively, or with an unknown outcome.
     may_have_written: bool,
+    script_reads: Option<BTreeSet<Bytes>>,
 }
 
 /// The times of the oldest and the newest state of a key that replies have shown. A client may
@@ -120,12 +123,14 @@ impl Client {
         self.requests.get(&request).is_some_and(|request| request.completion.is_some())
     }
 
-    pub(super) fn submitted(&mut self, request: RequestId, command: &Command, readers: &mut Readers) {
+    /// Returns whether the keys that the command's scripts read are needed.
+    pub(super) fn submitted(&mut self, request: RequestId, command: &Command, readers: &mut Readers) -> bool {
         let caching = self.caching.take();
         let Mode { is_opt_in, is_opt_out, .. } = self.mode;
         let caches = (!is_opt_in || caching == Some(true)) && (!is_opt_out || caching != Some(false));
         let mut accesses = accesses::of(command);
-        accesses.retain(|access| caches || !matches!(access, Access::Read(_)));
+        accesses.retain(|access| caches || !access.is_read());
+        let lists_reads = accesses.contains(&Access::ScriptReads);
         for access in &accesses {
             match access {
                 Access::Read(key) if !self.may_cache(key) => {}
@@ -133,6 +138,7 @@ impl Client {
                     self.entries.entry(key.clone()).or_default().reads_in_flight += 1;
                     readers.add(key, self.id);
                 }
+                Access::ScriptReads => {}
                 _ if matches!(command, Command::Blocking(_)) => {}
                 _ => self.last_write = Some(request),
             }
@@ -140,6 +146,7 @@ impl Client {
         if !accesses.is_empty() {
             self.requests.insert(request, Request { accesses, completion: None, waits_since: None });
         }
+        lists_reads
     }
 
     pub(super) fn completed(&mut self, request: RequestId, outcome: &Outcome, achieved: &Achieved) {
@@ -152,7 +159,8 @@ impl Client {
         if self.mode.skips_own {
             self.own.add(achieved);
         }
-        request.completion = Some(Completion { as_of, level, commits, may_have_written });
+        let script_reads = achieved.script_reads.as_ref().map(|reads| reads.0.iter().cloned().collect());
+        request.completion = Some(Completion { as_of, level, commits, may_have_written, script_reads });
     }
 
     /// The commits of a script that may have made the cache stale and that the feed has not
@@ -204,6 +212,14 @@ impl Client {
         for access in &request.accesses {
             match access {
                 Access::Read(key) if !self.may_cache(key) => self.is_empty = false,
+                Access::Read(key)
+                    if completion.script_reads.as_ref().is_some_and(|all| !all.contains(key)) =>
+                {
+                    self.entries
+                        .entry(key.clone())
+                        .and_modify(|it| it.reads_in_flight = it.reads_in_flight.saturating_sub(1));
+                    self.release(key, readers);
+                }
                 Access::Read(key) => {
                     let shown = match (completion.as_of, commit_of(key)) {
                         (None, _) => None,
@@ -230,13 +246,45 @@ impl Client {
                 Access::Flush if !completion.commits.is_empty() || completion.may_have_written => {
                     self.flush(readers)
                 }
-                Access::Flush | Access::Script => {}
+                Access::Flush | Access::Script | Access::ScriptReads => {}
             }
+        }
+        if request.accesses.contains(&Access::ScriptReads) {
+            self.read_undeclared(&request.accesses, completion, feed, readers);
         }
         self.last_write.take_if(|last| *last == id);
         self.attribute(Some(id), feed);
-        let writes = request.accesses.iter().any(|access| !matches!(access, Access::Read(_)));
+        let writes = request.accesses.iter().any(|access| !access.is_read());
         if writes || self.last_write.is_none() { self.take_invalidations() } else { Vec::new() }
+    }
+
+    /// Records the keys that a script has read without declaring them. Their changes since its
+    /// start were not kept, so the feed must rule them out.
+    fn read_undeclared(
+        &mut self,
+        accesses: &[Access],
+        completion: &Completion,
+        feed: &impl Feed,
+        readers: &mut Readers,
+    ) {
+        let Some(at) = completion.as_of else { return };
+        let Some(mut keys) = completion.script_reads.clone() else { return self.flush(readers) };
+        for access in accesses {
+            if let Access::Read(key) = access {
+                keys.remove(key);
+            }
+        }
+        for key in &keys {
+            self.is_empty = false;
+            if self.mode.prefixes.is_none() {
+                self.entries.entry(key.clone()).or_default().reads_in_flight += 1;
+                readers.add(key, self.id);
+                self.read(key, Some(Cached { oldest: at, newest: at }), completion.level, feed);
+                self.release(key, readers);
+            } else if self.may_cache(key) && feed.has_changed_since(key, at) {
+                self.invalidate(key);
+            }
+        }
     }
 
     /// Records that a reply showed the key as of these times. `None`: the times are unknown.

@@ -192,11 +192,10 @@ impl ClientCaches {
         }
     }
 
-    /// Records a command that a client submits to the core.
-    pub(crate) fn submitted(&mut self, id: ConnectionId, request: RequestId, command: &Command) {
-        if let Some(client) = self.clients.get_mut(&id) {
-            client.submitted(request, command, &mut self.readers);
-        }
+    /// Records a command that a client submits to the core. Returns whether the keys that its
+    /// scripts read are needed.
+    pub(crate) fn submitted(&mut self, id: ConnectionId, request: RequestId, command: &Command) -> bool {
+        self.clients.get_mut(&id).is_some_and(|client| client.submitted(request, command, &mut self.readers))
     }
 
     /// Whether this request reads or writes keys for a tracking client. Its reply must then go

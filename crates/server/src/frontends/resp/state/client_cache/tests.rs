@@ -5,7 +5,7 @@ use proto::changed_keys::Cause;
 use proto::commands::parse;
 use proto::error::{ErrorKind, Failure};
 use proto::level::Level;
-use proto::outcome::{Certificate, WrittenKey};
+use proto::outcome::{Certificate, ScriptReads, WrittenKey};
 use proto::reply::Reply;
 
 const ALICE: ConnectionId = ConnectionId(1);
@@ -47,9 +47,22 @@ impl Feed for ReportedUpTo {
 
 /// Completes the request with ID `as_of`. A write commits at that time.
 fn complete(caches: &mut ClientCaches, id: ConnectionId, as_of: u64, is_write: bool) {
+    complete_listing(caches, id, as_of, is_write, None);
+}
+
+/// The same with the keys that its scripts have read.
+fn complete_listing(
+    caches: &mut ClientCaches,
+    id: ConnectionId,
+    as_of: u64,
+    is_write: bool,
+    keys: Option<&[&'static str]>,
+) {
     let certificate = Certificate { as_of: Timestamp(as_of), ..Certificate::default() };
     let commits = is_write.then_some((SHARD, Timestamp(as_of))).into_iter().collect();
-    let achieved = Achieved { level: Level::Linearizable, commits, ..Achieved::default() };
+    let script_reads =
+        keys.map(|keys| ScriptReads(keys.iter().map(|key| Bytes::from(*key)).collect()).into());
+    let achieved = Achieved { level: Level::Linearizable, commits, script_reads, ..Achieved::default() };
     caches.completed(id, RequestId(as_of), &Outcome::Done { reply: Reply::Nil, certificate }, &achieved);
 }
 
@@ -271,6 +284,26 @@ fn a_blocked_command_holds_no_invalidation_back() {
 }
 
 #[test]
+fn the_keys_that_a_script_has_read_are_tracked_whatever_it_declares() {
+    let mut caches = tracking(Mode::default());
+    assert!(caches.submitted(ALICE, RequestId(10), &command("EVAL_RO text 2 used unused")));
+    complete_listing(&mut caches, ALICE, 10, false, Some(&["used", "undeclared"]));
+    assert_eq!(send_reply(&mut caches, ALICE, 10), []);
+    assert_eq!(reported(&mut caches, &[change("unused", 11)]), []);
+    assert_eq!(reported(&mut caches, &[change("used", 12)]), [of(ALICE, "used")]);
+    assert_eq!(reported(&mut caches, &[change("undeclared", 13)]), [of(ALICE, "undeclared")]);
+}
+
+#[test]
+fn a_script_whose_list_of_reads_is_lost_invalidates_everything() {
+    let mut caches = tracking(Mode::default());
+    reads(&mut caches, ALICE, "GET a", 9);
+    caches.submitted(ALICE, RequestId(10), &command("EVAL_RO text 0"));
+    complete_listing(&mut caches, ALICE, 10, false, None);
+    assert_eq!(send_reply(&mut caches, ALICE, 10), [(ALICE, Invalidation::Everything)]);
+}
+
+#[test]
 fn a_script_waits_for_the_feed_and_invalidates_everything_if_that_takes_too_long() {
     let mut caches = tracking(Mode::default());
     let readiness = |caches: &mut ClientCaches, request, up_to, ms: u64| {
@@ -279,7 +312,7 @@ fn a_script_waits_for_the_feed_and_invalidates_everything_if_that_takes_too_long
     for at in [11, 21] {
         reads(&mut caches, ALICE, "MGET a b", at - 1);
         caches.submitted(ALICE, RequestId(at), &command("EVAL text 0"));
-        complete(&mut caches, ALICE, at, true);
+        complete_listing(&mut caches, ALICE, at, true, Some(&[]));
         assert_eq!(readiness(&mut caches, at, 10, 0), Readiness::Needs(vec![(SHARD, Timestamp(at))]));
         assert_eq!(readiness(&mut caches, at, 10, 999), Readiness::Waits);
         if at == 11 {
@@ -310,7 +343,12 @@ fn noloop_hides_a_change_of_a_batch_only_if_no_other_client_has_written_the_key(
         caches.submitted(ALICE, request, &command("MSET own 1 shared 1"));
         let keys = [("own", 2), ("shared", 3)].map(|(key, writers)| WrittenKey { key: key.into(), writers });
         let (commits, batched_keys) = (vec![(SHARD, Timestamp(10))], keys.to_vec());
-        let achieved = Achieved { commits, is_batched: true, batched_keys, ..Achieved::default() };
+        let achieved = Achieved {
+            commits,
+            is_batched: true,
+            batched_keys: Vec::into_boxed_slice(batched_keys),
+            ..Achieved::default()
+        };
         let outcome = Outcome::Done { reply: Reply::OK, certificate: Certificate::default() };
         caches.completed(ALICE, request, &outcome, &achieved);
         assert_eq!(send_reply(&mut caches, ALICE, request.0), []);
@@ -334,7 +372,12 @@ fn a_key_that_is_read_in_the_batch_of_an_own_write_stays_tracked() {
     caches.submitted(ALICE, RequestId(10), &command("GET k"));
     let (commits, batched_keys) =
         (vec![(SHARD, Timestamp(10))], vec![WrittenKey { key: "k".into(), writers: 1 }]);
-    let achieved = Achieved { commits, is_batched: true, batched_keys, ..Achieved::default() };
+    let achieved = Achieved {
+        commits,
+        is_batched: true,
+        batched_keys: Vec::into_boxed_slice(batched_keys),
+        ..Achieved::default()
+    };
     let outcome = Outcome::Done { reply: Reply::OK, certificate: Certificate::default() };
     caches.completed(ALICE, RequestId(9), &outcome, &achieved);
     assert_eq!((send_reply(&mut caches, ALICE, 9), arrives(&mut caches, ALICE, 10)), (vec![], vec![]));

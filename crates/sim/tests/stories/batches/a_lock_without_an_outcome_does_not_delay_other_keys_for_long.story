@@ -15,4 +15,3 @@ run 100ms
 3 leads shard 2 in term 1
 2: MSET a 1 c 1 → OK
 3.b: WITH {a}other linearizable DEADLINE 2000 DO INCR {a}other → 1
-3 receives WITH a linearizable DEADLINE 10000 DO INCR a → NOQUORUM

@@ -1,0 +1,65 @@
+//! Shards without a quorum fail only the requests that need them.
+
+use crate::cluster::Cluster;
+use crate::cluster::lines::{transaction, words};
+use proto::command::Request;
+use proto::commands::parse;
+use proto::error::ErrorKind;
+use proto::ids::{ConnectionId, GroupId, NodeId};
+use proto::outcome::Outcome;
+use proto::sequencer::HOME;
+
+/// Five nodes, of which two were killed three seconds ago. Also returns a running node, and one key
+/// of each healthy shard and of each lost one.
+fn without_two_nodes(keeps_home: bool) -> (Cluster, usize, Vec<String>, Vec<String>) {
+    let mut cluster = Cluster::new(5, 16).upgraded();
+    let routing = cluster.cores[0].as_ref().expect("it runs").routing().clone();
+    let is_home = |node: &NodeId| routing.replicas(HOME).contains(node);
+    let killed: Vec<NodeId> =
+        (1..=5).map(NodeId).filter(|node| is_home(node) != keeps_home).take(2).collect();
+    killed.iter().for_each(|node| cluster.kill(node.0 as usize - 1));
+    cluster.pass(3_000);
+    let key_in = |group: GroupId| {
+        (0..).map(|number| format!("k{number}")).find(|key| cluster.group_of(key) == group).expect("a key")
+    };
+    let is_lost = |group: &GroupId| killed.iter().all(|node| routing.replicas(*group).contains(node));
+    let (lost, healthy): (Vec<_>, Vec<_>) = (1..=16).map(GroupId).partition(is_lost);
+    let keys = |groups: Vec<GroupId>| groups.into_iter().map(key_in).collect();
+    let (healthy, lost) = (keys(healthy), keys(lost));
+    let at = cluster.cores.iter().position(Option::is_some).expect("three nodes run");
+    (cluster, at, healthy, lost)
+}
+
+fn request(line: &str) -> Request {
+    Request::new(parse(&words(line)).expect(line))
+}
+
+#[test]
+fn transactions_on_lost_shards_delay_no_bystander() {
+    let (mut cluster, at, healthy, lost) = without_two_nodes(true);
+    assert!(lost.len() > 2);
+    let [a, b, hot, ..] = &healthy[1..] else { panic!("too few healthy shards") };
+    let mut doomed = Vec::new();
+    for (key, connection) in lost.iter().zip(10..) {
+        let body = transaction(vec![], &[&format!("INCR {key}"), &format!("INCR {hot}")]);
+        doomed.push(cluster.send_by(at, ConnectionId(connection), body));
+        for line in [format!("MSET {a} 1 {b} 1"), format!("INCR {hot}"), format!("SET {{{hot}}}cold 1")] {
+            let sent = cluster.send_request(at, request(&line));
+            cluster.pass(50);
+            assert!(matches!(cluster.answers.remove(&(at, sent)), Some(Outcome::Done { .. })), "{line}");
+        }
+    }
+    for request in doomed {
+        let outcome = cluster.outcome_of(at, request, "a transaction");
+        assert!(matches!(&outcome, Outcome::Failed(it) if it.kind == ErrorKind::NoQuorum), "{outcome:?}");
+    }
+}
+
+#[test]
+fn an_ordered_pipeline_does_not_need_the_home_shard() {
+    let (mut cluster, at, healthy, _) = without_two_nodes(false);
+    let set = |key: &String| Request { orders_writes: true, ..request(&format!("SET {key} 1")) };
+    let sent: Vec<u64> = healthy.iter().take(8).map(|key| cluster.send_request(at, set(key))).collect();
+    assert_eq!(sent.len(), 8);
+    sent.into_iter().for_each(|request| drop(cluster.reply_to(at, request)));
+}
