@@ -33,7 +33,24 @@ metadata:
 data:
   QUARTET_BOOTSTRAP_EXPECT: Mw==
 ---
-# Source: quartet/templates/backup.yaml
+# Source: quartet/templates/backup-claim.yaml
+# Keeps `kubectl apply --prune` from deleting the backups. It is immutable once a manifest has had
+# their claim, so a later manifest without the claim fails, and kubectl then prunes nothing.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quartet-backups-need-backup.volume.retain
+  labels:
+    app.kubernetes.io/instance: quartet
+    app.kubernetes.io/name: quartet
+    app.kubernetes.io/version: 0.1.0
+  annotations:
+    argocd.argoproj.io/hook: Skip
+immutable: true
+data:
+  claim: quartet-backups
+---
+# Source: quartet/templates/backup-claim.yaml
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -28,6 +28,7 @@ VARIANTS = [
     "replicaCount=3",
     MANIFEST_VALUES,
     S3,
+    f"{S3},backup.volume.retain=true",
     f"{S3},restore.enabled=true,restore.name=older",
     "restore.enabled=true,backup.volume.existingClaim=backups,persistence.storageClass=fast",
     "replicaCount=1,tls.enabled=false,backup.enabled=true,serviceMonitor.enabled=true,listen=::",
@@ -49,6 +50,7 @@ BAD_VALUES = {
     "resources.limits=null": "limits",
     "stopDelaySeconds=50": "terminationGracePeriodSeconds",
     "backup.enabled=true,backup.s3.url=s3://bucket": "backup.s3.existingSecret",
+    "backup.volume.retain=always": "retain",
     "backup.s3.url=https://bucket": "url",
     "tls.existingSecret=a,tls.certManager.issuerRef.name=b": "only one source",
 }
@@ -95,6 +97,8 @@ def test_neither_helm_nor_argo_cd_deletes_a_volume_or_a_generated_secret() -> No
     expect(len(kept) == 4, f"there are {len(kept)} claims and Secrets")
     for text in kept:
         expect("resource-policy: keep" in text and "Prune=false,Delete=false" in text, f"this is not kept:\n{text[:300]}")
+    [guard] = [it for it in objects if "\nkind: ConfigMap\n" in it]
+    expect("argocd.argoproj.io/hook: Skip" in guard, "the guard for kubectl would fail a sync of Argo CD")
 
 
 def test_the_manifest_is_current() -> None:

@@ -116,7 +116,7 @@ class ControlPlane:
 
     def run(self, tool: str, *words: object, stdin: str = "") -> Result:
         command = [TOOLS / tool, f"--kubeconfig={self.kubeconfig}", *words]
-        return attempt(*command, environment={"HOME": str(self.directory)}, stdin=stdin)
+        return attempt(*command, environment={"HOME": str(self.directory), "KUBECTL_APPLYSET": "true"}, stdin=stdin)
 
 
 class Namespace:

@@ -27,13 +27,16 @@ def released_binary() -> Path:
     return Path(subprocess.check_output([sys.executable, "-c", build], env=environment, text=True).strip())
 
 
-def released_chart(release: Release) -> Path:
-    """Also makes the image tag `released` available."""
-    release.kubelet.images["released"] = released_binary()
-    directory = release.kubelet.directory
+def extract_released_chart(directory: Path) -> Path:
     archive = subprocess.check_output(["git", "archive", PREVIOUS_RELEASE, "packaging/helm"], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=directory, check=True)
     return directory / "packaging/helm/quartet"
+
+
+def released_chart(release: Release) -> Path:
+    """Also makes the image tag `released` available."""
+    release.kubelet.images["released"] = released_binary()
+    return extract_released_chart(release.kubelet.directory)
 
 
 def test_a_released_installation_upgrades(plane: ControlPlane, directory: Path) -> None:

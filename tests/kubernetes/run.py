@@ -18,6 +18,7 @@ import access
 import chart
 import compose
 import lifecycle
+import pruning
 import released
 import safeguards
 from control_plane import ControlPlane
@@ -49,6 +50,10 @@ TESTS: list[tuple[str, Test]] = [
     with_control_plane(chart.test_platform_values_reach_every_object),
     with_control_plane(chart.test_helm_template_cannot_replace_a_generated_secret),
     with_control_plane(chart.test_upgrades_keep_the_secrets),
+    with_control_plane(pruning.test_kubectl_cannot_prune_the_backups),
+    with_control_plane(pruning.test_the_backups_of_a_released_manifest_are_not_pruned),
+    with_control_plane(pruning.test_a_template_that_reads_the_cluster_keeps_the_backups),
+    with_control_plane(pruning.test_helm_keeps_the_backups_without_a_guard),
     with_control_plane(safeguards.test_a_restore_survives_pruning),
     with_control_plane(safeguards.test_a_failed_restore_starts_no_empty_cluster),
     with_control_plane(safeguards.test_a_rollback_cannot_return_to_a_restore),

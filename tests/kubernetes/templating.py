@@ -36,6 +36,7 @@ class Templated:
         Returns the log of the hook that has stopped it, or nothing.
         """
         release, objects = self.release, parse(self.release.namespace, self.render(values))
+        objects = [it for it in objects if it["metadata"].get("annotations", {}).get("argocd.argoproj.io/hook") != "Skip"]
         hooks = [it for it in objects if "helm.sh/hook" in it["metadata"].get("annotations", {})]
         for hook in hooks:
             release.kubectl("delete", name_of(hook), "--ignore-not-found", "--cascade=foreground")

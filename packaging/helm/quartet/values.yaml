@@ -156,6 +156,9 @@ backup:
     existingClaim: ""
     size: 50Gi
     storageClass: ""
+    # Renders the chart's claim even if no backup goes there. With `helm template | kubectl apply`,
+    # set it when you stop using the claim. Helm and Argo CD keep the claim without it.
+    retain: false
   s3:
     # s3://BUCKET/PREFIX
     url: ""

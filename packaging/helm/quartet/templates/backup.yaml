@@ -1,16 +1,5 @@
 {{- if .Values.backup.enabled }}
 {{- $name := include "quartet.name" . }}
-{{- if not (or .Values.backup.s3.url .Values.backup.volume.existingClaim) }}
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  {{- include "quartet.metadata" (list $ (printf "%s-backups" $name)) | nindent 2 }}
-  annotations:
-    {{- include "quartet.keep" . | nindent 4 }}
-spec:
-  {{- include "quartet.claimSpec" .Values.backup.volume | nindent 2 }}
----
-{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
