@@ -78,6 +78,9 @@ pub struct Config {
     pub bookkeeping_bytes: Option<u64>,
     /// The sequencer transfers values of this size or more in chunks of about this size.
     pub value_chunk_bytes: usize,
+    /// The sequencer copies a value of another node up to this size. With 0, it ships all calls
+    /// that it can, whatever they cost.
+    pub small_value_bytes: usize,
     /// The size of each shard's history of changes, unless it is set or the memory limit is low.
     pub watch_history_bytes: u64,
     /// The dropped changes that the worker keeps for a while, unless the memory limit is low.
@@ -128,6 +131,7 @@ impl Config {
             expired_at_once: 64,
             bookkeeping_bytes: None,
             value_chunk_bytes: VALUE_CHUNK_BYTES,
+            small_value_bytes: proto::limits::MAX_SMALL_VALUE_BYTES,
             watch_history_bytes: proto::limits::DEFAULT_WATCH_HISTORY_BYTES,
             watch_backlog_bytes: proto::limits::MAX_WATCH_BACKLOG_BYTES,
             watch_page_bytes: proto::limits::MAX_WATCH_PAGE_BYTES,

@@ -131,6 +131,8 @@ kinds! {
         Page "page" = batch!(Page { .. }),
         ChunkWanted "chunk-wanted" = batch!(ChunkWanted(_)),
         Chunk "chunk" = batch!(Chunk { .. }),
+        CallsWanted "calls-wanted" = batch!(CallsWanted(_)),
+        Answers "answers" = batch!(Answers(_)),
         Transferring "transferring" = batch!(Transferring),
         Evict "evict" = Message::Evict { .. },
         Pull "pull" = Message::Pull { .. },

@@ -235,6 +235,10 @@ planted! {
     NewLeaderForgetsReturns,
     /// A read completes although the write before it is returned.
     ReadPassesReturnedWrite,
+    /// The votes do not check the version on which shipped calls have run.
+    ShippedVersionUnchecked,
+    /// The answer to a shipped call counts although the earlier calls differ.
+    AnswerOfOtherCalls,
     /// Each shard runs its part at its own time.
     TimePerShard,
     /// A read of several shards accepts the first reply of each.

@@ -40,6 +40,7 @@ pub mod script;
 pub mod script_header;
 pub mod sequencer;
 pub mod session;
+pub mod shipped;
 pub mod slots;
 pub mod span;
 pub mod stored_errors;

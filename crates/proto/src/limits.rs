@@ -82,6 +82,18 @@ pub const MAX_PINNED_VALUES: usize = 32;
 /// Bytes of the values that the sequencer keeps for later batches. One larger value may stay until
 /// another replaces it.
 pub const MAX_CACHED_COPY_BYTES: u64 = 64 * 1024 * 1024;
+/// The sequencer copies a value of another node up to this size, and ships its calls to larger
+/// ones.
+pub const MAX_SMALL_VALUE_BYTES: usize = 16 * 1024;
+/// The new results for one key in an answer to shipped calls, apart from the first.
+pub const MAX_ANSWER_BYTES: usize = 256 * 1024;
+/// The large keys for which the sequencer counts the cost of shipping. Beyond that it starts over.
+pub const MAX_CHARGED_KEYS: usize = 1_024;
+/// The work units that a batch's programs may use on inputs that no vote has confirmed, in addition
+/// to eight times those that they used before.
+pub const MAX_UNCONFIRMED_UNITS: u64 = 2_000_000;
+/// The unknown replies past which a script continues, in addition to one for each known reply.
+pub const MAX_PLACEHOLDERS: u64 = 16;
 /// The watched keys whose last write the sequencer remembers. An `EXEC` on another key that has
 /// changed costs its batch a further round.
 pub const MAX_CONTENDED_KEYS: usize = 1_024;

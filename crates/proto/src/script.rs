@@ -168,6 +168,9 @@ pub enum Exceeded {
     Growth,
     /// `MAX_SCRIPT_KEY_BYTES`.
     Keys,
+    /// The result would be discarded: the program lacks a key, or its inputs must be confirmed
+    /// first.
+    Stopped,
 }
 
 /// The work that the scripts of one program may do together. The interpreter charges for Lua, and
@@ -178,6 +181,8 @@ pub struct Budget {
     pub limit: u64,
     /// Work units charged so far.
     pub used: u64,
+    /// Beyond this many work units, the program is [`Exceeded::Stopped`].
+    pub allowance: u64,
     /// The CPU clock when the interpreter first read it for this program. The core never reads it.
     pub cpu_start_ns: Option<u64>,
     /// The first limit that was exceeded. From then on nothing runs, and the program has no effect.
@@ -187,7 +192,7 @@ pub struct Budget {
 impl Budget {
     /// An unused budget of `limit` work units.
     pub fn new(limit: u64) -> Budget {
-        Budget { limit, used: 0, cpu_start_ns: None, exceeded: None }
+        Budget { limit, used: 0, allowance: u64::MAX, cpu_start_ns: None, exceeded: None }
     }
 
     /// Charges work units.
@@ -195,6 +200,8 @@ impl Budget {
         self.used = self.used.saturating_add(units);
         if self.used > self.limit {
             self.exceed(Exceeded::Work);
+        } else if self.used > self.allowance {
+            self.exceed(Exceeded::Stopped);
         }
     }
 
@@ -229,6 +236,7 @@ impl Budget {
             Exceeded::Growth => {
                 (format!("a script grows the data by at most {MAX_SCRIPT_GROWTH_BYTES} bytes"), SPLIT)
             }
+            Exceeded::Stopped => ("script was stopped".to_owned(), "retry it"),
             Exceeded::Keys => {
                 (format!("a script uses at most {MAX_SCRIPT_KEY_BYTES} bytes of key names"), SPLIT)
             }

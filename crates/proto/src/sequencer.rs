@@ -9,6 +9,7 @@ use crate::ids::GroupId;
 use crate::ops::{Step, Watch};
 use crate::outcome::{Outcome, WrittenKey};
 use crate::script::Program;
+use crate::shipped::{Answer, Answers, Calls, CallsWanted};
 use crate::tentative::Dots;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -143,6 +144,10 @@ pub enum BatchMessage {
     /// Like `Prepare`, for a part that is accepted at the memory limit too
     /// (`Versions::SCRIPT_EFFECTS`).
     PrepareAtLimit(Box<BatchPart>),
+    /// To a shard: run these calls on clones of its values.
+    CallsWanted(Box<CallsWanted>),
+    /// To the sequencer: the reply to `CallsWanted`.
+    Answers(Box<Answers>),
 }
 
 /// The digest of an item's key, version and value. A `u128` would enlarge all messages by its
@@ -158,7 +163,8 @@ pub struct ChunkId {
     pub offset: u64,
 }
 
-/// The part of a value that `LMOVE`, `SMOVE` and `MSETNX` need.
+/// The part of a value that `LMOVE`, `SMOVE` and `MSETNX` need. Only sequencers of the previous
+/// release ask for one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Excerpt {
     /// This many elements at each end of a list.
@@ -220,6 +226,8 @@ impl BatchMessage {
                 items.iter().map(|(key, item)| key.len() + item.weight_bytes()).sum()
             }
             BatchMessage::Chunk { records, .. } => records.as_ref().map_or(0, Bytes::len),
+            BatchMessage::CallsWanted(wanted) => wanted.targets.iter().map(Calls::weight_bytes).sum(),
+            BatchMessage::Answers(reply) => reply.answers.iter().map(Answer::weight_bytes).sum(),
             BatchMessage::Outcome { .. }
             | BatchMessage::ChunkWanted(_)
             | BatchMessage::Transferring

@@ -40,6 +40,8 @@ impl Versions {
     /// A program can list the keys that it has read, and a part of a batch can pass the memory
     /// limit.
     pub const SCRIPT_EFFECTS: u8 = 14;
+    /// The sequencer ships calls to large values instead of copying them.
+    pub const SHIPPED_CALLS: u8 = 14;
 
     // No peer uses the remaining versions. The metadata group's log may have entries that were
     // applied under them, and those keep their effect.

@@ -72,6 +72,7 @@ impl Core {
             stats: &mut self.batch_stats,
             events: &mut self.events,
             chunk_bytes: self.config.value_chunk_bytes,
+            small_value_bytes: self.config.small_value_bytes,
             planted: self.config.planted,
         };
         body(&mut self.sequencer, &mut ctx)

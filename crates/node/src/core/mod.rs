@@ -80,6 +80,7 @@ use crate::resources::memory::Memory;
 use crate::resources::outbox::Outbox;
 use crate::resources::peers::Peers;
 use crate::sequencer::Sequencer;
+use crate::sequencer::answering::Answering;
 use crate::sequencer::lending::Lender;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
@@ -169,6 +170,7 @@ pub struct Core {
     sequencer: Sequencer,
     batch_stats: BatchStats,
     lender: Lender,
+    answering: Answering,
     delayed_outcomes: DelayedOutcomes,
     tentative: Tentative,
     stable: StableReads,
@@ -421,6 +423,7 @@ impl Core {
             }
         }
         self.lender.lend(&self.groups, &mut self.outbox);
+        self.answering.answer(&self.groups, &self.config, &mut self.outbox);
         if self.layout.is_first()
             && let Some(ops) = self.log.owned_mut().maintenance()
         {

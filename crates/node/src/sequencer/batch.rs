@@ -10,6 +10,7 @@ use super::fetch::Fetcher;
 use super::parts::Participant;
 use super::programs::Run;
 use super::queue::{Queue, Queued};
+use super::shipping::Shipping;
 use super::watches::ContendedKeys;
 use super::{SequencerContext, group_of};
 use crate::coordinator::write_channel::no_quorum;
@@ -54,8 +55,8 @@ pub(super) struct Batch {
     pub(super) id: BatchId,
     /// The time at which its requests run.
     pub(super) time: Timestamp,
-    /// Whether a program will read a key that was written after that time.
-    pub(super) has_later_copy: bool,
+    /// Whether a program may read a key that was written after that time.
+    pub(super) needs_later_time: bool,
     pub(super) stage: Stage,
     pub(super) started: Mono,
     /// How long it has waited since a shard last responded.
@@ -68,6 +69,7 @@ pub(super) struct Batch {
     pub(super) requests: Vec<Queued>,
     pub(super) copies: Copies,
     pub(super) fetcher: Fetcher,
+    pub(super) shipping: Shipping,
     /// The result of the last run of its programs.
     pub(super) run: Run,
     /// For each request, whether the parts contain it. A live request that they do not contain has
@@ -77,12 +79,14 @@ pub(super) struct Batch {
     /// The shards that have rejected a part at the memory limit, and accept the scripts that may
     /// pass it.
     pub(super) full_shards: Vec<GroupId>,
-    /// How often parts were sent.
+    /// How often parts were sent, apart from those that only take locks.
     pub(super) rounds: u32,
     /// How often the present votes were checked.
     pub(super) checks: u32,
     /// Whether its only request reads the whole key space.
     pub(super) needs_all_shards: bool,
+    /// Whether its only request shows versions, so that it uses no copy that a batch has left.
+    pub(super) has_stored_versions: bool,
     /// The tentative writes on which the keys that its programs have read depend.
     pub(super) sources: Dots,
     /// The reply to each request, once the commit is queued.
@@ -100,7 +104,7 @@ impl Batch {
         let mut batch = Batch {
             id,
             time,
-            has_later_copy: false,
+            needs_later_time: false,
             stage: Stage::Fetching,
             started: ctx.now.mono,
             waited: Duration::ZERO,
@@ -109,6 +113,7 @@ impl Batch {
             requests,
             copies: Copies::default(),
             fetcher: Fetcher::default(),
+            shipping: Shipping::default(),
             run: Run::default(),
             executed: Vec::new(),
             participants: SmallMap::new(),
@@ -116,6 +121,7 @@ impl Batch {
             rounds: 0,
             checks: 0,
             needs_all_shards: false,
+            has_stored_versions: false,
             sources: Dots::NONE,
             replies: Vec::new(),
         };
@@ -138,10 +144,15 @@ impl Batch {
                 overdue.for_each(|queued| queued.fail(no_quorum()));
                 if !self.requests.iter().any(Queued::is_live) {
                     self.fetcher = Fetcher::default();
+                    self.shipping.cancel();
                 }
-                let had_sent = self.fetcher.sent();
-                if !self.fetcher.poll(&mut self.copies, ctx) {
-                    return if self.fetcher.sent() == had_sent { Progress::Waits } else { Progress::Moved };
+                let (had_sent, (has_answers, has_shipped)) = (self.fetcher.sent(), self.shipping.poll(ctx));
+                if !(self.fetcher.poll(&mut self.copies, ctx) && has_answers) {
+                    return if has_shipped || self.fetcher.sent() != had_sent {
+                        Progress::Moved
+                    } else {
+                        Progress::Waits
+                    };
                 }
                 self.waited = Duration::ZERO;
                 if self.run_programs(queue, cache, availability, ctx) {
@@ -158,7 +169,7 @@ impl Batch {
     }
 
     /// Handles a shard's reply.
-    pub(super) fn receive(&mut self, message: BatchMessage) {
+    pub(super) fn receive(&mut self, message: BatchMessage, cache: &mut CopyCache) {
         let is_news = match message {
             BatchMessage::Vote { shard, id, attempt, vote } if id == self.id => {
                 self.participants.get_mut(&shard).is_some_and(|participant| participant.voted(attempt, vote))
@@ -167,6 +178,9 @@ impl Batch {
             BatchMessage::Page { shard, .. } | BatchMessage::Chunk { shard, .. } => {
                 self.transferred_bytes += message.weight_bytes();
                 self.fetcher.receive(shard, message, &mut self.copies)
+            }
+            BatchMessage::Answers(reply) => {
+                self.shipping.receive(*reply, &mut self.copies, &mut cache.charges)
             }
             _ => false,
         };
@@ -178,7 +192,10 @@ impl Batch {
     /// The shards whose reply is missing.
     pub(super) fn awaited_shards(&self) -> impl Iterator<Item = GroupId> {
         let silent = self.participants.iter().filter(|(_, participant)| !participant.has_replied());
-        silent.map(|(group, _)| *group).chain(self.fetcher.awaited_shards())
+        silent
+            .map(|(group, _)| *group)
+            .chain(self.fetcher.awaited_shards())
+            .chain(self.shipping.awaited_shards())
     }
 
     /// Leaves the requests from this index on to later batches.

@@ -6,6 +6,7 @@
 //!
 //! The cache has two generations. A copy that no batch uses is dropped with the older one.
 
+use super::charges::Charges;
 use super::copies::{KeyCopy, Source};
 use crate::small_map::SmallMap;
 use bytes::Bytes;
@@ -30,11 +31,13 @@ pub(super) struct CopyCache {
     old: BTreeMap<Bytes, KeyCopy>,
     /// The keys of each shard whose source is `Source::LeftBy`.
     unresolved: SmallMap<GroupId, Vec<Bytes>>,
+    /// For the keys that are too large to copy at once.
+    pub(super) charges: Charges,
 }
 
 impl CopyCache {
     pub(super) fn is_empty(&self) -> bool {
-        self.young.is_empty() && self.old.is_empty()
+        self.young.is_empty() && self.old.is_empty() && self.charges.is_empty()
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&KeyCopy> {
@@ -65,6 +68,7 @@ impl CopyCache {
 
     /// Records when the shard has applied the batch that left its copies.
     pub(super) fn resolve(&mut self, group: GroupId, vote: &Vote) {
+        self.charges.resolve(group, vote.previous);
         for key in self.unresolved.remove(&group).unwrap_or_default() {
             if let Some(copy) = self.young.get_mut(&key).or_else(|| self.old.get_mut(&key)) {
                 copy.resolve(vote);
@@ -92,7 +96,6 @@ impl CopyCache {
         let mut bytes = 0;
         for (key, copy) in &self.young {
             assert!(!self.old.contains_key(key), "a key has copies in both generations");
-            assert!(!copy.is_excerpt, "a later batch could take an excerpt for the value");
             bytes += weight(key, copy);
         }
         assert_eq!(self.young_bytes, bytes, "the cache of copies has miscounted its bytes");

@@ -196,14 +196,18 @@ impl Batch {
             self.run.results.values().flat_map(|ran| ran.transaction.writes()).flat_map(keys_of).collect();
         written.sort_unstable();
         written.dedup();
+        for key in written.iter().filter(|key| !self.copies.keys.contains_key(**key)) {
+            cache.remove(key);
+            cache.charges.note_written(key, group_of(ctx.routing, key), self.id);
+        }
         for (key, known) in std::mem::take(&mut self.copies.keys) {
             let is_written = written.binary_search(&&key).is_ok();
             match &self.run.sandbox {
-                Some(sandbox) if is_written && !known.copy.is_excerpt => {
+                Some(sandbox) if is_written => {
                     let left = KeyCopy::new(sandbox.state().get(&key).cloned(), Source::LeftBy(self.id));
                     cache.put(&key, known.group, left);
                 }
-                _ if is_written || known.copy.is_excerpt => cache.remove(&key),
+                _ if is_written => cache.remove(&key),
                 _ if ctx.replica(known.group).is_none() => cache.put(&key, known.group, known.copy),
                 _ => {}
             }

@@ -6,15 +6,14 @@
 use super::cache::CopyCache;
 use crate::by_group::GroupMap;
 use crate::group::Group;
+use crate::group::scripts::Sandbox;
 use crate::marks::{Mark, reached};
 use crate::small_map::SmallMap;
 use crate::state_machine::ShardMachine;
 use bytes::Bytes;
 use proto::batch::{BatchId, Vote};
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::sequencer::Excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ShardState};
 
@@ -34,13 +33,11 @@ pub(super) enum Source {
 pub(super) struct KeyCopy {
     pub(super) item: Option<Item>,
     pub(super) source: Source,
-    /// Whether the value lacks elements that only scripts could observe.
-    pub(super) is_excerpt: bool,
 }
 
 impl KeyCopy {
     pub(super) fn new(item: Option<Item>, source: Source) -> KeyCopy {
-        KeyCopy { item, source, is_excerpt: false }
+        KeyCopy { item, source }
     }
 
     /// Replaces `Source::LeftBy` if the vote shows when that batch was applied.
@@ -73,8 +70,6 @@ pub(crate) struct Image {
     pub(super) as_of: Timestamp,
     /// The last batch that the replica had applied.
     pub(super) last_applied: BatchId,
-    /// Whether it has the keys of the numbered databases too.
-    pub(super) has_all_databases: bool,
 }
 
 /// A state of a shard that this worker can read without waiting.
@@ -84,12 +79,19 @@ pub(super) enum Local<'a> {
     Image(&'a Image),
 }
 
-impl<'a> Local<'a> {
-    pub(super) fn state(self) -> &'a ShardState {
-        match self {
-            Local::Replica(shard) => &shard.state,
+impl Local<'_> {
+    /// A sandbox with all its keys, as they are at this time.
+    pub(super) fn sandbox(self, at: Timestamp, protocol: u8) -> Sandbox {
+        let image = match self {
+            Local::Replica(shard) => return Sandbox::new(&shard.state, at, protocol),
             Local::Image(image) => &image.state,
-        }
+        };
+        // A lent image has no index of expiries.
+        let mut state = ShardState::new(image.first_slot(), image.slot_count());
+        image.freeze().into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
+        state.advance(at.max(image.last()));
+        state.sweep_fields(usize::MAX);
+        Sandbox::on(state, protocol)
     }
 
     fn as_of(self) -> Timestamp {
@@ -100,15 +102,12 @@ impl<'a> Local<'a> {
     }
 
     /// A copy of a key. It shares the value, so it costs the same whatever its size.
-    pub(super) fn copy(self, key: &[u8]) -> Option<KeyCopy> {
+    pub(super) fn copy(self, key: &[u8]) -> KeyCopy {
         let item = match self {
             Local::Replica(shard) => shard.original(key),
-            Local::Image(image) if !image.has_all_databases && Database::of(key) != Database::MAIN => {
-                return None;
-            }
             Local::Image(image) => image.saved.get(key).or_else(|| image.state.get(key)),
         };
-        Some(KeyCopy::new(item.cloned(), Source::Replica(self.as_of())))
+        KeyCopy::new(item.cloned(), Source::Replica(self.as_of()))
     }
 
     /// Whether it is at least as new as a copy from this source.
@@ -135,17 +134,11 @@ pub(super) struct BatchCopy {
 pub(super) struct Copies {
     pub(super) keys: BTreeMap<Bytes, BatchCopy>,
     pub(super) images: SmallMap<GroupId, Image>,
-    /// Whether images must have the numbered databases too.
-    pub(super) needs_all_databases: bool,
     /// For the shards that are locked as a whole, the time of a state that has that lock. A copy
     /// from that state or a later one is current.
     pub(super) locked_since: SmallMap<GroupId, Timestamp>,
-    /// The keys of which an excerpt suffices.
-    pub(super) excerpts: BTreeMap<Bytes, Excerpt>,
     /// The keys whose values are too large to fetch.
     pub(super) too_large: BTreeSet<Bytes>,
-    /// The time of the newest state from which a page of an image was taken.
-    pub(super) newest_page: Timestamp,
 }
 
 impl Copies {
@@ -172,12 +165,12 @@ impl Copies {
         &self,
         key: &[u8],
         group: GroupId,
-        cache: &CopyCache,
+        cache: Option<&CopyCache>,
         groups: &GroupMap<Group>,
     ) -> Option<KeyCopy> {
         let floor = self.floor(group);
         let local = self.local(group, floor, groups);
-        let cached = cache.get(key).filter(|_| floor == Timestamp::ZERO);
+        let cached = cache.and_then(|cache| cache.get(key)).filter(|_| floor == Timestamp::ZERO);
         match cached.filter(|cached| local.is_none_or(|local| !local.has_reached(cached.source))) {
             Some(cached) => {
                 if !matches!(cached.source, Source::Replica(_)) {
@@ -185,7 +178,7 @@ impl Copies {
                 }
                 Some(cached.clone())
             }
-            None => local?.copy(key),
+            None => local.map(|local| local.copy(key)),
         }
     }
 

@@ -64,15 +64,6 @@ impl Fetcher {
         self.want(group, since).is_whole = true;
     }
 
-    /// Fetches shards with all databases from now on, and drops the images that lack some.
-    pub(super) fn want_all_databases(&mut self, copies: &mut Copies) {
-        copies.needs_all_databases = true;
-        copies.images.retain(|_, image| image.has_all_databases);
-        copies.keys.clear();
-        self.wants.clear();
-        self.page_bytes = 0;
-    }
-
     fn want(&mut self, group: GroupId, since: Timestamp) -> &mut Want {
         let want = self.wants.entry(group).or_default();
         want.since = want.since.max(since);
@@ -92,15 +83,12 @@ impl Fetcher {
         for (&group, want) in &mut self.wants {
             if let Some(local) = copies.local(group, want.since, ctx.groups) {
                 let found: Vec<_> =
-                    want.keys.iter().filter_map(|key| Some((key.clone(), local.copy(key)?))).collect();
-                for (key, copy) in found {
-                    want.keys.remove(&key);
-                    copies.put(key, group, copy);
-                }
+                    std::mem::take(&mut want.keys).into_iter().map(|key| (local.copy(&key), key)).collect();
+                found.into_iter().for_each(|(copy, key)| copies.put(key, group, copy));
                 want.is_whole = false;
             }
             if want.is_whole || !want.keys.is_empty() {
-                self.sent += u64::from(want.ask(group, copies, ctx));
+                self.sent += u64::from(want.ask(group, ctx));
             }
         }
         self.wants.retain(|_, want| want.is_whole || !want.keys.is_empty());
@@ -131,7 +119,7 @@ impl Fetcher {
             }
             reply => want.download.is_none().then(|| Download::of(reply)),
         };
-        let Some(download) = download.filter(|download| want.accepts(&download.reply, copies)) else {
+        let Some(download) = download.filter(|download| want.accepts(&download.reply)) else {
             return false;
         };
         if download.next_chunk().is_some() {
@@ -162,10 +150,8 @@ impl Fetcher {
         let (missing, mut pinned) = (want.keys.len(), pinned.into_iter());
         for (key, excerpt, fetched) in items {
             let mut item = item_of(&fetched, &mut pinned);
-            // The reply may belong to an earlier batch, which needed less of the value.
-            let suffices = excerpt.is_none() || excerpt.as_ref() == copies.excerpts.get(&key);
             let comes_locally = want.is_on_this_node && fetched == FetchedItem::TooLarge;
-            if !suffices || comes_locally || !want.keys.remove(&key) {
+            if excerpt.is_some() || comes_locally || !want.keys.remove(&key) {
                 continue;
             }
             if let (FetchedItem::Pinned(_), Some(large)) = (&fetched, &item) {
@@ -177,11 +163,7 @@ impl Fetcher {
                 copies.too_large.insert(key);
                 continue;
             }
-            copies.put(
-                key,
-                group,
-                KeyCopy { item, source: Source::Replica(as_of), is_excerpt: excerpt.is_some() },
-            );
+            copies.put(key, group, KeyCopy::new(item, Source::Replica(as_of)));
         }
         let is_news = want.keys.len() < missing;
         if is_news {
@@ -218,7 +200,6 @@ impl Fetcher {
         }
         self.is_exhausted |= self.page_bytes > MAX_TRANSFERRED_BYTES;
         image.as_of = image.as_of.min(as_of);
-        copies.newest_page = copies.newest_page.max(as_of);
         match next {
             _ if self.is_exhausted => {
                 self.wants.values_mut().for_each(|want| (want.is_whole, want.pages) = (false, None))
@@ -235,14 +216,14 @@ impl Fetcher {
 
 impl Want {
     /// Whether a reply is new enough, and has a missing key or the next page.
-    fn accepts(&self, reply: &BatchMessage, copies: &Copies) -> bool {
+    fn accepts(&self, reply: &BatchMessage) -> bool {
         match reply {
             BatchMessage::Items { as_of, items, .. } => {
                 *as_of >= self.since && items.iter().any(|(key, ..)| self.keys.contains(key))
             }
             BatchMessage::Page { as_of, cursor, all_databases, .. } => {
                 *as_of >= self.since
-                    && *all_databases == copies.needs_all_databases
+                    && *all_databases
                     && self.pages.as_ref().is_some_and(|(_, expected)| expected == cursor)
             }
             _ => false,
@@ -250,7 +231,7 @@ impl Want {
     }
 
     /// Sends the next request if one is due. Returns whether it did.
-    fn ask(&mut self, group: GroupId, copies: &Copies, ctx: &mut SequencerContext<'_>) -> bool {
+    fn ask(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) -> bool {
         let (now, since) = (ctx.now.mono, self.since);
         self.is_on_this_node = ctx.routing.replicas(group).contains(&ctx.outbox.me());
         let leader = ctx.routing.group_leader(group).unwrap_or_default().1;
@@ -273,16 +254,15 @@ impl Want {
         let message = if let Some(chunk) = self.download.as_ref().and_then(Download::next_chunk) {
             BatchMessage::ChunkWanted(chunk)
         } else if self.is_whole {
-            let all_databases = copies.needs_all_databases;
-            let (_, cursor) = self.pages.get_or_insert_with(|| (empty_image(group, all_databases, ctx), 0));
-            BatchMessage::PageWanted { since, cursor: *cursor, all_databases }
+            let (_, cursor) = self.pages.get_or_insert_with(|| (empty_image(group, ctx), 0));
+            BatchMessage::PageWanted { since, cursor: *cursor, all_databases: true }
         } else {
             let mut bytes = 0;
             let fitting = self.keys.iter().take_while(|key| {
                 bytes += 16 + key.len();
                 bytes <= MAX_BATCH_BYTES
             });
-            let keys = fitting.map(|key| (key.clone(), copies.excerpts.get(key).cloned())).collect();
+            let keys = fitting.map(|key| (key.clone(), None)).collect();
             BatchMessage::ItemsWanted { since, keys }
         };
         ctx.send_to_leader(group, message);
@@ -299,13 +279,12 @@ fn item_of(fetched: &FetchedItem, pinned: &mut impl Iterator<Item = Item>) -> Op
     }
 }
 
-fn empty_image(group: GroupId, has_all_databases: bool, ctx: &SequencerContext<'_>) -> Image {
+fn empty_image(group: GroupId, ctx: &SequencerContext<'_>) -> Image {
     let placement = group.shard().and_then(|shard| ctx.routing.placement(shard)).expect("a shard of the map");
     Image {
         state: ShardState::new(placement.first_slot, placement.last_slot.0 - placement.first_slot.0 + 1),
         saved: BTreeMap::new(),
         as_of: Timestamp(u64::MAX),
         last_applied: BatchId::default(),
-        has_all_databases,
     }
 }

@@ -109,7 +109,6 @@ pub(super) fn image_of(shard: &ShardMachine) -> Image {
         saved: shard.batches.prepared().map(|prepared| prepared.saved.clone()).unwrap_or_default(),
         as_of: shard.state.last(),
         last_applied: shard.batches.last_applied(),
-        has_all_databases: true,
     }
 }
 

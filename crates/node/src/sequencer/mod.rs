@@ -5,9 +5,10 @@
 //!
 //! 1. `queue` accepts requests in the order of their write channels, and forms the batch. It
 //!    returns those that have waited long, or need a shard without `availability`.
-//! 2. `programs` runs its scripts on `copies` of their keys, which `fetch` and `lending` supply
-//!    when this worker has no replica, and `cache` keeps for later batches. `download` fetches
-//!    large values in chunks.
+//! 2. `programs` runs its scripts, and `loader` gives them `copies` of their keys. For a key that
+//!    this worker lacks, `inputs` chooses between `fetch` (with `lending`, and `download` for large
+//!    values) and `shipping` the calls to its leader (`answering`). `cache` keeps copies for later
+//!    batches, and `listing` serves the commands on all keys.
 //! 3. `parts` sends each shard its part, which locks its keys.
 //! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
 //!    keeps its locks. Otherwise `upload` sends the large values that move between shards.
@@ -18,17 +19,23 @@
 //!
 //! Invariant: it never aborts a batch whose commit it has queued.
 
+pub(crate) mod answering;
 mod availability;
 mod batch;
 mod cache;
+mod charges;
 mod commit;
 mod copies;
 mod download;
 mod fetch;
+mod inputs;
 pub(crate) mod lending;
+mod listing;
+mod loader;
 mod parts;
 mod programs;
 mod queue;
+mod shipping;
 mod slow_batches;
 #[cfg(test)]
 mod transfer_tests;
@@ -61,6 +68,7 @@ use proto::limits::VALUE_CHUNK_BYTES;
 use proto::peer::{ForwardedWrite, Message, RejectReason, RejectedRequest};
 use proto::script::Interpreter;
 use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
+use proto::shipped::Answer;
 use proto::slots::slot_of;
 use proto::time::{Mono, Now};
 use queue::Queue;
@@ -95,6 +103,8 @@ pub(crate) struct SequencerContext<'a> {
     pub(crate) events: &'a mut Vec<Event>,
     /// `Config::value_chunk_bytes`.
     pub(crate) chunk_bytes: usize,
+    /// `Config::small_value_bytes`.
+    pub(crate) small_value_bytes: usize,
     pub(crate) planted: Planted,
 }
 
@@ -285,14 +295,19 @@ impl Sequencer {
 
     /// Handles a shard's vote, or the keys that it has sent.
     pub(crate) fn receive(&mut self, message: BatchMessage, stats: &mut BatchStats) {
-        if !matches!(message, BatchMessage::Vote { .. }) {
-            stats.copied_bytes += message.weight_bytes() as u64;
+        match &message {
+            BatchMessage::Vote { .. } => {}
+            BatchMessage::Answers(reply) => reply.answers.iter().for_each(|answer| match answer {
+                Answer::Copy(_) => stats.copied_bytes += answer.weight_bytes() as u64,
+                Answer::Results { .. } => stats.shipped_bytes += answer.weight_bytes() as u64,
+            }),
+            _ => stats.copied_bytes += message.weight_bytes() as u64,
         }
         if let BatchMessage::Items { shard, as_of, .. } = &message {
             self.availability.has_reached(*shard, *as_of);
         }
         if let Some(batch) = &mut self.batch {
-            batch.receive(message);
+            batch.receive(message, &mut self.cache);
         }
     }
 

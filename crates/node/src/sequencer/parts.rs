@@ -4,6 +4,7 @@
 //! again on corrected copies, with the same writes, needs no further round.
 
 use super::batch::Batch;
+use super::queue::Queued;
 use super::upload::Upload;
 use super::{SequencerContext, group_of};
 use crate::marks::{Mark, reached};
@@ -13,6 +14,7 @@ use crate::small_map::SmallMap;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::batch::locks::keys_of_step;
 use crate::state_machine::split::Cause;
+use bytes::Bytes;
 use metadata::routing::Routing;
 use proto::batch::{BatchPart, Effect, PartRejection, Vote};
 use proto::database::Database;
@@ -60,6 +62,11 @@ impl Participant {
     /// Its vote, if it has logged the part.
     pub(super) fn vote(&self) -> Option<&Vote> {
         self.reply.as_ref()?.as_deref().ok()
+    }
+
+    /// The version in its vote for a key that programs have read, which stays locked.
+    pub(super) fn voted_version(&self, key: &Bytes) -> Option<Option<Timestamp>> {
+        self.vote()?.versions.get(self.part.reads.binary_search(key).ok()?).copied()
     }
 
     /// Whether it needs no new attempt for this part. Values that it has staged may differ.
@@ -127,7 +134,7 @@ impl Batch {
         if drafts.iter().all(|(group, draft)| is_known(group, draft)) {
             return self.keep_parts(drafts);
         }
-        (self.rounds, self.checks) = (self.rounds + 1, 0);
+        (self.rounds, self.checks) = (self.rounds + u32::from(!self.run.needs_locks), 0);
         if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
             drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);
         }
@@ -210,9 +217,8 @@ impl Batch {
             self.participants.keys().map(|group| (*group, Draft::default())).collect();
         if self.needs_all_shards {
             shards(ctx.routing).for_each(|group| drafts.entry(group).or_default().part.locks_shard = true);
-        }
-        for (key, known) in self.copies.keys.iter().filter(|(_, known)| known.used_in > 0) {
-            drafts.entry(known.group).or_default().part.reads.push(key.clone());
+        } else {
+            self.draft_reads(&mut drafts);
         }
         self.executed = vec![false; self.requests.len()];
         for (&index, ran) in &self.run.results {
@@ -221,7 +227,8 @@ impl Batch {
                 add_effect(&mut drafts, write, cause, ctx.routing);
             }
         }
-        for (index, queued) in self.requests.iter().enumerate().filter(|(_, queued)| queued.is_live()) {
+        let takes_part = |(_, queued): &(usize, &Queued)| queued.is_live() && !self.run.needs_locks;
+        for (index, queued) in self.requests.iter().enumerate().filter(takes_part) {
             for watch in queued.request.watches() {
                 let draft = drafts.entry(group_of(ctx.routing, &watch.key)).or_default();
                 draft.part.watches.push(watch.clone());
@@ -252,6 +259,22 @@ impl Batch {
             }
         }
         drafts
+    }
+
+    /// Adds the keys that the last run has read, and those of earlier parts, in ascending order.
+    fn draft_reads(&self, drafts: &mut SmallMap<GroupId, Draft>) {
+        for (key, known) in self.copies.keys.iter().filter(|(_, known)| known.used_in == self.run.number) {
+            drafts.entry(known.group).or_default().part.reads.push(key.clone());
+        }
+        for (group, key) in &self.run.shipped {
+            drafts.entry(*group).or_default().part.reads.extend(key.clone());
+        }
+        for (group, Draft { part, .. }) in drafts {
+            part.reads
+                .extend(self.participants.get(group).into_iter().flat_map(|it| &it.part.reads).cloned());
+            part.reads.sort_unstable();
+            part.reads.dedup();
+        }
     }
 }
 

@@ -130,6 +130,9 @@ impl Queue {
             Duration::from_millis(u64::from(forward.deadline_ms).min(MAX_DEADLINE_MS)),
             request.weight_bytes(),
         );
+        // The keys that an earlier request of its batch had written would have no version yet.
+        let shows_versions = matches!(&request, CrossShardRequest::Steps { steps, .. }
+            if steps.iter().any(|(_, step)| step.described_keys().is_some()));
         self.bytes += bytes;
         self.waiting.push_back(Queued {
             position: forward.position,
@@ -138,7 +141,7 @@ impl Queue {
             lists_keys,
             verdict,
             is_watch_broken: false,
-            batch_limit: MAX_BATCH_REQUESTS,
+            batch_limit: if shows_versions { 1 } else { MAX_BATCH_REQUESTS },
             arrived: now,
             deadline: now + timeout,
             busy_at: now + longest_wait(&forward.position, forward.series, timeout),

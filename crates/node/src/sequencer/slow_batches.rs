@@ -40,8 +40,13 @@ impl SlowBatches {
             }),
             CrossShardRequest::Steps { .. } => None,
         });
-        let largest_key =
-            batch.copies.largest().map(|(key, bytes)| (shown(proto::database::plain(key)), bytes as u64));
+        let largest_key = batch
+            .copies
+            .largest()
+            .into_iter()
+            .chain(batch.shipping.largest())
+            .max_by_key(|(_, bytes)| *bytes)
+            .map(|(key, bytes)| (shown(proto::database::plain(key)), bytes as u64));
         let (requests, runs) = (batch.requests.len(), batch.run.number);
         ctx.events.push(Event::SlowBatch { took, requests, runs, script, largest_key });
     }

@@ -1,14 +1,14 @@
 //! Checks the votes for a run of a batch, and decides whether it commits or runs again.
 //!
-//! A run stands if every copy that it used is current, no watched key of an executed request has
-//! changed, no key has expired between the batch's time and its lock, and the programs' writes
-//! carry the dependencies of what they read.
+//! A run stands if every copy and answer that it used is current, no watched key of an executed
+//! request has changed, no key has expired between the batch's time and its lock, and the programs'
+//! writes carry the dependencies of what they read.
 
 use super::SequencerContext;
 use super::batch::{Batch, Progress, Stage};
 use super::cache::CopyCache;
-use super::copies::{KeyCopy, Source};
 use super::group_of;
+use super::inputs::takes_calls;
 use super::parts::Participant;
 use super::queue::{Queue, Queued};
 use crate::marks::{Mark, reached};
@@ -65,12 +65,11 @@ impl Batch {
             return Progress::Aborts(self.id);
         }
         let stands = [
-            self.check_copies(cache, ctx),
+            self.check_inputs(cache, ctx),
             self.check_watches(),
             self.check_sources(ctx.planted),
             self.check_time(ctx),
             rejections.is_empty() || ctx.planted.is(Planted::CommittedWithoutAll),
-            // The program has not run yet if its batch has only just locked the shards.
             !self.run.needs_locks,
         ];
         let is_truncated =
@@ -103,34 +102,46 @@ impl Batch {
         Progress::Moved
     }
 
-    /// Whether all copies are current. Replaces the others, or requests them.
-    fn check_copies(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) -> bool {
-        let mut are_current = true;
+    /// Whether all copies and answers of the run are current. Drops the others, and requests small
+    /// ones again.
+    fn check_inputs(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) -> bool {
+        let (mut are_current, mut wanted) = (true, Vec::new());
         let is_trusted = ctx.planted.is(Planted::StaleCopyCounts);
         for (&group, participant) in self.participants.iter().filter(|_| !is_trusted) {
             let Some(vote) = participant.vote() else { continue };
             for (key, &version) in participant.part.reads.iter().zip(&vote.versions) {
-                let Some(known) = self.copies.keys.get_mut(key) else { continue };
+                // The previous batch is applied later, but its contents are older.
+                let written = version.filter(|at| vote.previous.is_none_or(|(_, applied)| applied != *at));
+                self.needs_later_time |= written.is_some_and(|at| at.wall_ms() > self.time.wall_ms());
+                let Some(known) = self.copies.keys.get_mut(key) else {
+                    let target = (group, Some(key.clone()));
+                    if self.shipping.answer(&target).is_some_and(|answer| Some(answer.version) != version)
+                        && !ctx.planted.is(Planted::ShippedVersionUnchecked)
+                    {
+                        self.shipping.forget(&target);
+                        are_current &= self.run.shipped.binary_search(&target).is_err();
+                    }
+                    continue;
+                };
                 known.copy.resolve(vote);
                 if known.copy.is_current(version, self.time) {
                     continue;
                 }
-                are_current = false;
-                self.has_later_copy |= version.is_some_and(|version| version.wall_ms() > self.time.wall_ms());
+                let is_used = known.used_in == self.run.number;
+                let is_large =
+                    known.copy.item.as_ref().is_some_and(|it| it.heap_bytes() >= ctx.small_value_bytes);
+                are_current &= !is_used;
                 cache.remove(key);
-                let here = match version {
-                    None => Some(KeyCopy::new(None, Source::Replica(vote.as_of))),
-                    Some(_) => self
-                        .copies
-                        .local(group, Timestamp::ZERO, ctx.groups)
-                        .and_then(|local| local.copy(key)),
-                };
-                match here.filter(|copy| copy.is_current(version, self.time)) {
-                    Some(copy) => self.copies.put(key.clone(), group, copy),
-                    None => self.fetcher.want_key(group, key.clone(), vote.as_of),
+                self.copies.keys.remove(key);
+                let local = self.copies.local(group, Timestamp::ZERO, ctx.groups);
+                let is_at_hand =
+                    version.is_none() || local.is_some_and(|it| it.copy(key).is_current(version, self.time));
+                if is_used && !is_at_hand && !(is_large && takes_calls(group, ctx)) {
+                    wanted.push((group, key.clone()));
                 }
             }
         }
+        wanted.into_iter().for_each(|(group, key)| self.want_if_small(group, key, cache, ctx));
         are_current
     }
 
@@ -193,7 +204,7 @@ impl Batch {
     /// Whether the batch's time is late enough. Moves it past all votes otherwise.
     fn check_time(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         let is_late = self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_late));
-        let is_late = std::mem::take(&mut self.has_later_copy) || is_late;
+        let is_late = std::mem::take(&mut self.needs_later_time) || is_late;
         if is_late {
             reached(Mark::BatchTimeMoved);
             self.time = ctx.clock.next(ctx.now.wall_ms);

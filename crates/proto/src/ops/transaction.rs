@@ -61,6 +61,16 @@ impl Watch {
 }
 
 impl Step {
+    /// The keys, if it is a `DESCRIBE`, whose reply shows their versions.
+    pub fn described_keys(&self) -> Option<&[Bytes]> {
+        match self {
+            Step::Read(Read::Key(super::KeyRead::Items { keys, part: super::ItemPart::Summary })) => {
+                Some(keys)
+            }
+            _ => None,
+        }
+    }
+
     /// Its write, if it is one.
     pub fn as_write(&self) -> Option<&Write> {
         if let Step::Write(write) = self { Some(write) } else { None }

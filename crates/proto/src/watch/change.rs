@@ -66,6 +66,17 @@ impl ItemSummary {
         ];
         fields.into_iter().filter_map(|(name, value)| Some((Reply::bulk(name), Reply::Bulk(value?))))
     }
+
+    /// Makes the version nil in the reply of `DESCRIBE`, for the keys that a batch has written.
+    /// They get their versions only when it is applied.
+    pub fn hide_versions(reply: &mut Reply, keys: &[Bytes], is_written: impl Fn(&Bytes) -> bool) {
+        let Reply::Array(items) = reply else { return };
+        for (item, _) in items.iter_mut().zip(keys).filter(|(_, key)| is_written(key)) {
+            let Reply::Map(fields) = item else { continue };
+            let version = fields.iter_mut().find(|(name, _)| *name == Reply::bulk("version"));
+            version.into_iter().for_each(|(_, value)| *value = Reply::Nil);
+        }
+    }
 }
 
 fn name(name: &str) -> Bytes {

@@ -142,6 +142,8 @@ pub struct Params {
     pub watch_history_bytes: Option<u64>,
     /// Whether the sequencer transfers every value in chunks, as it does large ones.
     pub chunks_all_values: bool,
+    /// The size up to which the sequencer copies a value of another node.
+    pub small_value_bytes: usize,
     /// Whether the run ends with the traffic checker.
     pub checks_traffic: bool,
     /// The budget for bookkeeping, divided by the number of shards, if it is not the usual one.
@@ -252,6 +254,7 @@ impl Params {
             },
             administrators: *random.fork("administrators", 0).pick(&[0, 0, 0, 0, 2, 3]),
             chunks_all_values: seed % 15 == 6,
+            small_value_bytes: [0, 0, 40, proto::limits::MAX_SMALL_VALUE_BYTES][(seed / 3 % 4) as usize],
             budget_per_shard_bytes: (seed % 7 == 3)
                 .then(|| *random.fork("budget", 0).pick(&BUDGET_PER_SHARD_BYTES)),
             offline: None,

@@ -96,6 +96,7 @@ impl World {
         if self.params.chunks_all_values {
             config.value_chunk_bytes = 0;
         }
+        config.small_value_bytes = self.params.small_value_bytes;
         config.bookkeeping_bytes = self.params.budget_bytes();
         config.expects_causal = self.params.has_pinned_sessions() && self.params.seed.is_multiple_of(2);
         config.fast_paths = self.params.fast_paths;

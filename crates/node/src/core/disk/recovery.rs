@@ -228,6 +228,7 @@ impl Core {
             outbox,
             coordinator,
             sequencer: Sequencer::default(),
+            answering: Default::default(),
             batch_stats: Default::default(),
             lender: Lender::default(),
             watch_sources: Default::default(),

@@ -38,6 +38,7 @@ impl Core {
             BatchMessage::Vote { .. }
             | BatchMessage::Items { .. }
             | BatchMessage::Page { .. }
+            | BatchMessage::Answers(_)
             | BatchMessage::Chunk { .. } => return self.sequencer.receive(message, &mut self.batch_stats),
             BatchMessage::Transferring => return self.sequencer_is_busy(),
             _ => {}
@@ -62,6 +63,11 @@ impl Core {
             BatchMessage::CommitIndexWanted => {
                 group.replica().broadcast_commit();
                 return self.dirty.insert(id);
+            }
+            BatchMessage::CallsWanted(wanted) => {
+                group.end_outcome_delay(now);
+                self.dirty.insert(id);
+                return self.answering.want(id, from, wanted);
             }
             BatchMessage::ItemsWanted { since, keys } => {
                 at_least(since).map(|shard| self.lender.supplier(id, chunk_bytes, now).items(shard, keys))

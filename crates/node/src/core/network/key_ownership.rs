@@ -12,7 +12,9 @@ use proto::ids::GroupId;
 use proto::log_entry::EntryAction;
 use proto::peer::Message;
 use proto::sequencer::{BatchMessage, CrossShardRequest};
+use proto::shipped::Calls;
 use proto::slots::slot_of;
+use std::slice::from_ref;
 
 impl Core {
     /// Whether all keys in a message belong to the shard of its group. A message without keys
@@ -39,6 +41,15 @@ impl Core {
             } => self.passes(group, |it| it.owns_part(part)),
             Message::Batch { group, message: BatchMessage::ItemsWanted { keys, .. } } => {
                 self.passes(group, |it| keys.iter().all(|(key, _)| it.owns_key(key)))
+            }
+            Message::Batch { group, message: BatchMessage::CallsWanted(wanted) } => {
+                let owns = |it: &StateMachine, Calls { key, calls, .. }: &Calls| match key {
+                    Some(key) => it.owns_key(key),
+                    None => calls
+                        .iter()
+                        .all(|call| call.operands.is_empty() && it.owns_steps(&[], from_ref(&call.step))),
+                };
+                self.passes(group, |it| wanted.targets.iter().all(|target| owns(it, target)))
             }
             Message::Evict { group, victims } => self.passes(group, |it| it.owns_victims(victims)),
             _ => true,

@@ -12,7 +12,7 @@ use proto::commands::{Family, lookup, parse_in, resolve};
 use proto::database::Database;
 use proto::ops::Step;
 use proto::reply::Reply;
-use proto::script::{Budget, Data, Script};
+use proto::script::{Budget, Data, Exceeded, Script};
 use proto::subscribers::ToSubscribers;
 use proto::versions::UPGRADE_INCOMPLETE;
 
@@ -51,7 +51,11 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             Ok(Command::Wait { .. }) if argv.len() == 3 => Reply::Int(0),
             Ok(Command::Wait { .. }) => Reply::Array(vec![Reply::Int(0); 2]),
             Ok(Command::ToSubscribers(request)) => self.pubsub(request),
-            Ok(command) => self.run_command(command),
+            Ok(command) => {
+                let placeholders = self.run.placeholders;
+                let reply = self.run_command(command);
+                self.run.sandbox.improve_placeholder(&argv[0], reply, self.run.placeholders > placeholders)
+            }
             Err(rejection) => to_script_error(rejection),
         }
     }
@@ -62,6 +66,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
         }
         if !self.run.has(command.slots()) {
             self.run.is_elsewhere = true;
+            self.run.budget.exceed(Exceeded::Stopped);
             return Reply::error(ELSEWHERE);
         }
         command.revise();

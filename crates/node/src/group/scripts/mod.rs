@@ -5,48 +5,54 @@
 //! contains their writes and replies, so no replica runs a script.
 //!
 //! A script that accesses a key of another shard has no effect here. The sequencer then runs it in
-//! a sandbox of its own, on copies of the keys.
+//! a sandbox of its own, on copies of the keys (`originals`). Its commands on large values of other
+//! nodes are `remote`, and run there (`shipped`).
 //!
 //! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
 //! program that exceeds a limit has no effect.
 //!
 //! See `proto::script::Interpreter` for the language, and `script_costs` for the cost of commands.
 
+mod by_keys;
 mod calls;
+mod originals;
+mod remote;
+mod shipped;
+mod unnamed_keys;
+
+pub(crate) use originals::Originals;
 
 use super::script_costs;
+use crate::small_map::SmallMap;
 use crate::state_machine::batch::locks::{keys_of_step, keys_of_write};
 use crate::state_machine::split::{Cause, apply_split};
 use crate::state_machine::types::keys::too_large;
-use crate::state_machine::types::{sort, work};
+use crate::state_machine::types::work;
 use crate::state_machine::{apply, arbitration, query};
 use crate::subscriber_counts::SubscriberCounts;
 use bytes::Bytes;
 use calls::ScriptData;
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{
-    MAX_COPIED_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES, MAX_SCRIPT_GROWTH_BYTES,
+    MAX_PLACEHOLDERS, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES, MAX_SCRIPT_GROWTH_BYTES,
     MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES, MAX_SPLIT_WRITE_BYTES,
-    MAX_TRANSFERRED_BYTES, SLOT_COUNT,
+    MAX_TRANSFERRED_BYTES, MAX_UNCONFIRMED_UNITS, SLOT_COUNT,
 };
 use proto::log_entry::EntryAction;
-use proto::ops::{
-    KeyRead, KeyWrite, NewId, Read, ScriptResult, SelectionRead, Step, StreamWrite, Transaction, Write,
-};
+use proto::ops::{KeyWrite, NewId, Read, ScriptResult, SelectionRead, Step, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::stream_id::StreamId;
+use proto::watch::ItemSummary;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::{Item, ShardState, Value};
+use unnamed_keys::Flush;
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
 /// writes. Under protocol 13, coordinators compare the whole text, so it must not change.
 pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
-/// The error for a command that does not name its keys, in a sandbox that lacks some shards.
-const KEY_SPACE: &str = "this command reads all shards and cannot run in a script; send it outside the script, or use a numbered database (SELECT 1)";
 
 /// The reply to a script that triggered a panic.
 const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
@@ -55,18 +61,6 @@ const PANICKED: &str = "ERR internal error while running the script; nothing was
 /// entries of this many bytes. The size of a request shows neither.
 const BATCH_UNITS: u64 = 10_000_000;
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
-
-/// Supplies the keys of a sandbox that spans shards.
-pub(crate) trait Originals {
-    /// Called when a program first uses a key. Returns the item to put into the sandbox, if any.
-    fn load(&mut self, key: &Bytes) -> Option<Item>;
-
-    /// Whether one shard has all these keys, and so can apply a write of them itself.
-    fn share_a_shard(&self, keys: &[&Bytes]) -> bool;
-
-    /// The size of the chunks in which large values are sent to their shards, if they can be.
-    fn chunk_bytes(&self) -> Option<usize>;
-}
 
 /// The result of a program.
 #[derive(Debug)]
@@ -77,8 +71,10 @@ pub(crate) struct Ran {
     causes: Vec<(usize, Cause)>,
     /// Whether a command has accessed keys that it does not name, or has tried to.
     pub(crate) uses_unnamed_keys: bool,
-    /// Whether those are all keys of a numbered database.
-    pub(crate) uses_numbered_database: bool,
+    /// Whether a command has tried to show versions, which the sandbox's keys may not have.
+    pub(crate) needs_stored_versions: bool,
+    /// Whether it was `Exceeded::Stopped`.
+    pub(crate) is_stopped: bool,
     /// The work units that it has used.
     pub(crate) units: u64,
     /// By how much it has grown the data of all shards together.
@@ -124,20 +120,17 @@ pub(crate) struct Sandbox {
     units: u64,
     /// The bytes of the entries that they have made.
     bytes: usize,
+    /// The work units at which they are stopped, once they have used an unconfirmed input.
+    allowance: Option<u64>,
+    /// The last known reply to each command, if those are kept as placeholders.
+    last_replies: Option<SmallMap<Vec<u8>, Reply>>,
 }
 
 impl Sandbox {
     /// A sandbox on the applied state, with no entries in flight. `at` is the time of the next
     /// entry.
-    pub(super) fn new(state: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
-        Sandbox {
-            protocol,
-            state: state.overlay_at(at),
-            at: at.max(state.last().next()),
-            entries: 0,
-            units: 0,
-            bytes: 0,
-        }
+    pub(crate) fn new(state: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
+        Sandbox { at: at.max(state.last().next()), ..Sandbox::on(state.overlay_at(at), protocol) }
     }
 
     /// An empty sandbox for keys of any shard.
@@ -147,7 +140,32 @@ impl Sandbox {
 
     /// A sandbox on this state, at its time.
     pub(crate) fn on(state: ShardState, protocol: u8) -> Sandbox {
-        Sandbox { protocol, at: state.last(), state, entries: 0, units: 0, bytes: 0 }
+        Sandbox {
+            protocol,
+            at: state.last(),
+            state,
+            entries: 0,
+            units: 0,
+            bytes: 0,
+            allowance: None,
+            last_replies: None,
+        }
+    }
+
+    /// From now on, the placeholder for a script's command is the last known reply to it. That is
+    /// far more likely to let the script go on than the reply for an absent key.
+    pub(crate) fn keep_replies(&mut self) {
+        self.last_replies = Some(SmallMap::new());
+    }
+
+    fn improve_placeholder(&mut self, command: &[u8], reply: Reply, is_placeholder: bool) -> Reply {
+        let Some(last_replies) = &mut self.last_replies else { return reply };
+        let command = command.to_ascii_lowercase();
+        if is_placeholder {
+            return last_replies.get(&command).cloned().unwrap_or(reply);
+        }
+        last_replies.insert(command, reply.clone());
+        reply
     }
 
     /// The work units that its programs have used, and the bytes of their writes and replies.
@@ -199,9 +217,13 @@ impl Sandbox {
             sandbox: self,
             originals,
             is_elsewhere: false,
-            has_flushed_all: false,
+            flushes: Vec::new(),
             uses_unnamed_keys: false,
-            uses_numbered_database: false,
+            needs_stored_versions: false,
+            lacks_reply: false,
+            placeholders: 0,
+            known_replies: 0,
+            shipped_units: 0,
             exceeded_bytes: None,
             staged_bytes: 0,
             split_bytes: 0,
@@ -217,6 +239,7 @@ impl Sandbox {
             looked_at: BTreeSet::new(),
             read_keys: program.lists_reads().then(BTreeSet::new),
         };
+        run.limit_unconfirmed_work();
         let has_script = program.has_script();
         let replies: Result<Vec<Reply>, Reply> = program
             .parts
@@ -270,12 +293,12 @@ impl Sandbox {
             }
         };
         let transaction = Transaction { watches: program.watches.clone(), steps, script: Some(script) };
-        let uses_numbered_database = uses_unnamed_keys && run.uses_numbered_database;
         Ran {
             transaction,
             causes: run.causes,
             uses_unnamed_keys,
-            uses_numbered_database,
+            needs_stored_versions: run.needs_stored_versions,
+            is_stopped: has_script && run.budget.exceeded == Some(Exceeded::Stopped),
             units: run.budget.used,
             growth_bytes: run.grown_bytes,
             begins_by_freeing: run.first_write_grows == Some(false),
@@ -292,10 +315,16 @@ struct Run<'a> {
     originals: Option<&'a mut dyn Originals>,
     /// Whether it has accessed a key of another shard.
     is_elsewhere: bool,
-    /// Whether it has run FLUSHALL, which also deletes the keys that are not loaded yet.
-    has_flushed_all: bool,
+    flushes: Vec<Flush>,
     uses_unnamed_keys: bool,
-    uses_numbered_database: bool,
+    needs_stored_versions: bool,
+    /// Whether the current command has used a placeholder.
+    lacks_reply: bool,
+    /// The commands that have, and the others.
+    placeholders: u64,
+    known_replies: u64,
+    /// The work units of shipped calls that the budget has not been charged.
+    shipped_units: u64,
     /// The limit on data that passes between shards, if a command has exceeded one.
     exceeded_bytes: Option<usize>,
     /// The writes that store the results of cross-shard commands.
@@ -363,7 +392,9 @@ impl Run<'_> {
             return error;
         }
         let before = self.grown_bytes;
+        self.shipped_units = 0;
         let reply = self.execute(step);
+        self.budget.spend(self.shipped_units);
         self.budget.spend(cost.afterwards(&reply, self.grown_bytes.abs_diff(before)));
         if self.grown_bytes > MAX_SCRIPT_GROWTH_BYTES as i64 {
             self.budget.exceed(Exceeded::Growth);
@@ -386,7 +417,7 @@ impl Run<'_> {
                 continue;
             }
             self.key_bytes += key.len() + 16;
-            if self.has_flushed_all && Database::of(key) != Database::SCRIPTS {
+            if self.flushes.iter().any(|flush| flush.deletes(key)) {
                 continue;
             }
             if let Some(item) = self.originals.as_mut().and_then(|originals| originals.load(key)) {
@@ -403,50 +434,88 @@ impl Run<'_> {
     fn prepare(&mut self, step: &Step) -> Result<(), Reply> {
         if let Some(keys) = keys_of_step(step) {
             self.look_at(keys);
-            return Ok(());
+            let originals = self.originals.as_ref().filter(|_| step.described_keys().is_some());
+            self.needs_stored_versions |= originals.is_some_and(|it| !it.has_stored_versions());
+            return if self.needs_stored_versions { Err(self.stop()) } else { Ok(()) };
         }
         if let Step::Write(write) = step {
-            self.look_at(arbitration::keys_of(write));
+            self.look_at_values(arbitration::keys_of(write));
         }
-        match step.sort_with_lookups() {
-            _ if self.originals.is_none() => self.uses_unnamed_keys = true,
-            Some((key, query)) => {
-                self.look_at([key]);
-                let mut left = MAX_SCRIPT_KEY_BYTES;
-                let counted = |name: Bytes| {
-                    left = left.checked_sub(name.len() + 16)?;
-                    Some(name)
-                };
-                let names: Option<Vec<Bytes>> =
-                    sort::named_keys(&self.sandbox.state, key, query).map(counted).collect();
-                let names = names.ok_or_else(|| self.exceed(MAX_SCRIPT_KEY_BYTES))?;
-                self.look_at(&names);
-            }
-            None => {
-                self.uses_numbered_database |= is_on_numbered_database(step);
+        match (step.sort_with_lookups(), &self.originals) {
+            (Some((key, query)), Some(_)) => return self.prepare_sort(key, query),
+            (None, Some(originals)) if !originals.has_all_locks() => {
                 self.uses_unnamed_keys = true;
-                if self.sandbox.state.slot_count() < SLOT_COUNT {
-                    return Err(Reply::error(format!("ERR {KEY_SPACE}")));
-                }
+                return Err(self.stop());
             }
+            _ => self.uses_unnamed_keys = true,
         }
         Ok(())
     }
 
+    /// Ends a program whose result would be discarded. Returns the error.
+    fn stop(&mut self) -> Reply {
+        self.budget.exceed(Exceeded::Stopped);
+        self.budget.error().unwrap_or(Reply::Nil)
+    }
+
+    /// Inputs that were never true together can make a script loop. So from the first unconfirmed
+    /// one on, the programs get only a part of their budgets.
+    fn limit_unconfirmed_work(&mut self) {
+        if self.originals.as_ref().is_some_and(|originals| originals.is_unconfirmed()) {
+            let used = self.sandbox.units.saturating_add(self.budget.used);
+            let allowance = *self
+                .sandbox
+                .allowance
+                .get_or_insert(used.saturating_mul(8).saturating_add(MAX_UNCONFIRMED_UNITS));
+            self.budget.allowance = allowance.saturating_sub(self.sandbox.units);
+        }
+    }
+
+    /// Executes a command that `prepare` has accepted.
     fn execute(&mut self, step: Step) -> Reply {
         match (&step, &mut self.read_keys) {
             (Step::Read(read), Some(keys)) => {
                 keys.extend(query::keys_of(read).into_iter().flatten().cloned())
             }
-            (Step::Write(write), _) => {
-                self.first_write_grows = self.first_write_grows.or_else(|| Some(apply::grows(write)))
+            (Step::Write(write), _) if self.first_write_grows.is_none() => {
+                self.first_write_grows = Some(apply::grows(write))
             }
             _ => {}
         }
-        let before = self.sandbox.state.bytes();
-        let reply = self.execute_here(step);
-        self.grown_bytes += self.sandbox.state.bytes() as i64 - before as i64;
+        if self.originals.is_none() {
+            return self.execute_here(step);
+        }
+        let described = step.described_keys().map(<[Bytes]>::to_vec);
+        let is_on_all_keys =
+            self.uses_unnamed_keys && keys_of_step(&step).is_none() && step.sort_with_lookups().is_none();
+        let mut reply = if is_on_all_keys { self.execute_on_all_keys(step) } else { self.dispatch(step) };
+        if let Some(keys) = described {
+            let written = self.steps.iter().filter_map(Step::as_write).flat_map(arbitration::keys_of);
+            let written: BTreeSet<&Bytes> = written.collect();
+            ItemSummary::hide_versions(&mut reply, &keys, |key| written.contains(key));
+        }
+        match std::mem::take(&mut self.lacks_reply) {
+            true => self.placeholders += 1,
+            false => self.known_replies += 1,
+        }
+        if self.placeholders > MAX_PLACEHOLDERS + self.known_replies {
+            self.stop();
+        }
+        self.limit_unconfirmed_work();
         reply
+    }
+
+    /// Executes a step wherever its keys are.
+    fn dispatch(&mut self, step: Step) -> Reply {
+        let has_remote_keys = self.originals.as_ref().is_some_and(|originals| originals.has_remote_keys());
+        let keys = has_remote_keys.then(|| keys_of_step(&step)).flatten();
+        match keys.filter(|keys| keys.iter().any(|key| self.is_remote(key))) {
+            Some(keys) => {
+                let keys = keys.into_iter().cloned().collect();
+                self.execute_remote(step, keys)
+            }
+            None => self.execute_here(step),
+        }
     }
 
     /// Executes a step whose keys are all in the sandbox.
@@ -457,31 +526,34 @@ impl Run<'_> {
         if let Some(error) = work::rejection(work) {
             return error;
         }
-        match step {
-            publish @ Step::Publish(_) => {
-                self.steps.push(publish);
-                Reply::Int(0)
+        let write = match step {
+            Step::Publish(_) => {
+                self.steps.push(step);
+                return Reply::Int(0);
             }
-            Step::Read(read) => query::read(&self.sandbox.state, self.sandbox.at.wall_ms(), &read).reply,
-            Step::Write(write) => {
-                if self.originals.as_ref().is_some_and(|originals| spans_shards(&write, *originals)) {
-                    return self.execute_split(&write);
-                }
-                self.has_flushed_all |= matches!(write, Write::Key(KeyWrite::Flush));
+            Step::Read(read) => {
+                return query::read(&self.sandbox.state, self.sandbox.at.wall_ms(), &read).reply;
+            }
+            Step::Write(write) => write,
+        };
+        let before = self.sandbox.state.bytes();
+        let reply = match self.originals.as_ref().filter(|originals| spans_shards(&write, &***originals)) {
+            Some(originals) => self.execute_split(&write, originals.chunk_bytes()),
+            None => {
                 let reply = self.sandbox.write(&write);
                 if !reply.is_error() {
                     self.steps.push(Step::Write(with_assigned_id(write, &reply)));
                 }
                 reply
             }
-        }
+        };
+        self.grown_bytes += self.sandbox.state.bytes() as i64 - before as i64;
+        reply
     }
 
     /// Executes a write whose keys are in several shards.
-    fn execute_split(&mut self, write: &Write) -> Reply {
-        let chunk_bytes = self.originals.as_ref().and_then(|originals| originals.chunk_bytes());
-        let large_bytes =
-            chunk_bytes.map_or(MAX_COPIED_BYTES, |bytes| bytes.saturating_sub(self.split_bytes));
+    fn execute_split(&mut self, write: &Write, chunk_bytes: usize) -> Reply {
+        let large_bytes = chunk_bytes.saturating_sub(self.split_bytes);
         let (reply, writes) = apply_split(&mut self.sandbox.state, self.sandbox.at, write, large_bytes);
         for split in writes {
             self.split_bytes += split.write.weight_bytes();
@@ -489,15 +561,13 @@ impl Run<'_> {
             self.causes.extend(split.cause.map(|cause| (self.steps.len(), cause)));
             self.steps.push(Step::Write(split.write));
         }
-        if self.staged_bytes > 0 && chunk_bytes.is_none() {
-            self.exceed(MAX_COPIED_BYTES)
-        } else if self.staged_bytes > MAX_TRANSFERRED_BYTES {
-            self.exceed(MAX_TRANSFERRED_BYTES)
-        } else if self.split_bytes > MAX_SPLIT_WRITE_BYTES {
-            self.exceed(MAX_SPLIT_WRITE_BYTES)
-        } else {
-            reply
-        }
+        self.check_split_bytes().unwrap_or(reply)
+    }
+
+    /// The error if the program has passed too much between shards.
+    fn check_split_bytes(&mut self) -> Option<Reply> {
+        let limits = [(self.staged_bytes, MAX_TRANSFERRED_BYTES), (self.split_bytes, MAX_SPLIT_WRITE_BYTES)];
+        limits.into_iter().find(|(bytes, limit)| bytes > limit).map(|(_, limit)| self.exceed(limit))
     }
 
     /// Rejects the program, because it passes more than this between shards. Returns the error.
@@ -514,15 +584,6 @@ fn spans_shards(write: &Write, originals: &dyn Originals) -> bool {
     }
 }
 
-/// Whether an operation lists, counts or deletes the keys of a database other than 0.
-fn is_on_numbered_database(step: &Step) -> bool {
-    match step {
-        Step::Read(Read::Key(KeyRead::Database { database, .. }))
-        | Step::Write(Write::Key(KeyWrite::FlushDatabase { database })) => *database != Database::MAIN,
-        _ => false,
-    }
-}
-
 /// Fixes the ID of a stream entry to the one that the script has already seen.
 fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
     if let (Write::Stream(StreamWrite::Add { id, .. }), Reply::Bulk(text)) = (&mut write, reply)
@@ -536,6 +597,7 @@ fn with_assigned_id(mut write: Write, reply: &Reply) -> Write {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::database::Database;
     use proto::script::{Data, Script};
 
     /// Uses this many work units, and returns this many bytes.

@@ -117,6 +117,11 @@ impl Batches {
         self.decided
     }
 
+    /// The last batch whose part was applied here, and when.
+    pub(crate) fn previous(&self) -> Option<(BatchId, Timestamp)> {
+        self.previous
+    }
+
     /// The last batch whose part was applied here.
     pub(crate) fn last_applied(&self) -> BatchId {
         self.previous.map(|(id, _)| id).unwrap_or_default()

@@ -14,6 +14,7 @@ use proto::hlc::Timestamp;
 use proto::limits::MAX_VOTE_REPLY_BYTES;
 use proto::ops::{HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write};
 use proto::reply::Reply;
+use proto::watch::ItemSummary;
 use storage::state::{Item, ShardState};
 
 /// A trial run in progress.
@@ -151,11 +152,18 @@ impl ShardMachine {
         }
         vote.replies.reserve_exact(prepared.part.steps.len());
         for step in &prepared.part.steps {
-            let reply = match step {
+            let mut reply = match step {
                 Step::Write(write) => Some(trial.write(write)),
                 Step::Read(read) => (!vote.is_truncated).then(|| trial.read(read)),
                 Step::Publish(_) => Some(Reply::Int(0)),
             };
+            if let (Some(keys), Some(reply)) = (step.described_keys(), &mut reply) {
+                let version = |item: Option<&Item>| item.map(|item| item.version);
+                let is_written = |key: &Bytes| {
+                    version(trial.copies.get(key)) != version(prepared.original(&self.state, key))
+                };
+                ItemSummary::hide_versions(reply, keys, is_written);
+            }
             let fits =
                 |reply: &Reply| is_small(reply) || bytes + reply.weight_bytes() <= MAX_VOTE_REPLY_BYTES;
             let reply = reply.filter(fits).unwrap_or_else(|| {
