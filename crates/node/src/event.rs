@@ -39,6 +39,15 @@ pub enum Event {
         /// The peer.
         node: NodeId,
     },
+    /// A majority of the members reports a node as slow, or no longer does.
+    SlowNode {
+        /// The node.
+        node: NodeId,
+        /// Whether it is this node.
+        is_own: bool,
+        /// Whether leaders avoid it from now on.
+        is_slow: bool,
+    },
     /// This node's replica and another node's have applied the same entries, and their states
     /// differ.
     StateDiffers {

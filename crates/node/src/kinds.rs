@@ -151,5 +151,6 @@ kinds! {
         CausalUse "causal-use" = Message::CausalUse { .. },
         Unlocked "unlocked" = Message::Unlocked { .. },
         Resent "resent" = Message::Resent { .. },
+        SlowPeers "slow-peers" = Message::SlowPeers { .. },
     }
 }

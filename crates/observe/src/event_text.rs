@@ -53,6 +53,19 @@ pub fn describe(event: &Event) -> (Level, String) {
         Event::Rerouted { node, via } => {
             (Level::WARN, format!("the direct link to node {node} is down; relaying through node {via}"))
         }
+        Event::SlowNode { is_own: true, is_slow: true, .. } => (
+            Level::WARN,
+            "this node responds much more slowly than its peers: it leads only groups that no other node can lead; check its network and CPU"
+                .to_owned(),
+        ),
+        Event::SlowNode { node, is_slow: true, .. } => (
+            Level::WARN,
+            format!(
+                "node {node} responds much more slowly than its peers: it leads only groups that no other node can lead; check its network and CPU"
+            ),
+        ),
+        Event::SlowNode { is_own: true, .. } => (Level::INFO, "this node no longer counts as slow".to_owned()),
+        Event::SlowNode { node, .. } => (Level::INFO, format!("node {node} no longer counts as slow")),
         Event::Relayed { bytes } => (Level::TRACE, format!("relayed a frame of {bytes} bytes")),
         Event::PeerRejected { node, why } => (Level::WARN, format!("rejected a message from node {node}: {why}")),
         Event::ClockChecked { is_own: true, is_wrong: true, ahead_ms, .. } => (

@@ -91,6 +91,7 @@ pub struct Metrics {
     peer_bytes: Family<DirectionLabels, Counter>,
     peer_heard: Family<NodeLabels, Gauge>,
     clock_wrong: Family<NodeLabels, Gauge>,
+    node_slow: Family<NodeLabels, Gauge>,
     refused_peer_messages: Counter,
     relayed_frames: Counter,
     state_differences: Counter,
@@ -165,6 +166,7 @@ impl Metrics {
             peer_bytes,
             peer_heard: Family::default(),
             clock_wrong: Family::default(),
+            node_slow: Family::default(),
             refused_peer_messages: Counter::default(),
             relayed_frames: Counter::default(),
             state_differences: Counter::default(),
@@ -221,6 +223,8 @@ impl Metrics {
         let help = "1 while the wall clock of the node with the ID in `node` differs from the majority's, \
                     0 after it is corrected";
         r.register("clock_wrong", help, self.clock_wrong.clone());
+        let help = "1 while leaders avoid the node with the ID in `node` because it is slow, 0 afterwards";
+        r.register("node_slow", help, self.node_slow.clone());
         let help = "Messages from other nodes that this node rejected as invalid";
         r.register("peer_messages_refused", help, self.refused_peer_messages.clone());
         let help = "Times that the state of a replica on this node differed from another replica's \
@@ -308,6 +312,9 @@ impl Metrics {
             Event::PeerRejected { .. } => drop(self.refused_peer_messages.inc()),
             Event::ClockChecked { node, is_wrong, .. } => {
                 self.clock_wrong.get_or_create(&NodeLabels { node: node.0 }).set(i64::from(*is_wrong));
+            }
+            Event::SlowNode { node, is_slow, .. } => {
+                self.node_slow.get_or_create(&NodeLabels { node: node.0 }).set(i64::from(*is_slow));
             }
             Event::SnapshotWritten { .. } => drop(self.snapshots_written.inc()),
             Event::SnapshotInstalled { .. } => drop(self.snapshots_installed.inc()),

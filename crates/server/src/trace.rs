@@ -192,6 +192,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::StateDigests
             | MessageKind::QuotaReport
             | MessageKind::CausalUse
+            | MessageKind::SlowPeers
             | MessageKind::HintPromiseWanted
             | MessageKind::HintPromise
             | MessageKind::GcFloorWanted

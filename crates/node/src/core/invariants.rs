@@ -56,6 +56,8 @@ impl Core {
         self.changed.check_invariants();
         self.outbox.check_invariants();
         self.mesh.check_invariants();
+        self.slow_peers.check_invariants();
+        self.slow_nodes.check_invariants();
         self.check_wal_batches();
         self.memory.check_invariants(&mut self.groups.values().map(|group| group.growth()));
         for (id, group) in self.groups.iter() {

@@ -85,6 +85,7 @@ use crate::sequencer::lending::Lender;
 use crate::shared_log::SharedLog;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
+use crate::slowness::{Detector, Tally};
 use crate::stable::StableReads;
 use crate::state_machine::StateMachine;
 use crate::subscriber_counts::{CountExchange, SubscriberCounts};
@@ -182,6 +183,8 @@ pub struct Core {
     watch_sources: Sources,
     mesh: Mesh,
     peers: Peers,
+    slow_peers: Detector,
+    slow_nodes: Tally,
     leadership: Leadership,
     routing: Routing,
     /// This node's copy of the cluster metadata, and the log index to which it corresponds.

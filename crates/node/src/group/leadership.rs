@@ -5,6 +5,10 @@
 //! replica has caught up. A node that is stopping, or whose disk is unhealthy, transfers all its
 //! groups immediately.
 //!
+//! The plan leaves out the nodes that are marked as slow (`slowness`). Such a node still leads a
+//! group that has no other eligible replica, and still takes over from a leader that must transfer
+//! at once and cannot do so to the preferred replica.
+//!
 //! The views of two nodes may differ briefly. A transfer to the wrong node costs a short delay and
 //! never affects safety.
 
@@ -12,9 +16,10 @@ use crate::by_group::GroupMap;
 use crate::group::Group;
 use crate::group::transfer_backoff::TransferBackoff;
 use crate::small_map::SmallMap;
+use metadata::map::ShardMap;
 use metadata::planner;
 use metadata::routing::Routing;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,27 +34,33 @@ const TRANSFERS_PER_ROUND: usize = 4;
 #[derive(Debug, Default)]
 pub struct Leadership {
     eligible: BTreeSet<NodeId>,
+    /// The eligible nodes that are not slow.
+    fast: BTreeSet<NodeId>,
     /// The epoch of the shard map for which the plan was made.
     epoch: u64,
     /// The metadata replicas for which the plan was made. The epoch does not cover them.
     metadata_replicas: Vec<NodeId>,
     since: Mono,
     preferred: SmallMap<GroupId, NodeId>,
+    /// The plan as if no node were slow.
+    fallback: SmallMap<GroupId, NodeId>,
     /// The groups that this node has tried to transfer under this plan.
     backoffs: SmallMap<GroupId, TransferBackoff>,
 }
 
 impl Leadership {
-    /// Updates the set of live nodes, and recomputes the plan if anything has changed.
+    /// Updates the sets of live and of slow nodes, and recomputes the plan if anything has changed.
     pub fn update(
         &mut self,
         eligible: BTreeSet<NodeId>,
+        slow: &BTreeSet<NodeId>,
         routing: &Routing,
         metadata_replicas: &[NodeId],
         now: Mono,
     ) {
         let map = routing.voting_map();
         let is_same = eligible == self.eligible
+            && eligible.difference(slow).eq(&self.fast)
             && map.epoch == self.epoch
             && metadata_replicas == self.metadata_replicas;
         if is_same && !self.preferred.is_empty() {
@@ -59,13 +70,13 @@ impl Leadership {
         self.backoffs.clear();
         self.epoch = map.epoch;
         self.metadata_replicas = metadata_replicas.to_vec();
-        self.preferred = planner::preferred_leaders(map, &eligible)
-            .into_iter()
-            .zip(&map.shards)
-            .filter_map(|(leader, placement)| leader.map(|leader| (placement.shard.group(), leader)))
-            .collect();
-        if let Some(leader) = planner::preferred_metadata_leader(metadata_replicas, &eligible) {
-            self.preferred.insert(GroupId::METADATA, leader);
+        self.fast = eligible.difference(slow).copied().collect();
+        self.fallback = plan(map, metadata_replicas, &eligible).collect();
+        self.preferred = self.fallback.clone();
+        if self.fast != eligible {
+            for (group, leader) in plan(map, metadata_replicas, &self.fast) {
+                self.preferred.insert(group, leader);
+            }
         }
         self.eligible = eligible;
     }
@@ -98,16 +109,12 @@ impl Leadership {
             if !view.leads || !view.serves {
                 continue;
             }
-            let Some(to) = self.preferred(*id).filter(|to| *to != me && reaches(*to)) else { continue };
-            let Some(replica) = group.replica_ref().replica_on(to) else { continue };
-            // A replica that is about to leave would transfer the leadership back.
-            if !group.replica_ref().configuration().voters.contains(&replica) {
+            let fallback = self.fallback.get(id).copied().filter(|_| at_once);
+            let mut targets =
+                self.preferred(*id).into_iter().chain(fallback).filter(|to| *to != me && reaches(*to));
+            let Some((to, replica)) = targets.find_map(|to| Some((to, successor_on(group, to)?))) else {
                 continue;
-            }
-            let matched = group.replica_ref().matched(replica);
-            if matched.is_none_or(|matched| matched.0 + CAUGHT_UP_ENTRIES < view.last.0) {
-                continue;
-            }
+            };
             // The group accepts no writes until the follower has all entries, and bulk data is
             // slow.
             if !at_once && !group.replica_ref().was_sent_all_entries(to) {
@@ -125,6 +132,27 @@ impl Leadership {
         }
         begun
     }
+}
+
+/// The leader of each group that has a replica on one of these nodes.
+fn plan(
+    map: &ShardMap,
+    metadata_replicas: &[NodeId],
+    nodes: &BTreeSet<NodeId>,
+) -> impl Iterator<Item = (GroupId, NodeId)> {
+    let groups = map.shards.iter().map(|placement| placement.shard.group());
+    let metadata = (GroupId::METADATA, planner::preferred_metadata_leader(metadata_replicas, nodes));
+    let leaders = groups.zip(planner::preferred_leaders(map, nodes)).chain([metadata]);
+    leaders.filter_map(|(group, leader)| Some((group, leader?)))
+}
+
+/// The replica on this node, if it can take over from the local leader.
+fn successor_on(group: &Group, node: NodeId) -> Option<ReplicaId> {
+    let leader = group.replica_ref();
+    let replica = leader.replica_on(node)?;
+    // A replica that is about to leave would transfer the leadership back.
+    let stays = leader.configuration().voters.contains(&replica);
+    (stays && leader.matched(replica)?.0 + CAUGHT_UP_ENTRIES >= group.view().last.0).then_some(replica)
 }
 
 #[cfg(test)]
@@ -150,7 +178,7 @@ mod tests {
         let planned = |earlier: Option<&[NodeId]>, replicas: &[NodeId]| {
             let (mut leadership, all) = (Leadership::default(), BTreeSet::from([1, 2, 3, 4].map(NodeId)));
             for replicas in earlier.into_iter().chain([replicas]) {
-                leadership.update(all.clone(), &routing, replicas, Mono(1));
+                leadership.update(all.clone(), &BTreeSet::new(), &routing, replicas, Mono(1));
             }
             leadership.preferred(GroupId::METADATA)
         };

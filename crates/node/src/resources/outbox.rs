@@ -517,6 +517,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::CopiesWanted { dots, .. } => dots.len() * 12,
             Message::Copies { copies, .. } => copies.iter().map(|(_, copy)| copy.weight_bytes()).sum(),
             Message::QuotaReport { shards, .. } => shards.len() * 40,
+            Message::SlowPeers { nodes } => nodes.len() * 2,
             Message::Usage(usage) => usage.shard_bytes.len() * 12,
             Message::Announce(_)
             | Message::Ping { .. }

@@ -145,6 +145,11 @@ impl RoundTrips {
         self.farthest
     }
 
+    /// The shortest recent round trip to a peer, unless its samples have stopped arriving.
+    pub(crate) fn current_minimum(&self, node: NodeId, now: Mono) -> Option<Duration> {
+        self.of(node).filter(|peer| now - peer.echoed < SAMPLE_TTL + peer.minimum()).map(RoundTrip::minimum)
+    }
+
     /// How long to wait for a reply that this node sends immediately.
     pub(crate) fn reply_timeout(&self, node: NodeId) -> Duration {
         self.of(node).map_or(Duration::ZERO, RoundTrip::upper_bound).clamp(MIN_REPLY_TIMEOUT, MAX_BACKOFF)
@@ -217,6 +222,14 @@ mod tests {
         assert_eq!(round_trips.minimum(PEER), ms(70));
         record(&mut round_trips, [230; 20]);
         assert_eq!((round_trips.minimum(PEER), round_trips.farthest()), (ms(230), ms(230)));
+    }
+
+    #[test]
+    fn a_minimum_is_current_until_samples_are_overdue() {
+        let mut round_trips = RoundTrips::default();
+        record(&mut round_trips, [4_000]);
+        let at = |now_ms| round_trips.current_minimum(PEER, Mono(0) + ms(now_ms));
+        assert_eq!([at(4_100), at(7_000), at(7_100)], [Some(ms(4_000)), Some(ms(4_000)), None]);
     }
 
     #[test]

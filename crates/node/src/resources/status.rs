@@ -117,6 +117,8 @@ pub struct NodeStatus {
     pub via: Option<NodeId>,
     /// The round trip from the reporting node, once it is measured and unless the node is silent.
     pub round_trip: Option<RoundTripStatus>,
+    /// Whether a majority of the members reports it as slow, so that leaders avoid it.
+    pub slow: bool,
     /// How many shards it leads, according to the reporting node.
     pub leads: usize,
     /// How many groups have or are assigned a replica on it, including the metadata group.

@@ -11,6 +11,7 @@ use crate::resources::peers::Peers;
 use crate::sequencer::lending::LendingMessage;
 use crate::shared_log::LogStats;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
+use crate::slowness::Tally;
 use crate::small_map::SmallMap;
 use crate::stable::StableMessage;
 use crate::subscriptions::Requester;
@@ -155,6 +156,7 @@ pub(crate) enum RouteChange {
 pub(crate) struct NodeView {
     pub(crate) time: ClusterTime,
     pub(crate) peers: Peers,
+    pub(crate) slow_nodes: Tally,
     pub(crate) routes: Routes,
     pub(crate) disk_health: DiskHealth,
     pub(crate) log: LogStats,

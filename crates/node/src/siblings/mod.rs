@@ -92,6 +92,7 @@ impl Layout {
             | Message::Usage(_)
             | Message::QuotaReport { .. }
             | Message::CausalUse { .. }
+            | Message::SlowPeers { .. }
             | Message::PendingWatermark(_)
             | Message::StateDigests { .. }
             | Message::Links { .. }

@@ -23,7 +23,7 @@ use crate::blocking::WaitingStep;
 use crate::changed_keys::ChangedKeysStep;
 use crate::eviction::Victims;
 use crate::hlc::Timestamp;
-use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
+use crate::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId};
 use crate::lifetime::Supplied;
 use crate::log_entry::ClientRequestId;
 use crate::ops::Step;
@@ -545,5 +545,11 @@ pub enum Message {
     Resent {
         /// The shard's group.
         group: GroupId,
+    },
+    /// The peers that are persistently slow for the sender (`Versions::SLOW_PEERS`). Sent with each
+    /// announcement while there are any.
+    SlowPeers {
+        /// At most a minority of the members.
+        nodes: Vec<NodeId>,
     },
 }

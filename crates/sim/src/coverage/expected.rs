@@ -17,6 +17,12 @@ const LONG_SOAK_SEEDS: u64 = 20_000;
 /// Kinds that a batch of a few thousand seeds may miss.
 const RAREST: &[(Family, &str, &str)] = &[
     (
+        Family::Messages,
+        "slow-peers",
+        "links differ little, so a peer must stay behind relays or a queue; covered by the stories in `slow_nodes`",
+    ),
+    (Family::Events, "node marked as slow or unmarked", "as slow-peers, for a majority at once"),
+    (
         Family::Branches,
         "a leader proposes writes without their copies, because their origin is silent",
         "an origin must fall silent after its write has left it, and no other holder may have the value",

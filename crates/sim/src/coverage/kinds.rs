@@ -117,6 +117,7 @@ kinds! {
         PeerHeard "peer reachable" = Observation::PeerHeard { .. },
         PeerSilent "peer silent" = Observation::PeerSilent { .. },
         PeerRejected "peer rejected" = Observation::PeerRejected { .. },
+        SlowNode "node marked as slow or unmarked" = Observation::SlowNode { .. },
         ClockWrong "clock wrong" = Observation::ClockChecked { is_wrong: true, .. },
         ClockRight "clock right again" = Observation::ClockChecked { .. },
         ClocksDisputed "clocks disputed" = Observation::ClocksDisputed { .. },

@@ -121,6 +121,7 @@ fn message(message: &Message) -> String {
         | Message::Pong { .. }
         | Message::QuotaReport { .. }
         | Message::CausalUse { .. }
+        | Message::SlowPeers { .. }
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeMetadata { .. }

@@ -22,6 +22,7 @@ fn scrape() -> String {
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });
     metrics.observe(&Event::ClockChecked { node, is_own: true, is_wrong: false, ahead_ms: 0 });
+    metrics.observe(&Event::SlowNode { node, is_own: true, is_slow: false });
     let text = metrics.text();
     // The encoder omits a labelled family without samples, but the registry lists it.
     let registered = format!("{metrics:?}").matches("Descriptor {").count();

@@ -46,6 +46,7 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::lending::Lender;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
+use crate::slowness::{Detector, Tally};
 use crate::small_map::SmallMap;
 use crate::stable::{Cut, StableReads};
 use crate::state_machine::StateMachine;
@@ -240,6 +241,8 @@ impl Core {
             changed: ChangedKeys::default(),
             mesh: Mesh::new(me, incarnation, config.announce_interval, config.silence),
             peers: Peers::default(),
+            slow_peers: Detector::default(),
+            slow_nodes: Tally::default(),
             leadership: Leadership::default(),
             routing: Routing::new(&metadata.1),
             key_events: key_events(&metadata.1),

@@ -341,6 +341,7 @@ impl Core {
             state,
             heard_ms_ago,
             round_trip: self.round_trip_status(id).filter(|_| state != "silent"),
+            slow: self.slow_nodes.marked().contains(&id),
             hears,
             via,
             leads: self.routing.map().shards.iter().filter(leads).count(),

@@ -8,6 +8,7 @@
 //! * `self_removal`, `takeover`: removal of a drained node, and readiness of a replacement node.
 //! * `catch_up`: readiness after a start.
 //! * `revocations`: changes of users that reach a node late.
+//! * `slow_nodes`: reports of slow peers, which leaders then avoid.
 //! * `usage`: reports of memory, disk space and shard sizes.
 
 pub(super) mod catch_up;
@@ -18,5 +19,6 @@ pub(super) mod protocol_version;
 mod replicas;
 pub(super) mod revocations;
 mod self_removal;
+mod slow_nodes;
 pub(super) mod takeover;
 mod usage;

@@ -2,8 +2,8 @@
 //! that it leads, its clock and its watermark.
 //!
 //! With each announcement the core also updates everything that depends on its peers'
-//! announcements: which peers are silent, which nodes may lead, which leaderships to transfer, and
-//! whether the cluster metadata has this incarnation of the node.
+//! announcements: which peers are silent or slow, which nodes may lead, which leaderships to
+//! transfer, and whether the cluster metadata has this incarnation of the node.
 //!
 //! `peer_messages` and `resources::peers` handle received announcements.
 
@@ -30,6 +30,7 @@ impl Core {
             let fresh = self.mesh.fresh();
             self.send_link_states(&fresh);
             self.outbox.fell_silent(self.peers.tick(now, self.config.silence, &mut self.events));
+            self.find_slow_nodes();
         }
         self.require_revocation(false);
         let mut eligible = self.peers.eligible();
@@ -37,7 +38,8 @@ impl Core {
         if self.stopping.is_none() && self.may_lead() {
             eligible.insert(self.me);
         }
-        self.leadership.update(eligible, &self.routing, &self.metadata.metadata_replicas(), now);
+        let slow = self.slow_nodes.marked();
+        self.leadership.update(eligible, slow, &self.routing, &self.metadata.metadata_replicas(), now);
         let (outbox, busy) = (&self.outbox, &self.busy);
         let begun = self.leadership.hand_over(
             self.me,

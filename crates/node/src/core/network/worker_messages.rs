@@ -132,6 +132,7 @@ impl Core {
             let view = NodeView {
                 time: self.time.clone(),
                 peers: self.peers.clone(),
+                slow_nodes: self.slow_nodes.clone(),
                 routes: self.outbox.routes().clone(),
                 disk_health: self.disk_health.clone(),
                 log: self.log.stats_for(Layout { me: core, ..self.layout }),
@@ -140,8 +141,9 @@ impl Core {
         }
     }
 
-    fn take_view(&mut self, now: Now, NodeView { time, peers, routes, disk_health, log }: NodeView) {
-        (self.time, self.peers, self.disk_health) = (time, peers, disk_health);
+    fn take_view(&mut self, now: Now, view: NodeView) {
+        let NodeView { time, peers, slow_nodes, routes, disk_health, log } = view;
+        (self.time, self.peers, self.slow_nodes, self.disk_health) = (time, peers, slow_nodes, disk_health);
         self.require_revocation(false);
         self.outbox.set_routes(routes);
         self.log.set_stats(log);

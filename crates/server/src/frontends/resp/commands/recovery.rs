@@ -157,6 +157,7 @@ mod tests {
             state,
             heard_ms_ago: None,
             round_trip: None,
+            slow: false,
             hears: Vec::new(),
             via: None,
             leads: 0,

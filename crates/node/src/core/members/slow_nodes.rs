@@ -1,0 +1,41 @@
+//! Passes this node's round trips to `slowness`, and exchanges reports of slow peers.
+//!
+//! Only the first worker does this, with each announcement, and only once the cluster uses
+//! `Versions::SLOW_PEERS`. An older node would plan other leaders and transfer them back.
+
+use crate::core::Core;
+use proto::ids::NodeId;
+use proto::peer::Message;
+use proto::versions::Versions;
+use std::time::Duration;
+
+impl Core {
+    /// Checks the peers, sends this node's report if it has one, and updates the marks.
+    pub(in crate::core) fn find_slow_nodes(&mut self) {
+        if self.metadata.protocol() < Versions::SLOW_PEERS {
+            return;
+        }
+        let (now, metadata) = (self.now.mono, &self.metadata);
+        let members: Vec<NodeId> =
+            metadata.members.keys().copied().filter(|node| !metadata.is_replaced(*node)).collect();
+        let peers = members.iter().copied().filter(|node| *node != self.me);
+        let round_trips: Vec<_> = peers.map(|node| (node, self.usable_round_trip(node))).collect();
+        self.slow_peers.observe(&round_trips, now);
+
+        let slow: Vec<NodeId> = self.slow_peers.reported().collect();
+        if !slow.is_empty() {
+            for node in self.outbox.reachable().collect::<Vec<_>>() {
+                self.outbox.send(node, Message::SlowPeers { nodes: slow.clone() });
+            }
+            self.slow_nodes.record(self.me, slow, now);
+        }
+        self.slow_nodes.count(self.me, &members, now, &mut self.events);
+    }
+
+    /// The minimum ignores pauses and short queues. A peer that runs a slow command is not checked,
+    /// because that work would move with its leaders.
+    fn usable_round_trip(&self, node: NodeId) -> Option<Duration> {
+        let now = self.now.mono;
+        self.outbox.round_trips().current_minimum(node, now).filter(|_| !self.busy.has(node, now))
+    }
+}
