@@ -61,6 +61,7 @@ interface Member {
   heard_ms_ago: number | null;
   hears: [node: number, msAgo: number][];
   via: number | null;
+  slow: boolean;
   leads: number;
   replicas: number;
   leaving: string;

@@ -6,11 +6,12 @@ import { addressOf, members } from './status.js';
 import { badge, table } from './widgets.js';
 
 /** @param {Member} node */
-function condition({ state, heard_ms_ago: silence, leaving, via, clock_ahead_ms: skew }) {
+function condition({ state, heard_ms_ago: silence, leaving, via, slow, clock_ahead_ms: skew }) {
   const label = state === 'silent' && silence ? `silent for ${duration(Math.ceil(silence / 1000))}` : state;
   return [
     badge(state === 'up' ? 'good' : state === 'stopping' ? 'warn' : 'bad', label),
     via !== null && badge('warn', `via node ${via}`),
+    slow && badge('warn', 'slow'),
     leaving !== 'no' && badge('info', leaving === 'drains' ? 'draining' : leaving),
     skew !== null && badge('warn', 'wrong clock'),
   ];

@@ -127,6 +127,9 @@ pub struct NodeView {
     /// The round trip to it from the responding node.
     #[serde(default)]
     pub round_trip: Option<RoundTripView>,
+    /// Whether leaders avoid it because it is slow.
+    #[serde(default)]
+    pub slow: bool,
     /// How many shards it leads.
     pub leads: usize,
     /// How many groups have a replica on it or are to get one.

@@ -101,6 +101,7 @@ kinds! {
     NodeRebuilding "node_rebuilding" Warning,
     ReplicaLagging "replica_lagging" Warning,
     LinkDown "link_down" Warning,
+    NodeSlow "node_slow" Warning,
     QuorumAtRisk "quorum_at_risk" Warning,
     TooFewNodes "too_few_nodes" Warning,
     SingleVoter "single_voter" Warning,

@@ -1,5 +1,5 @@
-//! Checks of the members: whether they are up and were inspected, their links, clocks and
-//! versions.
+//! Checks of the members: whether they are up and were inspected, their links, speed, clocks
+//! and versions.
 
 use super::finding::{Finding, Kind, Severity, node_list};
 use super::status::Member;
@@ -11,6 +11,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     readiness(survey, found);
     presence(survey, found);
     links(survey, found);
+    slowness(survey, found);
     clocks(survey, found);
     versions(survey, found);
     if survey.first().moves_paused {
@@ -94,6 +95,16 @@ fn links(survey: &Survey, found: &mut Vec<Finding>) {
             pairs.iter().flat_map(|(a, b)| [*a, *b]).collect::<BTreeSet<u64>>(),
             format!("nodes {a} and {b} have no direct link{more}"),
             "check the network between their peer ports",
+        ));
+    }
+}
+
+fn slowness(survey: &Survey, found: &mut Vec<Finding>) {
+    for Member { id, .. } in survey.first().nodes.iter().filter(|member| member.slow && member.is_up()) {
+        found.push(Kind::NodeSlow.finding(
+            [*id],
+            format!("node {id} is or recently was much slower than its peers, so leaders avoid it"),
+            "check its network and CPU; `quartet status` shows the round trips",
         ));
     }
 }

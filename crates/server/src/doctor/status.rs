@@ -105,6 +105,8 @@ pub(super) struct Member {
     /// The member that has taken its place at its address.
     pub replaced_by: Option<u64>,
     pub via: Option<u64>,
+    #[serde(default)]
+    pub slow: bool,
     /// Groups with a replica on it, now or after their move. The metadata group counts too.
     #[serde(default)]
     pub replicas: usize,

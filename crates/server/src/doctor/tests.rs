@@ -334,6 +334,11 @@ fn a_new_node_is_too_small_before_it_is_filled() {
 }
 
 #[test]
+fn a_slow_node_is_named() {
+    assert_contains(&Cluster::of(3).member(2, "slow", json!(true)).finds(&["node_slow"]), "node 2 is");
+}
+
+#[test]
 fn disks_clocks_and_paused_moves_are_named() {
     for (state, kind) in [("out", "disk_full"), ("low", "disk_low"), ("stalled", "disk_stalled")] {
         assert_contains(

@@ -204,6 +204,7 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
         (Some(ms), _) if !is_active => format!("{}, no traffic for {}", node.state, span(ms)),
         _ => node.state.clone(),
     };
+    let state = if node.slow { format!("{state}, slow") } else { state };
     let state = match node.clock_ahead_ms {
         Some(ms @ ..0) => format!("{state}, clock {} behind", span(ms.unsigned_abs())),
         Some(ms) => format!("{state}, clock {} ahead", span(ms.unsigned_abs())),
