@@ -228,6 +228,16 @@ stories! {
         a_reader_depends_on_the_write_that_it_read
         a_session_that_saw_a_deletion_does_not_see_the_key_again
     }
+    slow_nodes {
+        a_healthy_cluster_sends_no_reports
+        a_slow_node_leads_a_shard_that_no_other_node_can
+        a_slow_node_takes_over_if_the_preferred_replica_lags
+        intermittent_slowness_moves_leaders_only_at_first
+        leaders_leave_a_delayed_node_and_return
+        leaders_leave_two_delayed_nodes_of_five_on_every_worker
+        no_leader_moves_unless_one_node_stands_out
+        no_node_is_avoided_before_the_upgrade
+    }
     snapshots {
         a_follower_behind_a_truncated_log_gets_a_snapshot
         a_lost_piece_of_a_snapshot_is_sent_again

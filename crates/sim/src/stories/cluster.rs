@@ -32,6 +32,7 @@ use node::io::{Input, Output};
 use proto::ids::{ClusterId, GroupId, Term};
 use proto::limits::MAX_CORES;
 use proto::time::{Mono, Now};
+use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::disk::{DiskError, DiskJob, DiskOp};
@@ -95,6 +96,8 @@ pub(super) struct Settings {
     moves: bool,
     /// How many cores each node runs.
     cores: u8,
+    /// The newest peer protocol version that the nodes support.
+    protocol: u8,
     pub(super) shards: u32,
 }
 
@@ -134,6 +137,7 @@ impl Cluster {
             snapshot_log_bytes: 1024 * 1024,
             moves: false,
             cores: 1,
+            protocol: Versions::OURS.newest,
             shards: 1,
         };
         let (mut replicas, mut machines) = (nodes.min(3) as u32, nodes);
@@ -147,6 +151,9 @@ impl Cluster {
                 "cores" => {
                     let cores = value.parse().ok().filter(|cores| (1..=MAX_CORES).contains(cores));
                     parsed.cores = cores.ok_or_else(|| format!("cores must be from 1 to {MAX_CORES}"))?;
+                }
+                "protocol" => {
+                    parsed.protocol = value.parse().map_err(|_| format!("invalid version '{value}'"))?
                 }
                 "lease" => parsed.lease = value == "on",
                 "moves" => parsed.moves = value == "on",
@@ -234,6 +241,7 @@ impl Cluster {
         config.cores = self.settings.cores;
         config.lease = self.settings.lease;
         config.settle = self.settings.settle;
+        config.speaks = self.settings.protocol;
         config.moves_replicas = self.settings.moves;
         config.memory_limit_bytes = controls.memory_limit_bytes;
         config.segment_sizes.first_bytes = SEGMENT_BYTES;

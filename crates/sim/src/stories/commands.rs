@@ -36,6 +36,10 @@ impl Cluster {
         let first = || words.first().ok_or_else(|| format!("'{name}' needs an argument"));
         let node = || syntax::node(first()?, nodes);
         match name {
+            "run" if words.get(1).is_some_and(|word| word == "quietly") => {
+                self.run(syntax::span_ns(first()?)?)?;
+                self.take_output();
+            }
             "run" => self.run(syntax::span_ns(first()?)?)?,
             // links
             "link" => self.links.configure(words)?,
@@ -104,6 +108,7 @@ impl Cluster {
             "at-most" => self.at_most(words)?,
             // inspection
             "leaders" => return Ok(self.leaders()),
+            "placement" => return Ok(self.placement()),
             "state" => {
                 let printed: Result<String, String> = words.iter().map(|key| self.state(key)).collect();
                 return printed;

@@ -47,6 +47,25 @@ impl Cluster {
         printed
     }
 
+    /// For each node, the groups that it leads and the nodes that it has marked as slow.
+    pub(super) fn placement(&self) -> String {
+        let mut printed = String::new();
+        for (node, core) in self.cores() {
+            let mut led: Vec<GroupId> =
+                core.views().filter(|(_, view, _)| view.leads).map(|(id, ..)| id).collect();
+            led.sort_unstable();
+            let name = |id: &GroupId| id.shard().map_or("metadata".to_owned(), |shard| shard.to_string());
+            let led: Vec<String> = led.iter().map(name).collect();
+            printed += &format!("{node} leads [{}]", led.join(" "));
+            let status = core.status(self.machines[node - 1].clocks.now(self.schedule.now()));
+            for member in status.nodes.iter().filter(|member| member.slow) {
+                printed += &format!(", avoids {}", member.id);
+            }
+            printed += "\n";
+        }
+        printed
+    }
+
     /// Whether every shard has a leader that has committed its whole log.
     pub(super) fn has_leaders(&self) -> bool {
         self.shards().all(|shard| {
