@@ -37,6 +37,7 @@ mod point_in_time;
 mod promises;
 mod quarantine;
 mod reclaiming;
+mod remote_values;
 mod removed_leader;
 mod request_ids;
 mod resolving;

@@ -89,6 +89,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/locks.rs"),
                 include_str!("../../node/tests/rules/offline.rs"),
                 include_str!("../../node/tests/rules/returns.rs"),
+                include_str!("../../node/tests/rules/shipped_calls.rs"),
                 include_str!("../../node/tests/rules/stable.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {

@@ -149,7 +149,8 @@ fn an_incomplete_move_has_no_effect() {
 
 #[test]
 fn a_script_lists_the_keys_of_remote_shards_although_chunks_are_lost() {
-    let mut cluster = Cluster::new(5, 5).upgraded();
+    // Without shipped calls, the shards are always copied.
+    let mut cluster = Cluster::new(5, 5).speaking(13).upgraded();
     KEYS.iter().for_each(|key| fill(&mut cluster, &format!("RPUSH {key} ?"), ELEMENTS));
     let chunks = Rc::new(Cell::new(0));
     let counter = chunks.clone();

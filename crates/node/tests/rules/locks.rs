@@ -33,7 +33,7 @@ fn before_the_outcome(cluster: &mut Cluster, at: usize, body: Request) -> Option
     reply_of(cluster, at, request)
 }
 
-pub(super) fn request(line: &str) -> Request {
+pub(crate) fn request(line: &str) -> Request {
     proto::commands::parse_request(&words(line)).expect(line).request
 }
 

@@ -7,9 +7,10 @@
 mod batches;
 mod blocked_clients;
 mod large_values;
-mod locks;
+pub(crate) mod locks;
 mod offline;
 mod returns;
+mod shipped_calls;
 mod stable;
 mod stored_transactions;
 
