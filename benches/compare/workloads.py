@@ -25,11 +25,12 @@ TAKE = """
 local id = redis.call('RPOPLPUSH', KEYS[1], KEYS[2])
 if id then redis.call('SET', ARGV[1] .. id .. ':lock', 'mine', 'PX', 30000) end
 return id"""
+POP = "return redis.call('SET', KEYS[2], redis.call('RPOP', KEYS[1]) or '')"
 FINISH = """
 redis.call('DEL', ARGV[1] .. ARGV[2], ARGV[1] .. ARGV[2] .. ':lock')
 redis.call('INCR', KEYS[2])
 return redis.call('LREM', KEYS[1], -1, ARGV[2])"""
-SCRIPTS = {text: hashlib.sha1(text.encode()).hexdigest() for text in (LIMITER, ADD, TAKE, FINISH)}
+SCRIPTS = {text: hashlib.sha1(text.encode()).hexdigest() for text in (LIMITER, ADD, TAKE, POP, FINISH)}
 
 
 def multi(count: int) -> Load:
@@ -84,6 +85,18 @@ def queue(_draw: Draw, prefix: str) -> Steps:
             yield Mark.DONE
 
 
+def backlog(draw: Draw, prefix: str) -> Steps:
+    """A direct push and a script's pop, on one of four lists of 200,000 jobs."""
+    if (yield encoded("SETNX", "backlog:filled", 1), 1) == [b":1"]:
+        for number in range(4 * 100):
+            yield encoded("RPUSH", f"backlog:{number % 4}", *["waiting-job"] * 2_000), 1
+    while True:
+        jobs = f"backlog:{draw(4)}"
+        yield encoded("LPUSH", jobs, VALUE), 1
+        yield encoded("EVALSHA", SCRIPTS[POP], 2, jobs, f"{prefix}:current"), 1
+        yield Mark.DONE
+
+
 def pushpop(_draw: Draw, prefix: str) -> Steps:
     """A job as in Sidekiq: a transaction pushes it, BRPOP takes it, and a transaction counts it."""
     jobs, counter = f"{prefix}:q", f"{prefix}:processed"
@@ -116,6 +129,7 @@ LOADS: dict[str, Load] = {
     "watch-hot": watch(8),
     "limiter": limiter,
     "queue": queue,
+    "backlog": backlog,
     "pushpop": pushpop,
     "mset10": strings(b"MSET", 10),
     "mget10": strings(b"MGET", 10),

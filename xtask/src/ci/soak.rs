@@ -157,6 +157,8 @@ fn release_binary() -> Vec<Step> {
             tools: DIFFERENTIAL,
             commands: &[
                 "python3 tests/differential/run.py --commands 200000",
+                "env QUARTET_CORES=2 python3 tests/differential/run.py --nodes 5 --commands 100000",
+                "python3 tests/differential/large_values.py",
                 "python3 tests/differential/aof.py --seed 1 --seeds 200",
                 "python3 tests/differential/offline.py --seeds 20 --windows 10",
                 "python3 tests/differential/offline.py --seeds 20 --cores 2",

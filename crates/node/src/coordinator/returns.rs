@@ -2,7 +2,7 @@
 //!
 //! A returned request is *held* until nothing of its connection is in flight, and until its cause
 //! may have passed. All held requests then go back to the head of the queue, in their order, and
-//! are planned anew. One starts, and each success allows one more in flight.
+//! are planned again. One starts, and each success allows one more in flight.
 //!
 //! Invariants: no request of a connection starts while one is held. The reads behind a returned
 //! write are held with it, because they would miss it.
