@@ -17,7 +17,7 @@ IFS=- read -r first_port last_port <<<"${TEST_PORTS:-12000-29999}"
 tls=()
 if [ "${1:-}" = --tls ]; then tls=(--tls) && shift; fi
 
-wanted=1812
+wanted=1814
 units=(type/string type/incr type/set type/hash type/list type/zset keyspace expire scan protocol slowlog dump tracking acl-v2)
 units+=(bitfield pubsubshard quit info-command)
 # These run in database 9, where every transaction and every script may use any keys.

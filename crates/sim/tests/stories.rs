@@ -39,6 +39,9 @@ stories! {
         a_lock_without_an_outcome_does_not_delay_other_keys_for_long
         a_locked_key_is_not_read_together_with_a_later_write
         a_new_leader_takes_over_the_locks_of_a_batch
+        a_script_on_a_large_remote_value_moves_few_bytes
+        frozen_nodes_pause_bystanders_once
+        lost_shards_delay_no_bystander
         the_outcome_of_an_earlier_batch_releases_no_lock
     }
     clocks {

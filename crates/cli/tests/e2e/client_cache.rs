@@ -5,6 +5,7 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
+use crate::support::socket::until;
 use proto::versions::Versions;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -172,5 +173,20 @@ fn the_invalidation_follows_its_write_directly_and_noloop_suppresses_it() {
             received.push(client.next());
         }
         assert_eq!(invalidated(&received), expected);
+    }
+}
+
+#[test]
+fn a_key_that_a_script_has_read_without_declaring_it_is_tracked() {
+    let cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards", "4"].map(Into::into)));
+    let (mut client, mut writer) = (Client::open(&cluster, 1), Client::open(&cluster, 2));
+    client.pipeline("CLIENT TRACKING ON");
+    for key in ["a", "b", "c", "d"] {
+        writer.pipeline(&format!("SET {key} 1"));
+        let read = format!("EVAL_RO \"return redis.call('GET', '{key}')\" 0; PING");
+        // A node may invalidate more often than necessary.
+        until("the reply stays cached", || client.pipeline(&read) == ["1", "PONG"]);
+        writer.pipeline(&format!("SET {key} 2"));
+        assert!(client.next().starts_with(">invalidate"));
     }
 }

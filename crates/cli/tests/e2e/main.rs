@@ -56,6 +56,7 @@ mod quorum_loss;
 mod rebuild;
 mod reference;
 mod replacement;
+mod script_effects;
 mod script_limits;
 mod sentinel;
 mod slow_commands;

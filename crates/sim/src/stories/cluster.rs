@@ -15,6 +15,7 @@ use super::clients::Clients;
 use super::links::Links;
 use super::syntax;
 use super::writers::Writers;
+use crate::workload::transacting::Scripts;
 use crate::world::bootstrap;
 use crate::world::clocks::Clocks;
 use crate::world::cores::{Cores, Node};
@@ -252,8 +253,9 @@ impl Cluster {
         {
             config.planted = self.planted;
         }
-        let cores = Core::start_all(&config, &mut machine.disk, machine.clocks.now(now))
+        let mut cores = Core::start_all(&config, &mut machine.disk, machine.clocks.now(now))
             .map_err(|error| error.to_string())?;
+        cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(Scripts)));
         self.lives += 1;
         let process = Process::new(
             self.lives,
