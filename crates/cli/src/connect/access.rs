@@ -1,6 +1,7 @@
 //! Options that many commands share: cluster addresses, deadline, login, TLS, consistency level and
 //! durability.
 
+use super::secret::Password;
 use crate::terminal::values::milliseconds;
 use clap::Args;
 use proto::level::Ladder;
@@ -34,6 +35,8 @@ pub(crate) struct Login {
     /// File whose first line is the password [default: the password in $QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE", help_heading = LOGIN)]
     pub(crate) requirepass_file: Option<PathBuf>,
+    #[arg(skip)]
+    pub(super) password: Password,
     /// Use TLS, and trust the CAs in this PEM file instead of the system's [default:
     /// $QUARTET_CACERT]
     #[arg(long, value_name = "FILE", help_heading = LOGIN)]

@@ -61,8 +61,7 @@ pub(crate) fn connector(access: &Access) -> Result<Connector, Failure> {
     }
     let mut connector = Connector::new();
     connector.user.clone_from(&login.user);
-    connector.password =
-        secret::from_file_or_environment(login.requirepass_file.as_deref(), secret::REQUIREPASS)?;
+    connector.password = login.password.get(login.requirepass_file.as_deref())?;
     let ca = file(&login.cacert, "QUARTET_CACERT")?;
     connector.tls = client_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
     if let Some(name) = login.sni.clone().or(variable("QUARTET_SNI")?.filter(|_| !is_plain)) {

@@ -8,6 +8,7 @@ use crate::terminal::output;
 use crate::terminal::text;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
 /// The environment variable with the clients' password.
 pub(crate) const REQUIREPASS: &str = "QUARTET_REQUIREPASS";
@@ -39,6 +40,26 @@ pub(crate) fn from_file_or_environment(file: Option<&Path>, name: &str) -> Resul
         }
         (None, Some(value)) if !value.is_empty() => secret(&text::utf8(value.as_bytes()), name).map(Some),
         (None, _) => Ok(None),
+    }
+}
+
+/// The password of a command. It is read once, because its file may be a pipe.
+#[derive(Clone, Default)]
+pub(crate) struct Password(Arc<OnceLock<Option<String>>>);
+
+impl Password {
+    pub(super) fn get(&self, file: Option<&Path>) -> Result<Option<String>, Failure> {
+        if let Some(known) = self.0.get() {
+            return Ok(known.clone());
+        }
+        let password = from_file_or_environment(file, REQUIREPASS)?;
+        Ok(self.0.get_or_init(|| password).clone())
+    }
+}
+
+impl std::fmt::Debug for Password {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Password")
     }
 }
 

@@ -218,6 +218,9 @@ fn a_password_is_required_and_comes_from_a_file_or_the_environment() {
     std::fs::write(&file, "\u{feff}sesame\r\n").expect("a file");
     let file = file.to_str().expect("a UTF-8 path");
     expect_exit(&cluster.quartet(&["put", "k", "v", "--requirepass-file", file]), 0);
+    let password = std::fs::read(file).expect("the file exists");
+    let piped = cluster.quartet_with_input(&["doctor", "--requirepass-file", "/dev/stdin"], &password);
+    assert_eq!(stderr(&piped), "");
     let mut command = Command::new(QUARTET);
     command.args(["get", "k", "--at", &cluster.node(1).resp]).env("QUARTET_REQUIREPASS", "sesame");
     expect_exit(&run(&mut command, b""), 0);
