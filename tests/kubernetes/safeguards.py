@@ -93,7 +93,11 @@ def test_a_rollback_cannot_return_to_a_restore(plane: ControlPlane, directory: P
         release.wait_for_job("quartet-restore")
         release.upgrade("restore.enabled=false")
         before = release.node_uids()
-        expect_rejection(release.namespace.try_helm("rollback", "quartet"), "would stop a running cluster")
+        rejected = release.namespace.try_helm("rollback", "quartet")
+        for text in ("would stop a running cluster", "lists as deployed"):
+            expect_rejection(rejected, text)
+        release.namespace.helm("rollback", "quartet", "2")
+        release.upgrade("restore.enabled=false")
         expect_same_pods(release, before)
         check_keys(release.target(), keys)
 

@@ -10,6 +10,7 @@ reject() {
   else
     printf '%s\n' "$@"
   fi
+  echo "A rejected helm rollback blocks upgrades until you roll back to the revision that helm history lists as deployed."
   exit 1
 }
 
