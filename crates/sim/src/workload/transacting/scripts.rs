@@ -9,10 +9,11 @@
 //! | `$2+1`, `$2-1` | that reply as a number, with an offset |
 //! | `#` before the command | the length of the reply instead of the reply |
 //! | `WORK` as the whole line | uses so much of the budget that the script ends its batch |
+//! | `HEAVY` as the whole line | uses more than is allowed on inputs that no vote has confirmed |
 
 use super::requests::{number, words};
 use bytes::Bytes;
-use proto::limits::MAX_BATCH_SCRIPT_UNITS;
+use proto::limits::{MAX_BATCH_SCRIPT_UNITS, MAX_UNCONFIRMED_UNITS};
 use proto::reply::Reply;
 use proto::script::{Data, Interpreter, Script};
 
@@ -24,14 +25,15 @@ impl Interpreter for Scripts {
         let mut replies = Vec::new();
         for line in &script.arguments {
             replies.push(run_line(&String::from_utf8_lossy(line), &replies, data));
+            data.budget().error().map_or(Ok(()), Err)?;
         }
         Ok(Reply::Array(replies))
     }
 }
 
 fn run_line(line: &str, earlier: &[Reply], data: &mut dyn Data) -> Reply {
-    if line == "WORK" {
-        data.budget().spend(MAX_BATCH_SCRIPT_UNITS);
+    if line == "WORK" || line == "HEAVY" {
+        data.budget().spend(if line == "WORK" { MAX_BATCH_SCRIPT_UNITS } else { 2 * MAX_UNCONFIRMED_UNITS });
         return Reply::OK;
     }
     let command = line.trim_start_matches('#');

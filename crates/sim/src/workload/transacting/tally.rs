@@ -30,7 +30,8 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
             increment(draw, level)
         }
         0..4 => increment(draw, "linearizable"),
-        4 | 5 => transfer_by_script(draw, false),
+        4 => transfer_by_script(draw, false),
+        5 => transfer_by_heavy_script(draw),
         6 => transfer_by_transaction(draw),
         _ => read_both(draw),
     }]
@@ -55,6 +56,16 @@ pub(super) fn transfer_by_script(draw: &mut Draw<'_>, is_long: bool) -> Checked 
         true => script("transfer", 2, &[lines, vec!["WORK".to_owned()]].concat()),
         false => draw.script("transfer", &lines),
     };
+    with_sum(draw.ledger, body)
+}
+
+/// The sequencer stops its first run between the reads and the writes. Each write depends on a read,
+/// so shipped calls need several round trips.
+fn transfer_by_heavy_script(draw: &mut Draw<'_>) -> Checked {
+    let mut lines = for_each("GET", &TALLIES);
+    let [from, to] = TALLIES;
+    lines.extend(["HEAVY".to_owned(), format!("GETSET {from} $0-1"), format!("GETSET {to} $1+1")]);
+    let body = draw.script("heavy", &lines);
     with_sum(draw.ledger, body)
 }
 
