@@ -4,7 +4,8 @@ use crate::support::harness::TestCluster;
 use crate::support::socket::{Socket, until};
 use proto::limits::MAX_CONNECTION_REQUEST_BYTES;
 use proto::reply::Reply;
-use std::net::Shutdown;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 /// How a client ends its connection.
@@ -131,4 +132,25 @@ fn a_disconnect_is_noticed_wherever_it_falls_in_a_pipeline() {
 
     assert_eq!(observer.call("RPUSH jobs job"), Reply::Int(1));
     assert_eq!(observer.call("LPOP jobs"), Reply::bulk("job"));
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn a_long_freeze_of_the_node_does_not_count_as_unread_replies() {
+    let cluster = TestCluster::start(1);
+    let mut clients: Vec<Socket> = (0..20).map(|_| connect(&cluster, 1, 0)).collect();
+    // A busy node handles input before it checks its timeouts.
+    let mut busy = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
+    std::thread::spawn(move || {
+        let (commands, mut replies) = ("PING\n".repeat(3_000), vec![0; 1 << 20]);
+        while busy.write_all(commands.as_bytes()).is_ok() && busy.read(&mut replies).is_ok() {}
+    });
+    std::thread::sleep(Duration::from_millis(300));
+    cluster.pause(1);
+    clients.iter_mut().for_each(|client| client.send("MULTI\nSET a 1\nSET b 1\nEXEC\nPING"));
+    std::thread::sleep(Duration::from_secs(125));
+    cluster.resume(1);
+    for client in &mut clients {
+        assert!((0..5).all(|_| client.try_reply().is_some()), "the node has closed the connection");
+    }
 }

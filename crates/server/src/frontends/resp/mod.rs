@@ -90,6 +90,7 @@ const _: () = assert!(MAX_CONNECTIONS + MAX_LINGERING < (1 << INDEX_BITS) - 1);
 /// While the node's request budget is exhausted, a connection is closed if a large command stays
 /// incomplete for this long.
 const PARTIAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// A client that reads no reply bytes for this long is closed.
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// The same for a client that keeps sending while it is at its limit of unread replies.
@@ -551,7 +552,8 @@ impl RespFrontend {
         for at in 0..self.connections.len() {
             let Some(connection) = &mut self.connections[at] else { continue };
             let is_large = connection.partial_bytes + connection.input.len() > SMALL_BYTES;
-            let unread_for = now.mono - connection.last_written;
+            connection.unread_sweeps += u32::from(!connection.out.is_empty());
+            let unread_for = SWEEP_INTERVAL * connection.unread_sweeps;
             connection.unread_allowance = allowance;
             if let Some(since) = connection.lingering_since {
                 if now.mono - since >= LINGER_TIMEOUT
@@ -571,7 +573,7 @@ impl RespFrontend {
                     now,
                     "it sent a large command too slowly while the node's request buffers were full",
                 );
-            } else if !connection.out.is_empty() && unread_for >= UNREAD_TIMEOUT {
+            } else if unread_for >= UNREAD_TIMEOUT {
                 self.disconnect(at, core, now, "it does not read its replies");
             } else if connection.is_stuck() && unread_for >= STUCK_TIMEOUT {
                 let unread_bytes = connection.out.len_bytes();

@@ -13,6 +13,7 @@
 //! will be once its own replies have made room.
 
 use super::{COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, read_ahead_bytes};
+use crate::frontends::resp::SWEEP_INTERVAL;
 use crate::frontends::resp::connection::{Connection, ConnectionEnd, READ_PER_TURN_BYTES, SMALL_BYTES};
 use crate::frontends::resp::{ConnectionRef, RespFrontend};
 use mio::Registry;
@@ -20,9 +21,6 @@ use node::core::Core;
 use proto::limits::MAX_NODE_REQUEST_BYTES;
 use proto::time::Now;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-
-const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The resources of one turn of the event loop.
 struct Turn<'a> {

@@ -249,6 +249,9 @@ pub(crate) struct Connection {
     pub last_row: usize,
     /// When it last accepted reply bytes, or had none pending.
     pub last_written: Mono,
+    /// The sweeps since then that found replies pending. Unlike the clock, this does not count the
+    /// time for which the node was frozen or had nothing to send.
+    pub unread_sweeps: u32,
 }
 
 impl Connection {
@@ -304,6 +307,7 @@ impl Connection {
             last_read: now,
             last_row: 0,
             last_written: now,
+            unread_sweeps: 0,
         }
     }
 
@@ -580,7 +584,7 @@ impl Connection {
         }
         let n = written.unwrap_or(0);
         if n > 0 || self.out.is_empty() {
-            self.last_written = now;
+            (self.last_written, self.unread_sweeps) = (now, 0);
         }
         n
     }
